@@ -12,9 +12,10 @@ import * as Tracer from "effect/Tracer"
 import * as Frames from "../cache/context/Frames.ts"
 import * as Namespaces from "../cache/context/Namespaces.ts"
 import * as Owners from "../cache/context/Owners.ts"
+import * as Resolvers from "../cache/context/Resolvers.ts"
+import * as Watched from "../cache/context/Watched.ts"
 import * as Caller from "../cache/lookup/Caller.ts"
 import * as Callers from "../core/runtime/Callers.ts"
-import * as EffectInternals from "../core/runtime/EffectInternals.ts"
 import * as ResolverBatch from "./ResolverBatch.ts"
 
 /** What stores know of the caller that has made a request. */
@@ -30,7 +31,7 @@ export interface Requester extends Pick<Caller.Caller, "loads" | "namespace" | "
 const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
   const caller = Caller.of(fiber)
   const { loads, namespace, transaction } = caller
-  return { loads, namespace, transaction, frame: Frames.innermost.of(fiber), role: ResolverBatch.roleOf(caller) }
+  return { loads, namespace, transaction, frame: Resolvers.frameOf(fiber), role: ResolverBatch.roleOf(caller) }
 }
 
 const known = new WeakMap<object, Requester>()
@@ -42,9 +43,9 @@ const known = new WeakMap<object, Requester>()
 export const of = <Req extends Request.Any>(entry: Request.Entry<Req>): Requester => {
   const requester = known.get(entry)
   if (requester !== undefined) return requester
+  Watched.announceRequest()
   const read = Effect.withFiber((fiber) => Effect.succeed(ofFiber(fiber)))
-  // `runSync` is not used, because it would replace the context's scheduler, which is how a resolver without
-  // `forCallers` is recognized.
+  // `runSync` would add a scheduler to the context, which is a sign of a batch.
   const exit = Effect.runForkWith(entry.context)(read).pollUnsafe()
   if (exit?._tag !== "Success") throw new Error("the fork has not ended")
   known.set(entry, exit.value)
@@ -101,9 +102,6 @@ const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => 
 const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: () => void): Request.Entry<Req> => {
   const copy = Request.makeEntry<Req>({
     ...entry,
-    // The mark that identifies a resolver's fiber is removed. The resolver's code may provide this context to itself,
-    // and must not then be taken for a resolver without `forCallers`.
-    context: EffectInternals.withoutResolverMark(entry.context),
     completeUnsafe: (exit) => {
       onComplete()
       entry.completeUnsafe(exit)

@@ -21,7 +21,7 @@ const isNear = (key: string): boolean =>
  * Whether a read is inside a load, and so bypasses the near cache. The load would otherwise store an outdated value
  * from the near cache for all processes and for its whole TTL.
  */
-export const isInLoad = (caller: AnyFiber): boolean => EnclosingLoads.of(caller).length > 0
+export const isInLoad = (caller: AnyFiber): boolean => EnclosingLoads.servedBy(caller).length > 0
 
 export type Reads = Pick<Backend, "get" | "getMany" | "memory" | "peek">
 

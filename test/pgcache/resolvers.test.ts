@@ -1,4 +1,4 @@
-/** Effect runs a batch with the context of its first caller, so the rows that a resolver names reach no other load. */
+/** Effect runs a batch with the context of its first caller, but the rows that a resolver names reach every load. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Layer, ManagedRuntime, Schema } from "effect"
 import { SqlClient, SqlResolver } from "effect/sql"
@@ -25,17 +25,17 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       "by a query": names().nameOf
     }
     for (const [way, find] of Object.entries(ways)) {
-      it.effect(`stores no load that is a later caller of a batch which names its rows ${way}`, () =>
-        inLayer((logged) =>
+      it.effect(`invalidates a later caller of a batch which names its rows ${way}`, () =>
+        inLayer(() =>
           Effect.gen(function* () {
             const resolver = resolverOf((id) => find(id))
             const reads = () => [users.where({ id: 0 })] as const
             const query = PgCache.query("q", (id) => SqlResolver.request(id, resolver), { ...ofUser, reads })
             const readBoth = Effect.all([query(1), query(2)], { concurrency: 2 })
-            yield* readBoth
+            yield* Effect.andThen(readBoth, readBoth)
+            assert.include(yield* PgCache.stats, { hits: 2 })
             yield* run("update users set name = 'Ben' where id = 2")
             assert.deepStrictEqual(yield* readBoth, ["Ada", "Ben"])
-            assert.lengthOf(logged("Resolver.forCallers"), 1)
           })
         ).pipe(isolated)
       )

@@ -7,8 +7,8 @@ export interface Namespace {
   readonly owner: Owners.Owner
   /** These loads have entered the namespace themselves, so their values do not depend on their callers' namespaces. */
   readonly loads: ReadonlyArray<unknown>
-  /** The fiber that has entered the namespace, and so is sure to work for its tenant alone. */
-  readonly fiber?: object | undefined
+  /** True if the user has chosen it, by `withNamespace` or `withoutNamespace`. */
+  readonly isChosen?: boolean
   /** This is true for {@link ambiguousOutside}. */
   readonly writesOutside?: boolean
 }

@@ -5,13 +5,14 @@ import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./C
 import * as Frames from "./Frames.ts"
 import * as Owners from "./Owners.ts"
 import * as Resolvers from "./Resolvers.ts"
+import * as Watched from "./Watched.ts"
 
 export type { Namespace } from "./CurrentNamespace.ts"
 
 /** The namespace in which a fiber reads. */
 export const ofReader = (fiber: Fiber.Fiber<unknown, unknown>): Namespace => {
   const entered = local.of(fiber) ?? outside
-  if (entered.owner === Owners.everybody || !Resolvers.mayServeOthers(fiber)) return entered
+  if (entered.owner === Owners.everybody || !Resolvers.mayServeOthers(fiber, entered)) return entered
   return entered.owner === Owners.nobody ? ambiguousOutside : ambiguous
 }
 
@@ -19,14 +20,13 @@ export const ofReader = (fiber: Fiber.Fiber<unknown, unknown>): Namespace => {
 export const forWrites = (namespace: Namespace): Namespace => (namespace.writesOutside === true ? outside : namespace)
 
 /** Whether a caller outside any namespace has left its namespace on purpose. */
-export const isLeft = ({ fiber }: Namespace): boolean => fiber !== undefined
+export const isLeft = ({ isChosen }: Namespace): boolean => isChosen === true
 
 /** Runs an effect in a caller's namespace, whichever fiber runs it. */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Resolvers.apart(
-    namespace.owner,
-    <B, F, S>(part: Effect.Effect<B, F, S>) => local.locallyWith(part, () => namespace),
-    effect
+  Watched.run(
+    local.locallyWith(effect, () => namespace),
+    Watched.ForOtherTenants
   )
 
 /**
@@ -39,7 +39,7 @@ export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, 
     // Loads are recorded as having chosen the namespace themselves only if the owner changes. A load that names its
     // caller's own tenant has probably got that name from its caller.
     const loads = (outer?.owner === owner ? outer : Frames.innermost.of(fiber))?.loads ?? []
-    return within({ owner, fiber, loads }, effect)
+    return within({ owner, isChosen: true, loads }, effect)
   })
 
 /** The members of a load that this module uses. The full type is `Dependencies` in `tags/Dependencies.ts`. */

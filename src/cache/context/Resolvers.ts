@@ -1,79 +1,77 @@
 /**
- * Recognizes the fibers of resolvers. A resolver runs a batch in a new fiber with the context of its first caller, so
- * nothing shows which other loads and tenants are waiting for it.
+ * Finds the loads and tenants that a fiber may work for besides those of its context, because it runs the batch of a
+ * resolver without `Resolver.forCallers`. Nothing shows which batch a request is in, so each batch counts as serving
+ * all watched fibers that have joined any.
  */
 import * as Clock from "effect/Clock"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Fiber from "effect/Fiber"
 import * as Clocks from "../../core/runtime/Clocks.ts"
-import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as CurrentNamespace from "./CurrentNamespace.ts"
-import * as Forks from "./Forks.ts"
 import * as Frames from "./Frames.ts"
 import * as Owners from "./Owners.ts"
+import type { AnyFiber } from "./Watched.ts"
+import * as Watched from "./Watched.ts"
 
 /**
- * Runs a load's effect. The outermost load removes the resolver mark (see `EffectInternals.hasResolverMark`) from its
- * context, so that only the resolvers that it calls have the mark. It keeps the mark if it may work for several
- * tenants.
+ * Whether a fiber may run a batch that has begun outside the load or the namespace that it has `entered`, if any. A
+ * batch has no marks if its first caller is not watched, and only its scheduler is a sign of it then.
  */
-export const asLoad = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.withFiber((fiber) =>
-    EffectInternals.hasResolverMark(fiber.context) &&
-    Frames.innermost.of(fiber)?.outer === undefined &&
-    !mayServeOthers(fiber)
-      ? Effect.updateContext(effect, (context: Context.Context<R>) => EffectInternals.withoutResolverMark(context))
-      : effect
-  )
+const mayBeBatch = (fiber: AnyFiber, mark: Watched.Mark, entered: object | undefined) =>
+  fiber.getRef(mark) || (Watched.hasScheduler(fiber.context) && (entered === undefined || !Watched.isWatched(fiber)))
 
-/**
- * True in a resolver that was called from a load, after {@link apart} has removed the scheduler service by which a
- * resolver's fiber is otherwise recognized.
- */
-const InResolver = Context.Reference<boolean>("effect-ghostdb/InResolver", {
-  defaultValue: () => false
-})
+const mayServeLoads = (fiber: AnyFiber) => mayBeBatch(fiber, Watched.ForOtherLoads, Frames.innermost.of(fiber))
 
-/**
- * Runs an effect in the namespace of `owner`, which `enter` sets. Nothing can keep the effect's requests out of
- * other callers' batches, so a resolver must at least be recognized. For that, the resolver mark (see
- * `EffectInternals.hasResolverMark`) is removed from the context: a fiber that has it again is a resolver's.
- */
-export const apart = <A, E, R>(
-  owner: Owners.Owner,
-  enter: <B, F, S>(part: Effect.Effect<B, F, S>) => Effect.Effect<B, F, S>,
-  effect: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> =>
-  Effect.withFiber((fiber) => {
-    const entered = Forks.follow(enter(effect), Owners.isTenant(owner))
-    if (!EffectInternals.hasResolverMark(fiber.context)) return entered
-    const isInLoad = Frames.innermost.of(fiber) !== undefined
-    return Effect.updateContext(entered, (context: Context.Context<R>) =>
-      EffectInternals.withoutResolverMark(isInLoad ? Context.add(context, InResolver, true) : context)
-    )
+const mayServeTenants = (fiber: AnyFiber) =>
+  mayBeBatch(fiber, Watched.ForOtherTenants, CurrentNamespace.local.of(fiber))
+
+const hasNamespace = (fiber: AnyFiber) => (CurrentNamespace.local.of(fiber)?.owner ?? Owners.nobody) !== Owners.nobody
+
+interface Callers {
+  readonly frame: Frames.Frame | undefined
+  readonly hasTenant: boolean
+}
+
+const summaries = new WeakMap<ReadonlyArray<AnyFiber>, Callers>()
+
+const callersOf = (requesters: ReadonlyArray<AnyFiber>): Callers =>
+  summaries.getOrInsertComputed(requesters, () => {
+    const frames = [...new Set(requesters.flatMap((fiber) => Frames.innermost.of(fiber) ?? []))]
+    return { frame: frames.length === 0 ? undefined : Frames.join(frames), hasTenant: requesters.some(hasNamespace) }
   })
 
 /** Whether the fiber may run a batch with requests from other namespaces than that of its context. */
-export const mayServeOthers = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
-  const entered = CurrentNamespace.local.of(fiber) ?? CurrentNamespace.outside
-  const isOutside = entered.owner === Owners.nobody
-  if (isOutside ? !Forks.areTenantsRunning() : entered.fiber === fiber) return false
-  if (!EffectInternals.hasResolverMark(fiber.context) || Forks.isInFamily(fiber)) return false
-  return !isOutside || EffectInternals.endsWithResolverMark(fiber.context)
+export const mayServeOthers = (fiber: AnyFiber, { owner }: CurrentNamespace.Namespace): boolean => {
+  const isOutside = owner === Owners.nobody
+  // A tenant's batch may have callers without a namespace, whom nobody watches.
+  if (!isOutside && fiber.getRef(Watched.ForOtherTenants)) return true
+  return Watched.hasScheduler(fiber.context) && callersOf(Watched.requesters()).hasTenant && mayServeTenants(fiber)
 }
 
-/** Whether a fiber inside a load may be running a resolver's batch that other, unknown loads also wait for. */
-export const mayServeOtherLoads = ({ context }: Fiber.Fiber<unknown, unknown>): boolean =>
-  EffectInternals.hasResolverMark(context) && EffectInternals.endsWithResolverMark(context)
+/** The frame of all loads that the fiber may work for. */
+export const frameOf = (fiber: AnyFiber): Frames.Frame | undefined => {
+  const own = Frames.innermost.of(fiber)
+  if (!Watched.hasScheduler(fiber.context)) return own
+  const { frame } = callersOf(Watched.requesters())
+  if (frame === undefined || !mayServeLoads(fiber)) return own
+  return own === undefined || frame.joins?.includes(own) === true ? frame : Frames.join([own, frame])
+}
 
 /**
- * Whether a fork of a load may be a resolver's fiber. Unlike {@link mayServeOtherLoads}, that also holds after the
- * resolver has provided a service, as a transaction does.
+ * Whether a fiber must yield before it asks whom it works for. A batch that is full, or has no delay, starts inside the
+ * step of its last caller, who does not count as waiting until that step has ended.
  */
-export const mayBeResolver = (fiber: Fiber.Fiber<unknown, unknown>): boolean =>
-  (EffectInternals.hasResolverMark(fiber.context) && !EffectInternals.hasScopeAfterMark(fiber.context)) ||
-  fiber.getRef(InResolver)
+const mustYield = (fiber: AnyFiber): boolean => {
+  if (!Watched.isAnyAwake() || !Watched.hasScheduler(fiber.context)) return false
+  const own = Frames.innermost.of(fiber)
+  const [forLoads, forTenants] = [mayServeLoads(fiber), !hasNamespace(fiber) && mayServeTenants(fiber)]
+  const isUnknown = (other: AnyFiber) =>
+    (forLoads && (Frames.innermost.of(other) ?? own) !== own) || (forTenants && hasNamespace(other))
+  return (forLoads || forTenants) && Watched.runsInside(isUnknown)
+}
+
+/** Like `Effect.withFiber`, for a function that asks whom its fiber works for. */
+export const withFiber = <A, E, R>(f: (fiber: AnyFiber) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.withFiber((fiber) => (mustYield(fiber) ? Effect.flatMap(Effect.yieldNow, () => f(fiber)) : f(fiber)))
 
 /**
  * How long a resolver waits for a running load before it gives up, in milliseconds of real time. A load of the same
@@ -90,8 +88,8 @@ const patience = { sameStore: 100, otherStore: 2000 }
 export const waitUnlessAsked = (wait: Effect.Effect<void>, isRecursive: boolean): Effect.Effect<boolean> =>
   Effect.withFiber((fiber) => {
     const waited = Effect.as(wait, true)
-    const isResolver = EffectInternals.mayBeResolver(fiber.context) || fiber.getRef(InResolver)
-    if (Frames.innermost.of(fiber) === undefined || !isResolver) return waited
+    const frame = frameOf(fiber)
+    if (frame === undefined || (frame === Frames.innermost.of(fiber) && !fiber.getRef(Watched.InBatch))) return waited
     const realClock = Clocks.real()
     return Effect.raceFirst(
       waited,

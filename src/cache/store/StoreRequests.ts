@@ -9,6 +9,7 @@ import * as Result from "effect/Result"
 import { groupOf } from "../../core/backend/Service.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import * as Callers from "../../core/runtime/Callers.ts"
+import * as Watched from "../context/Watched.ts"
 
 interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly _tag: "effect-ghostdb/Get"
@@ -27,7 +28,10 @@ export const make = <Self, K, A, E, R>(
   type Lookup = Get<K, A, E, Self | R>
   const lookup = Request.tagged<Lookup>("effect-ghostdb/Get")
   const resolver = RequestResolver.makeGrouped<Lookup, string>({
-    key: ({ request }) => request.group,
+    key: ({ request }) => {
+      Watched.announceRequest()
+      return request.group
+    },
     resolver: (entries) =>
       Effect.map(getMany(entries.map(({ request }) => request.key)), (results) => {
         for (const entry of entries) {

@@ -6,71 +6,63 @@ import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as References from "effect/References"
+import { constVoid } from "effect/Function"
+import * as Predicate from "effect/Predicate"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
-import * as Scheduler from "effect/Scheduler"
-import * as Scope from "effect/Scope"
-import * as Fibers from "./Fibers.ts"
+import type * as Supervisor from "effect/Supervisor"
 import * as Probes from "./Probes.ts"
 
 /** The oldest version of Effect that this package supports. */
 export const oldest = "4.2.3"
 
-// Resolvers
+// Requests
 
-/**
- * Whether a context has the mark of a resolver, which is the default scheduler as an explicit service. Effect gives a
- * resolver's fiber its caller's scheduler as a service, even the default one, which a context usually leaves out. With
- * a scheduler of the user's, every fiber has that service, and a resolver cannot be told. A `ManagedRuntime` builds its
- * layers with the same mark, so the fibers and contexts that a layer keeps have it too.
- */
-export const hasResolverMark = (context: Context.Context<never>): boolean =>
-  Context.getOrUndefined(context, Scheduler.Scheduler) === Context.get(Context.empty(), Scheduler.Scheduler)
+/** The supervisor that hears of a fiber's waits. Effect chooses it when the fiber starts. */
+export const supervisorOf = (fiber: object): Supervisor.Supervisor | undefined => Reflect.get(fiber, "supervisor")
 
-const keysAfterMark = (context: Context.Context<never>): Set<unknown> => {
-  const keys = [...context.mapUnsafe.keys()]
-  return new Set(keys.slice(keys.indexOf(Scheduler.Scheduler.key) + 1))
+export const setSupervisor = (fiber: object, supervisor: Supervisor.Supervisor | undefined): void =>
+  void Reflect.set(fiber, "supervisor", supervisor)
+
+/** Whether a fiber is in the middle of a step, which may have started or resumed the current one. In doubt, it is. */
+export const isRunning = (fiber: object): boolean => Reflect.get(fiber, "_running") !== false
+
+const argumentOf = (effect: unknown): unknown =>
+  Predicate.hasProperty(effect, "~effect/Effect/args") ? effect["~effect/Effect/args"] : undefined
+
+/** The source of the function that an interruption of a waiting fiber would call, which tells what it waits for. */
+const cancellerOf = (fiber: object): string | undefined => {
+  const stack: unknown = Reflect.get(fiber, "_stack")
+  const cancel = argumentOf(argumentOf(Array.isArray(stack) ? stack.at(-1) : undefined))
+  return typeof cancel === "function" ? String(cancel) : undefined
 }
 
-/** Whether the mark of a resolver is followed by a scope, as in the context with which a `ManagedRuntime` builds layers. */
-export const hasScopeAfterMark = (context: Context.Context<never>): boolean =>
-  keysAfterMark(context).has(Scope.Scope.key)
+/** What {@link cancellerOf} gives for a request, provided that {@link setSupervisor} works too. */
+let ofRequests: string | undefined
 
-/**
- * Whether no service was added to a context after the `Scheduler` service that marks a resolver (`hasResolverMark`).
- * That is usual in a resolver. It is unusual for a `ManagedRuntime`, which adds the same service before the scope and
- * the services of its layers.
- */
-export const endsWithResolverMark = (context: Context.Context<never>): boolean => {
-  const later = keysAfterMark(context)
-  later.delete(References.CurrentLogAnnotations.key)
-  return !later.has(Scope.Scope.key) && [...Fibers.callerServices(context)].every(([key]) => !later.has(key))
-}
-
-/**
- * Removes the scheduler service by which a resolver is recognized. The scheduler is a reference, which is no
- * requirement of an effect, so the context keeps its type.
- */
-export const withoutResolverMark = <R>(context: Context.Context<R>): Context.Context<R> =>
-  hasResolverMark(context) ? (Context.omit(Scheduler.Scheduler)(context) as Context.Context<R>) : context
-
-const marksResolvers = Probes.once(() => {
-  const resolver = RequestResolver.make<Request.Request<boolean>>(([entry]) =>
-    Effect.withFiber((fiber) => Request.succeed(entry, hasResolverMark(fiber.context)))
+/** Whether a supervisor that is set hears of a request, and {@link awaitsRequest} works. */
+export const showsRequests: () => boolean = Probes.once(() => {
+  const resolver = RequestResolver.setDelayEffect(
+    RequestResolver.make<Request.Request<void>>(() => Effect.void),
+    Effect.never
   )
-  // Effect starts a batch in two ways: when its delay has ended, and when it is full. Neither waits here.
-  return [
-    RequestResolver.setDelayEffect(resolver, Effect.void),
-    RequestResolver.batchN(RequestResolver.setDelayEffect(resolver, Effect.never), 1)
-  ].every((resolver) => {
-    const exit = Effect.runFork(Effect.request(Request.of<Request.Request<boolean>>()(), resolver)).pollUnsafe()
-    return exit?._tag === "Success" && exit.value
-  })
+  let isHeard = false
+  const onBlock: Supervisor.Supervisor["onBlock"] = (_, blockedOn) => {
+    isHeard = blockedOn === undefined
+  }
+  const fiber = Effect.runFork(
+    Effect.withFiber((fiber) => {
+      setSupervisor(fiber, { onStart: constVoid, onEnd: constVoid, onUnblock: constVoid, onBlock })
+      return Effect.request(Request.of<Request.Request<void>>()(), resolver)
+    })
+  )
+  ofRequests = cancellerOf(fiber)
+  fiber.interruptUnsafe()
+  return isHeard && ofRequests !== undefined
 })
 
-/** Whether the fiber with this context runs a resolver. In doubt, the answer is yes. */
-export const mayBeResolver = (context: Context.Context<never>): boolean => !marksResolvers() || hasResolverMark(context)
+/** Whether a fiber waits in `Effect.request`. {@link showsRequests} must hold. */
+export const awaitsRequest = (fiber: object): boolean => cancellerOf(fiber) === ofRequests
 
 // Forks
 
@@ -220,10 +212,10 @@ const probeTransaction = async (): Promise<boolean> => {
 /** Runs all probes of Effect's undocumented behaviour, and calls `report` for each that fails. */
 export const check = async (report: (missing: Probes.Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
-  if (!marksResolvers()) {
+  if (!showsRequests()) {
     lacks(
-      "the Scheduler service in the context of a resolver",
-      "a read inside a load waits only briefly for another caller's load of its key, and then loads it again"
+      "the members supervisor and _stack of a fiber",
+      "a resolver without Resolver.forCallers gives its tags to all running loads, and has no hits while a tenant is served"
     )
   }
   if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")

@@ -30,6 +30,12 @@ export const attemptKey = "effect/Schedule/CurrentMetadata"
 /** The names of this package's own references. */
 const ownNames = new Set<string>()
 
+/** A reference of this package's own, which {@link callerServices} leaves out. */
+export const reference = <A>(name: string, initial: A): Context.Reference<A> => {
+  ownNames.add(name)
+  return Context.Reference<A>(name, { defaultValue: () => initial })
+}
+
 /**
  * Lists the services and references of a context that may identify a caller, each with its key. Those that say nothing
  * about the caller, such as spans, the scope and this package's own references, are left out.
@@ -92,8 +98,7 @@ export const inherited = <A>(
   initial: A,
   merge?: (values: ReadonlyArray<NonNullable<A>>) => A
 ): Local<A> => {
-  const ref = Context.Reference<A>(name, { defaultValue: () => initial })
-  ownNames.add(name)
+  const ref = reference(name, initial)
   let count = 0
   const keysIn = (context: Context.Context<never>) =>
     [...context.mapUnsafe.keys()].filter((key) => key.startsWith(`${name}#`))

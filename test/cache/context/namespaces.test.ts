@@ -62,7 +62,6 @@ describe("tenants that read one key at once get their own values", () => {
       }).pipe(Effect.provide(NearCache.layer({ capacity: 100, ttl: "1 hour", shareValues: true, consistent: false }))))
   }
 
-  // A resolver can be told only under the default scheduler, which the test clock replaces.
   it.live("by a resolver of the user's, which reads a store", () =>
     Effect.gen(function* () {
       const own = yield* names.bound

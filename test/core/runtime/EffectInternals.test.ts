@@ -7,14 +7,14 @@ import * as InternalsCheck from "../../../src/core/runtime/InternalsCheck.ts"
 import { sqlClient } from "../../support/privateMembers.ts"
 import { runChanged } from "../../support/renamed.ts"
 
-const mark = { "(batch.delayEffect, {": "(batch.delayEffect, undefined, {" }
+const stack = { "._stack": "._frames" }
 const waiters = { ".resumes": ".waiters" }
 const key = { "sql/CurrentTransactionService": "sql/Innermost" }
 
 describe.concurrent("no resolver hangs, and no rolled-back value is served", () => {
   it.each([
     ["with the installed Effect, which lacks nothing", {}, []],
-    ["if a resolver gets no scheduler", mark, [/Scheduler service in the context of a resolver, so a read/]],
+    ["without the stack of a fiber", stack, [/_stack of a fiber, so a resolver/]],
     ["without the resumes of a Deferred", waiters, [/resumes of a Deferred, so reads/]],
     ["if transactions have another key", key, [/CurrentTransactionService, so stores search/]]
   ])("%s", async (_, changes, warnings) => {

@@ -1,0 +1,155 @@
+/**
+ * Watches the fibers of loads and of tenants, by one `Supervisor`. Effect runs a resolver's batch with the context of
+ * its first caller, and tells nobody of the others. So this module marks each batch that a watched fiber begins, and
+ * knows which watched fibers have joined some batch.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Scheduler from "effect/Scheduler"
+import * as Supervisor from "effect/Supervisor"
+import { perProcess } from "../../core/model/perProcess.ts"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+
+export type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+export type Mark = Context.Reference<boolean>
+
+/** The marks of a batch, which all that it forks inherits. This one stays for good. */
+export const InBatch: Mark = Fibers.reference("effect-ghostdb/InBatch", false)
+
+/** The frame of the context is only that of the batch's first caller. */
+export const ForOtherLoads: Mark = Fibers.reference("effect-ghostdb/ForOtherLoads", false)
+
+/** The namespace of the context is only that of the batch's first caller. */
+export const ForOtherTenants: Mark = Fibers.reference("effect-ghostdb/ForOtherTenants", false)
+
+const marked = (context: Context.Context<never>) =>
+  [InBatch, ForOtherLoads, ForOtherTenants].reduce((context, mark) => Context.add(context, mark, true), context)
+
+const haveSameServices = ({ mapUnsafe: one }: Context.Context<never>, { mapUnsafe: other }: Context.Context<never>) =>
+  one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
+
+/** Whether a context names its scheduler. That of a batch always does, and any other seldom. */
+export const hasScheduler = (context: Context.Context<never>): boolean =>
+  Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined
+
+class Watcher implements Supervisor.Supervisor {
+  /** The fibers that are running, or ready to. */
+  readonly awake = new Set<AnyFiber>()
+  /** The fibers that wait for something without a name, as a request is. They are examined only when somebody asks. */
+  readonly #unexamined = new Set<AnyFiber>()
+  readonly #requesters = new Set<AnyFiber>()
+  #listed: ReadonlyArray<AnyFiber> | undefined = undefined
+  /** The step of each fiber in which it last made a request that its batch knows of, as it does of its first. */
+  readonly #announced = new WeakMap<AnyFiber, number>()
+  /** The context of a batch's fiber that has just been cut short. */
+  #interrupted: Context.Context<never> | undefined = undefined
+
+  /** The list stays the same object until it changes. */
+  requesters(): ReadonlyArray<AnyFiber> {
+    if (!EffectInternals.showsRequests()) return [...this.awake, ...this.#unexamined]
+    if (this.#unexamined.size > 0) {
+      for (const fiber of this.#unexamined) {
+        if (!EffectInternals.awaitsRequest(fiber)) continue
+        this.#requesters.add(fiber)
+        this.#listed = undefined
+      }
+      this.#unexamined.clear()
+    }
+    this.#listed ??= [...this.#requesters]
+    return this.#listed
+  }
+
+  /**
+   * A batch has no parent, and starts with a copy of its first caller's context, to which that caller's scheduler is
+   * added. When a later request fills it, its fiber is interrupted, and another starts with such a copy.
+   */
+  #beginsBatch({ context }: AnyFiber): boolean {
+    const starter = Fiber.getCurrent()
+    if (starter === undefined || starter.context === context || !hasScheduler(context)) return false
+    if (haveSameServices(context, Context.add(starter.context, Scheduler.Scheduler, starter.cache.scheduler))) {
+      this.announce(starter)
+      return true
+    }
+    return this.#interrupted !== undefined && haveSameServices(marked(context), this.#interrupted)
+  }
+
+  announce(fiber: AnyFiber): void {
+    this.#announced.set(fiber, fiber.currentOpCount)
+  }
+
+  onStart(fiber: AnyFiber, parent: AnyFiber | undefined): void {
+    if (parent === undefined && this.#beginsBatch(fiber)) fiber.setContext(marked(fiber.context))
+    this.#interrupted = undefined
+    this.awake.add(fiber)
+  }
+
+  onEnd(fiber: AnyFiber, exit: Exit.Exit<unknown, unknown>): void {
+    this.awake.delete(fiber)
+    if (exit._tag === "Failure" && fiber.getRef(InBatch)) this.#interrupted = fiber.context
+  }
+
+  onBlock(fiber: AnyFiber, blockedOn: object | undefined): void {
+    this.awake.delete(fiber)
+    const step = this.#announced.get(fiber)
+    if (step !== undefined) this.#announced.delete(fiber)
+    if (blockedOn === undefined && step !== fiber.currentOpCount) this.#unexamined.add(fiber)
+  }
+
+  onUnblock(fiber: AnyFiber): void {
+    if (!this.#unexamined.delete(fiber) && this.#requesters.delete(fiber)) this.#listed = undefined
+    this.awake.add(fiber)
+  }
+}
+
+const watcher = perProcess("Watched/1/watcher", () => new Watcher())
+
+const withWatcher = (supervisor: Supervisor.Supervisor | undefined): Supervisor.Supervisor =>
+  supervisor === undefined || supervisor === watcher ? watcher : Supervisor.combine(supervisor, watcher)
+
+export const isWatched = (fiber: AnyFiber): boolean => {
+  const supervisor = EffectInternals.supervisorOf(fiber)
+  return withWatcher(supervisor) === supervisor
+}
+
+/** Runs an effect, watches its fiber and its forks, and takes a mark of a batch from it. */
+export const run = <A, E, R>(effect: Effect.Effect<A, E, R>, cleared: Mark): Effect.Effect<A, E, R> =>
+  Effect.withFiber((fiber) => {
+    const ofForks = fiber.getRef(Supervisor.Supervisor)
+    const supervisor = withWatcher(ofForks)
+    // The mark is removed, not set to false, so that no context which a resolver provides to itself can cancel it. A
+    // reference is no requirement of an effect, so the context keeps its type.
+    const unmarked = fiber.getRef(cleared)
+      ? Effect.updateContext(effect, (context: Context.Context<R>) => Context.omit(cleared)(context) as typeof context)
+      : effect
+    const watched =
+      supervisor === ofForks ? unmarked : Effect.provideService(unmarked, Supervisor.Supervisor, supervisor)
+    if (isWatched(fiber)) return watched
+    const own = EffectInternals.supervisorOf(fiber)
+    EffectInternals.setSupervisor(fiber, withWatcher(own))
+    watcher.awake.add(fiber)
+    return Effect.onExit(watched, () => {
+      EffectInternals.setSupervisor(fiber, own)
+      watcher.awake.delete(fiber)
+      return Effect.void
+    })
+  })
+
+/** The watched fibers that wait for a batch which does not know of them. */
+export const requesters = (): ReadonlyArray<AnyFiber> => watcher.requesters()
+
+/** Says that the request which the current fiber is making goes to a resolver that knows its callers. */
+export const announceRequest = (): void => {
+  const fiber = Fiber.getCurrent()
+  if (fiber !== undefined) watcher.announce(fiber)
+}
+
+/** Whether any watched fiber is running or ready to. */
+export const isAnyAwake = (): boolean => watcher.awake.size > 0
+
+/** Whether the current fiber runs inside a step of a watched fiber that passes the test. */
+export const runsInside = (test: (fiber: AnyFiber) => boolean): boolean =>
+  watcher.awake.values().some((fiber) => EffectInternals.isRunning(fiber) && test(fiber))
