@@ -221,7 +221,7 @@ describe("under Effect 3's automatic version", () => {
     delete: sessions.delete("ann"),
     "an expired tag": GhostDB.expireTags(["session:ann"]),
     keepStale: sessions.expire("ann", { keepStale: true }),
-    "a put with another schema": sessionsOf(Struct({ ...fields, admin: Schema.optional(Text) })).put("ann", ann)
+    "a put with another schema": sessionsOf(Struct({ ...fields, admin: Text })).put("ann", { ...ann, admin: "no" })
   })) {
     on("sessions", `a session ends by ${how}`, () =>
       Effect.map(Effect.andThen(end, sessions.get("ann")), (found) => assert.deepStrictEqual(found, Option.none()))
@@ -240,12 +240,10 @@ describe("under Effect 3's automatic version", () => {
     )
   }
 
-  on("sessions", "a load gives what a new optional member lacks, and the old value stays beside it", () =>
+  on("sessions", "a schema with a new optional member reads it, also with a load", () =>
     Effect.gen(function* () {
       const wider = sessionsOf(Struct({ ...fields, email: Schema.optional(Text) }))
-      const load = (previous: Option.Option<unknown>) => Effect.succeed({ ...ann, email: previous._tag })
-      assert.deepStrictEqual(yield* wider.getOrElse("ann", load), { ...ann, email: "None" })
-      assert.include(JSON.stringify(yield* GhostDB.get("session:ann")), '"millis":3000')
+      assert.deepStrictEqual(yield* wider.getOrElse("ann", unread), ann)
     })
   )
 

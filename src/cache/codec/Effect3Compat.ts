@@ -88,12 +88,6 @@ const withUndefined = ({ propertySignatures }: SchemaAST.Objects): Rewrite | und
   return members.length === 0 ? undefined : (json) => (Predicate.isObject(json) ? { ...absent, ...json } : json)
 }
 
-/** Replaces an object that lacks one of the struct's members by `null`, which the struct refuses. */
-const onlyComplete =
-  ({ propertySignatures }: SchemaAST.Objects): Rewrite =>
-  (json) =>
-    Predicate.isObject(json) && propertySignatures.some(({ name }) => !Object.hasOwn(json, name)) ? null : json
-
 /** Adds a step to a node's encoding. Decoding takes the steps from the last to the first. */
 const withStep = (ast: SchemaAST.AST, at: number, rewrite: Rewrite | undefined): SchemaAST.AST => {
   if (rewrite === undefined) return ast
@@ -107,7 +101,6 @@ const withStep = (ast: SchemaAST.AST, at: number, rewrite: Rewrite | undefined):
   return changed<SchemaAST.AST>(ast, { encoding: [first, ...others] })
 }
 
-const converter = (rewriteOfStruct: (ast: SchemaAST.Objects) => Rewrite | undefined) => {
   const withParts = (ast: SchemaAST.AST): SchemaAST.AST => {
     switch (ast._tag) {
       case "Objects":
@@ -130,7 +123,7 @@ const converter = (rewriteOfStruct: (ast: SchemaAST.Objects) => Rewrite | undefi
   const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
     const encoding = ast.encoding && mapped(ast.encoding, (link) => changed(link, { to: convert(link.to) }))
     const converted = changed<SchemaAST.AST>(withParts(ast), { encoding })
-    if (ast._tag === "Objects") return withStep(converted, 0, rewriteOfStruct(ast))
+    if (ast._tag === "Objects") return withStep(converted, 0, withUndefined(ast))
     const link = ast.encoding?.[0]
     const rewrite = link && rewriteOf(ast, link)
     if (link === undefined || rewrite === undefined) return converted
@@ -138,16 +131,9 @@ const converter = (rewriteOfStruct: (ast: SchemaAST.Objects) => Rewrite | undefi
     const form = SchemaAST.toEncoded(link.to)
     return withStep(converted, 1, (json) => (accepts(form, json) ? json : rewrite(json)))
   })
-  return convert
-}
-
-const [toTolerant, toComplete] = [converter(withUndefined), converter(onlyComplete)]
 
 /** Lets a schema of JSON decode Effect 3's forms too. */
-export const tolerant = <S extends Schema.Top>(schema: S): S => Schema.make<S>(toTolerant(schema.ast))
-
-/** As {@link tolerant}, but each object must have all members of its struct, even the optional ones. */
-export const complete = <S extends Schema.Top>(schema: S): S => Schema.make<S>(toComplete(schema.ast))
+export const tolerant = <S extends Schema.Top>(schema: S): S => Schema.make<S>(convert(schema.ast))
 
 /** Whether Effect 3 may have given a part of a schema's values another form. */
-export const differs = ({ ast }: Schema.Top): boolean => toTolerant(ast) !== ast
+export const differs = ({ ast }: Schema.Top): boolean => convert(ast) !== ast

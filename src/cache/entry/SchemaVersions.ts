@@ -9,6 +9,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import type * as SchemaAST from "effect/SchemaAST"
 import type { Backend, Entry, KeyResult } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
@@ -19,8 +20,7 @@ import * as SchemaKey from "../codec/SchemaKey.ts"
 import type { Fill } from "../flight/Fill.ts"
 import type { Name } from "../stats/StoreStats.ts"
 import * as Warnings from "../Warnings.ts"
-import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.ts"
-import * as VersionsCompat from "./VersionsCompat.ts"
+import { exact, expiryOf, type Format, type Found, holdsWritten, isEnvelope, membersOf, nothing, type StoredEntry, versionsIn } from "./EntryFormat.ts"
 
 /**
  * At most this many other schema versions are kept beside a newly written one. Without a limit, a value that never
@@ -30,13 +30,9 @@ const mostOthers = 2
 
 /**
  * The entry format of a store with a schema version. Whatever else is stored under a key counts as a miss, unless
- * `otherwise` finds an entry in it. The members of `marks` are added to each entry.
+ * `otherwise` finds an entry in it.
  */
-const formatOf = (
-  version: () => string,
-  marks?: Readonly<Record<string, Json>>,
-  otherwise?: (json: Json) => ReturnType<Format["read"]> | undefined
-): Format => {
+const formatOf = (version: () => string, otherwise?: (json: Json) => StoredEntry | undefined): Format => {
   let name: string | undefined
   const { expiresAt, failure } = nothing
   return {
@@ -46,14 +42,25 @@ const formatOf = (
       name ??= version()
       const versions = versionsIn(json)
       if (Object.hasOwn(versions, name)) return exact.read(versions[name] ?? nothing)
-      return otherwise?.(json) ?? exact.read(nothing)
+      const other = otherwise?.(json)
+      return other === undefined ? exact.read(nothing) : Result.succeed(other)
     },
-    write: (entry) => ({
-      failure,
-      expiresAt,
-      versions: { [version()]: Object.assign(membersOf(exact.write(entry)), marks) }
-    })
+    write: (entry) => ({ failure, expiresAt, versions: { [version()]: exact.write(entry) } })
   }
+}
+
+/** An automatic version has 32 bits in base 36. One in 90,000 is shorter, as names that users choose often are. */
+const automaticName = /^[\da-z]{4,7}$/
+
+/**
+ * The value that was written under another automatic version, which its reader takes if it decodes without loss. A
+ * `put` leaves one version, so a key with several unmarked ones was loaded by a release that marked none.
+ */
+const writtenIn = (json: Json): StoredEntry | undefined => {
+  const [only, ...others] = entriesIn(json).filter(([, entry]) => holdsWritten(entry))
+  if (only === undefined || others.length > 0 || !automaticName.test(only[0])) return undefined
+  const entry = Result.getOrUndefined(exact.read(only[1]))
+  return entry && { ...entry, isOfOtherVersion: true }
 }
 
 /** The format of a store whose user has named its version. */
@@ -61,21 +68,25 @@ export const fixed = (name: string): Format => formatOf(() => name)
 
 /** The format of a store with `version: "auto"`. If it `onlyLoads`, none of its values lives only in the cache. */
 export const automatic = (ast: SchemaAST.AST, onlyLoads: boolean): Format =>
-  formatOf(() => SchemaKey.version(ast), VersionsCompat.marks, onlyLoads ? undefined : VersionsCompat.writtenValueIn)
+  formatOf(() => SchemaKey.version(ast), onlyLoads ? undefined : writtenIn)
+
+/** The entries under a key, each with its version. That of stores without a version gets the name "". */
+const entriesIn = (json: Json) => {
+  const { versions: _, ...unnamed } = membersOf(json)
+  return Object.entries<Json>({ ...versionsIn(json), "": unnamed }).filter(([, entry]) => isEnvelope(entry))
+}
 
 /**
- * The other schema versions in a stored entry that expire later than `after`, the most recently written first. The
- * entry of stores without a version gets the name "".
+ * The other schema versions in a stored entry that expire later than `after`: a written one first, since no load would
+ * bring it back, and then the most recently loaded.
  */
-const othersIn = (json: Json, version: string, after: number) => {
-  const { versions: _, ...unnamed } = membersOf(json)
-  return Object.entries<Json>({ ...versionsIn(json), "": unnamed })
-    .filter(([name, entry]) => name !== version && isEnvelope(entry))
+const othersIn = (json: Json, version: string, after: number) =>
+  entriesIn(json)
+    .filter(([name]) => name !== version)
     .map(([name, entry]) => ({ name, entry, end: expiryOf(entry), rank: Number(membersOf(entry).rank ?? 0) }))
     .filter(({ end }) => end > Math.max(after, nothing.expiresAt))
-    .sort((one, other) => one.rank - other.rank)
+    .sort((one, other) => Number(holdsWritten(other.entry)) - Number(holdsWritten(one.entry)) || one.rank - other.rank)
     .slice(0, mostOthers)
-}
 
 /** The entry of a loaded value, with what the lookup before the load has found under its key. */
 interface Write {
@@ -119,7 +130,7 @@ const besideOthers = Effect.fnUntraced(function* (
 /**
  * Stores loaded values through `fill`, and keeps the other schema versions under their keys if the store has a version.
  * A value that is too large together with the other versions is stored without them, which costs the processes that use
- * those versions a miss.
+ * those versions a miss, unless one of them was written.
  */
 export const store = (
   backend: Backend,
@@ -139,7 +150,10 @@ export const store = (
   if (isAlone) return Effect.flatMap(put(writes), reported)
   return Effect.flatMap(besideOthers(backend, version(), writes, staleFor), (merged) =>
     Effect.flatMap(put(merged), (answers) => {
-      const crowdedOut = writes.filter((write, at) => merged[at] !== write && isTooLarge(answers.get(write.key)))
+      const crowdedOut = writes.filter((write, at) => {
+        const whole = merged[at] ?? write
+        return whole !== write && isTooLarge(answers.get(write.key)) && !holdsWritten(whole.entry.value)
+      })
       if (crowdedOut.length === 0) return reported(answers)
       return Effect.flatMap(put(crowdedOut), (again) => reported(new Map([...answers, ...again])))
     })

@@ -49,7 +49,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     const { effect, entries, id } = this
     if (one?.previous === undefined) return Effect.suspend(() => applied(effect, id, Option.none()))
     const { isOfOtherVersion, json } = one.previous
-    const decoded = isOfOtherVersion === true ? entries.decodeStrictly(json, true) : entries.decode(json)
+    const decoded = isOfOtherVersion === true ? entries.decodeStrictly(json) : entries.decode(json)
     return Effect.flatMap(ValueCodec.orNone(decoded), (previous) => {
       let isRead = false
       const loaded = applied(effect, id, previous, () => {

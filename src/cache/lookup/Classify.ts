@@ -139,8 +139,7 @@ const ofValue = <A, E, R>(
 ): Meaning<A, E, R> => {
   const reloaded = needsReload ? entry : undefined
   if (entry.isOfOtherVersion === true) {
-    // A load can give what a new optional member lacks, and a `get` has nothing better.
-    const decoded = call.entries.decodeStrictly(entry.json, call.asked.way !== "get")
+    const decoded = call.entries.decodeStrictly(entry.json)
     return Effect.mapEager(ValueCodec.orNone(decoded), (value) =>
       Option.isSome(value) ? served(call, found, _tag, value.value, reloaded) : unusable(found, "version")
     )
