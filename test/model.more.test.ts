@@ -5,9 +5,10 @@ import { join } from "node:path"
 import { expect, it } from "vitest"
 import { firstCongestedSeed } from "./lab/model/generate/congestion.ts"
 import { firstConsistentSeed } from "./lab/model/generate/consistency.ts"
+import { firstDefaultSeed } from "./lab/model/generate/defaults.ts"
 import { firstReloadSeed } from "./lab/model/generate/reloads.ts"
 import { serverKinds } from "./lab/model/Program.ts"
-import { congestedSeeds, consistentSeeds, reloadSeeds, shortRun } from "./lab/model/shortRun.ts"
+import { congestedSeeds, consistentSeeds, defaultSeeds, reloadSeeds, shortRun } from "./lab/model/shortRun.ts"
 import { isInstalled } from "./redis/programs.ts"
 import { expectNoFinding, model, quickSeeds, replay, timeout } from "./support/model.ts"
 
@@ -26,7 +27,8 @@ for (const [at, { name, seeds, servers }] of shortRun.entries()) {
 it.skipIf(!isInstalled).each([
   ["consistent near caches", firstConsistentSeed, consistentSeeds],
   ["limited reloads, replacing failures and retried writes", firstReloadSeed, reloadSeeds],
-  ["congestion", firstCongestedSeed, congestedSeeds]
+  ["congestion", firstCongestedSeed, congestedSeeds],
+  ["default options and written values", firstDefaultSeed, defaultSeeds]
 ])("the programs with %s break no rule", { timeout }, (_, first, seeds) =>
   expectNoFinding(serverKinds.join(), first, first + seeds - 1)
 )

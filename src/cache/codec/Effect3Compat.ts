@@ -101,36 +101,36 @@ const withStep = (ast: SchemaAST.AST, at: number, rewrite: Rewrite | undefined):
   return changed<SchemaAST.AST>(ast, { encoding: [first, ...others] })
 }
 
-  const withParts = (ast: SchemaAST.AST): SchemaAST.AST => {
-    switch (ast._tag) {
-      case "Objects":
-        return changed(ast, {
-          propertySignatures: mapped(ast.propertySignatures, (one) => changed(one, { type: convert(one.type) })),
-          indexSignatures: mapped(ast.indexSignatures, (all) => changed(all, { type: convert(all.type) }))
-        })
-      case "Arrays":
-        return changed(ast, { elements: mapped(ast.elements, convert), rest: mapped(ast.rest, convert) })
-      case "Union":
-        return changed(ast, { types: mapped(ast.types, convert) })
-      case "Suspend":
-        return changed(ast, { thunk: () => convert(ast.thunk()) })
-      default:
-        return AsJson.withUndefined(ast)
-    }
+const withParts = (ast: SchemaAST.AST): SchemaAST.AST => {
+  switch (ast._tag) {
+    case "Objects":
+      return changed(ast, {
+        propertySignatures: mapped(ast.propertySignatures, (one) => changed(one, { type: convert(one.type) })),
+        indexSignatures: mapped(ast.indexSignatures, (all) => changed(all, { type: convert(all.type) }))
+      })
+    case "Arrays":
+      return changed(ast, { elements: mapped(ast.elements, convert), rest: mapped(ast.rest, convert) })
+    case "Union":
+      return changed(ast, { types: mapped(ast.types, convert) })
+    case "Suspend":
+      return changed(ast, { thunk: () => convert(ast.thunk()) })
+    default:
+      return AsJson.withUndefined(ast)
   }
+}
 
-  // A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
-  const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
-    const encoding = ast.encoding && mapped(ast.encoding, (link) => changed(link, { to: convert(link.to) }))
-    const converted = changed<SchemaAST.AST>(withParts(ast), { encoding })
-    if (ast._tag === "Objects") return withStep(converted, 0, withUndefined(ast))
-    const link = ast.encoding?.[0]
-    const rewrite = link && rewriteOf(ast, link)
-    if (link === undefined || rewrite === undefined) return converted
-    // JSON that the link takes as it is has today's form, or one that the user has chosen.
-    const form = SchemaAST.toEncoded(link.to)
-    return withStep(converted, 1, (json) => (accepts(form, json) ? json : rewrite(json)))
-  })
+// A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
+const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
+  const encoding = ast.encoding && mapped(ast.encoding, (link) => changed(link, { to: convert(link.to) }))
+  const converted = changed<SchemaAST.AST>(withParts(ast), { encoding })
+  if (ast._tag === "Objects") return withStep(converted, 0, withUndefined(ast))
+  const link = ast.encoding?.[0]
+  const rewrite = link && rewriteOf(ast, link)
+  if (link === undefined || rewrite === undefined) return converted
+  // JSON that the link takes as it is has today's form, or one that the user has chosen.
+  const form = SchemaAST.toEncoded(link.to)
+  return withStep(converted, 1, (json) => (accepts(form, json) ? json : rewrite(json)))
+})
 
 /** Lets a schema of JSON decode Effect 3's forms too. */
 export const tolerant = <S extends Schema.Top>(schema: S): S => Schema.make<S>(convert(schema.ast))

@@ -20,7 +20,18 @@ import * as SchemaKey from "../codec/SchemaKey.ts"
 import type { Fill } from "../flight/Fill.ts"
 import type { Name } from "../stats/StoreStats.ts"
 import * as Warnings from "../Warnings.ts"
-import { exact, expiryOf, type Format, type Found, holdsWritten, isEnvelope, membersOf, nothing, type StoredEntry, versionsIn } from "./EntryFormat.ts"
+import {
+  exact,
+  expiryOf,
+  type Format,
+  type Found,
+  holdsWritten,
+  isEnvelope,
+  membersOf,
+  nothing,
+  type StoredEntry,
+  versionsIn
+} from "./EntryFormat.ts"
 
 /**
  * At most this many other schema versions are kept beside a newly written one. Without a limit, a value that never

@@ -84,9 +84,9 @@ describe("tenants that read one key at once get their own values", () => {
 
 describe("an invalidation ends the entries of a, b, no namespace and a common store as follows", () => {
   const cases: Record<string, readonly [Effect.Effect<unknown, unknown, GhostDB>, string]> = {
-    "delete in a": [inA(names.delete("1")), "new old old old"],
-    "delete in a, inside a transaction": [Transactions.around(inA(names.delete("1"))), "new old old old"],
-    "delete in b, inside a": [inA(GhostDB.withNamespace(names.delete("1"), "b")), "old new old old"],
+    "delete in a": [inA(names.delete("1")), "new old new old"],
+    "delete in a, inside a transaction": [Transactions.around(inA(names.delete("1"))), "new old new old"],
+    "delete in b, inside a": [inA(GhostDB.withNamespace(names.delete("1"), "b")), "old new new old"],
     "a plain delete in a": [inA(GhostDB.delete("name:1")), "new old new old"],
     "delete of the common store in a": [inA(plans.delete("1")), "old old old new"],
     "clear in a": [inA(names.clear), "new old old old"],

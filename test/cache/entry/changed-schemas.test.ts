@@ -50,6 +50,7 @@ test("add does not take the key of a written value, but that of a loaded one", f
 
 test("the loads of other schemas do not crowd out a written value", function* () {
   yield* before.put("a", ann)
-  for (const name of ["a", "b", "c", "d"]) yield* storeOf({ [name]: user }).getOrElse("a", Effect.succeed({ [name]: "" }))
+  for (const name of ["a", "b", "c", "d"])
+    yield* storeOf({ [name]: user }).getOrElse("a", Effect.succeed({ [name]: "" }))
   assert.deepStrictEqual(yield* after.get("a"), Option.some(ann))
 })

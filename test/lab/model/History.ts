@@ -42,6 +42,8 @@ export interface Value {
   readonly kind: "value" | "failure" | "absence"
   /** The read whose load it comes from. A `put`, an `add` and a `refresh` have none. */
   readonly read: Read | undefined
+  /** Whether a `put` or an `add` has given it, so that it may have no other source. */
+  readonly isWritten?: true
   /** When the call began, when the source was asked, and when the value was there or its write had answered. */
   readonly askedAt: number
   madeAt: number
@@ -143,6 +145,8 @@ export interface Change extends Target {
   isConfirmed?: boolean
   /** Whether it is the second removal after a write that has failed (R22). */
   readonly isSecond?: boolean
+  /** Whether it is an `add`, which reaches no entry but its own. */
+  isAdd?: boolean
   /** Whether it is an `add` that has answered that it stores nothing. */
   isRefused?: boolean
 }

@@ -160,8 +160,8 @@ export interface Read {
   readonly dependsOn?: string
   /** A read inside a load enters this namespace, as a report over several tenants does. */
   readonly namespace?: Namespace
-  /** A read inside a load runs in the body of a resolver that other loads ask too. */
-  readonly isInResolver?: true
+  /** A read inside a load runs in the body of a resolver that other loads ask too. A plain one lacks `forCallers`. */
+  readonly isInResolver?: true | "plain"
   /** What its load reads. */
   readonly inner?: ReadonlyArray<Read | Transaction>
 }

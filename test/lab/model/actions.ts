@@ -77,7 +77,7 @@ const produce = (
   scene: Scene,
   action: Read | Write,
   key: number,
-  made: Pick<H.Value, "askedAt" | "kind" | "read">,
+  made: Pick<H.Value, "askedAt" | "isWritten" | "kind" | "read">,
   tags: ReadonlyArray<string | undefined>
 ): readonly [H.Value, Thing] => {
   const { by, history } = scene
@@ -342,7 +342,7 @@ const write = (scene: Scene, action: Write): Act => {
   const keepsStale = action.do === "expire" && action.keepStale === true && entries[0]!.options.expiry === "exact"
   const askedAt = scene.moment()
   const made = /^(put|add)/.test(action.do)
-    ? keys.map((key) => produce(scene, action, key, { askedAt, kind: "value", read: undefined }, []))
+    ? keys.map((key) => produce(scene, action, key, { askedAt, isWritten: true, kind: "value", read: undefined }, []))
     : []
   const name = `${action.do} ${entries.map(({ name }, at) => `${name}${made[at] ? ` #${made[at][0].id}` : ""}`).join(", ")}${keepsStale ? " (keepStale)" : ""}`
   const isInTransaction = isPostponed(scene, entries[0]!)
@@ -358,6 +358,7 @@ const write = (scene: Scene, action: Write): Act => {
   )
   for (const [at, [value]] of made.entries()) {
     changes[at]!.value = value
+    changes[at]!.isAdd = action.do.startsWith("add") && !isInTransaction
     // Until a write has answered, it may come after any other.
     value.madeAt = Infinity
   }

@@ -1,4 +1,4 @@
-/** Runs the reads of several loads in the body of one resolver, which has `Resolver.forCallers`. */
+/** Runs the reads of several loads in the body of one resolver. */
 
 import { Effect, Latch, Request } from "effect"
 import * as Requests from "../../support/Requests.ts"
@@ -18,8 +18,9 @@ const runAll = (batch: ReadonlyArray<Run>) =>
     discard: true
   })
 
-const make = ({ GhostDB, Resolver }: Code) => {
-  const resolver = Resolver.forCallers(Requests.makeBatched(runAll))
+const make = ({ GhostDB, Resolver }: Code, isPlain: boolean) => {
+  const plain = Requests.makeBatched(runAll)
+  const resolver = isPlain ? plain : Resolver.forCallers(plain)
   const gathered = Latch.makeUnsafe()
   return (act: Act): Act =>
     Effect.gen(function* () {
@@ -36,7 +37,7 @@ const resolvers = new WeakMap<Caller, Map<string, (act: Act) => Act>>()
 export const inSharedResolver = ({ by, code, loading }: Scene, read: Read, act: Act): Act => {
   if (!read.isInResolver || loading === undefined) return act
   const [own, name] = [resolvers.get(by) ?? new Map<string, (act: Act) => Act>(), JSON.stringify(read)]
-  const ask = own.get(name) ?? make(code)
+  const ask = own.get(name) ?? make(code, read.isInResolver === "plain")
   resolvers.set(by, own.set(name, ask))
   return ask(act)
 }

@@ -13,6 +13,9 @@ export const reloadSeeds = 30
 /** So do so many of the seeds of which one in three has a congestion. */
 export const congestedSeeds = 15
 
+/** So do so many of the seeds with default options and written values. */
+export const defaultSeeds = 20
+
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
 export const outboxSeeds = 16
 

@@ -3,6 +3,7 @@ import * as Random from "../../simulation/Random.ts"
 import { isInProcess, type Program } from "../Program.ts"
 import { firstCongestedSeed, withCongestion } from "./congestion.ts"
 import { firstConsistentSeed, withConsistentClients, withRequests } from "./consistency.ts"
+import { firstDefaultSeed, withDefaultOptions, withWrittenValues } from "./defaults.ts"
 import { withGuesses } from "./guesses.ts"
 import { mixed } from "./mixed.ts"
 import { withNamespaces } from "./namespaces.ts"
@@ -34,15 +35,18 @@ const withOperator = (program: Program): Program => ({
 export const generate = (seed: number, choices: Choices): Program => {
   const random = Random.make(seed, "model")
   const draw = { mixed, races }[choices.kind ?? (seed % 4 === 0 ? "mixed" : "races")]
-  const hasReloads = seed >= firstReloadSeed && random.chance(0.7)
-  const usual = settingOf(random, choices)
+  const hasReloads = seed >= firstReloadSeed && seed < firstDefaultSeed && random.chance(0.7)
+  const any = settingOf(random, choices)
+  const hasDefaults = seed >= firstDefaultSeed
+  const usual = hasDefaults ? withDefaultOptions(any) : any
   const setting = hasReloads ? withReloadOptions(random, usual) : usual
   const isConsistent = seed >= firstConsistentSeed && random.chance(0.7)
   const first = { seed, ...draw(random, isConsistent ? withConsistentClients(random, setting) : setting) }
   const paged = hasReloads ? withStalePage(random, first) : first
   const drawn = seed >= firstReloadSeed && random.chance(0.5) ? withRetriedWrite(random, paged) : paged
-  const program = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
+  const whole = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
+  const program = hasDefaults ? withWrittenValues(random, whole) : whole
   if (isInProcess(program.server)) return inOneProcess(program)
-  if (seed % 3 === 1 && seed >= firstCongestedSeed) return withCongestion(random, program)
+  if (seed % 3 === 1 && seed >= firstCongestedSeed && !hasDefaults) return withCongestion(random, program)
   return seed % 3 === 0 ? withOperator(program) : program
 }

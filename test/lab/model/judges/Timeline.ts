@@ -32,6 +32,19 @@ export const isPrivate = (value: Value, ofGot: "every" | "some"): boolean =>
         entry.owner !== undefined && (!hasOwnNamespace || entry.owner === value.read?.namespace)
   )
 
+/**
+ * R17: whether a change is a tenant's write of a key whose entry outside any namespace is this one. It ends what was
+ * loaded there, and nothing that was written.
+ */
+export const crossesTo = ({ entry: own, isAdd }: Change, entry: Entry): boolean =>
+  own?.owner !== undefined &&
+  own.owner !== "common" &&
+  isAdd !== true &&
+  entry.owner === undefined &&
+  own.tenant === entry.tenant &&
+  own.store === entry.store &&
+  own.key === entry.key
+
 /** Whether a change names this entry, or one of these tags. */
 export const names = (change: Change, { entry, tags }: Pick<Value, "entry" | "tags">): boolean => {
   // R17: a tag ends the entries of its caller's namespace and the common ones. Outside any namespace, it ends all.

@@ -3,7 +3,7 @@ import type { Read, Report, Value } from "../History.ts"
 import { freshUntil, threats } from "./Contents.ts"
 import { type Finding, shown } from "./Finding.ts"
 import { dueFor, ends } from "./oldValues.ts"
-import type { Timeline } from "./Timeline.ts"
+import { crossesTo, type Timeline } from "./Timeline.ts"
 
 /** Entries record whole milliseconds. */
 const rounding = 2
@@ -62,6 +62,8 @@ const isReasonTrue = (time: Timeline, read: Read, _: Value, { outcome, reason }:
       return earlier.length > 0 && (time.history.changes.length > 0 || program.troubles.length > 0)
     case "version":
     case "negative":
+      // R17: a tenant's write leaves a placeholder outside any namespace.
+      if (time.history.changes.some((change) => change.began < ended && crossesTo(change, entry))) return true
       return earlier.some(mayHold) || program.troubles.some(({ is }) => is === "foreign text")
     case "undecodable":
       return program.troubles.some(({ is }) => is === "foreign text")

@@ -160,8 +160,12 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
 /** Why a read should have done without its load, or without its miss. */
 const waste = (time: Timeline, read: Read, load: Value | undefined): Objection => {
   const until = load?.madeAt ?? read.ended
-  if (excuseForMiss(time, read, until) === undefined)
+  if (excuseForMiss(time, read, until) === undefined) {
+    const contents = contentsFor(time, read, until)
+    if (typeof contents !== "string" && contents.every(({ value }) => value.isWritten))
+      return ["R9, a written value that is lost", `#${contents[0]?.value.id} was written`]
     return [`R9, a ${load === undefined ? "miss" : "load"} of a stored value`, "a value was stored"]
+  }
   if (load === undefined) return undefined
   if (read.way === "resolve") return unsharedRequest(time, read, load)
   const seconds = time.history.values.map((other) => secondLoad(time, read, load, other))

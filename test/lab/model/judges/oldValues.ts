@@ -2,7 +2,7 @@
 import type { Caller, Change, Read, Value } from "../History.ts"
 import { tagOfStore } from "../Program.ts"
 import { type Finding, shown } from "./Finding.ts"
-import { isPrivate, latenessOf, names, type Timeline } from "./Timeline.ts"
+import { crossesTo, isPrivate, latenessOf, names, type Timeline } from "./Timeline.ts"
 
 /** The version that an `expireTags` writes lasts at least so long (V10). */
 const versionLife = 600_000
@@ -60,6 +60,24 @@ const isWrittenAfter = (time: Timeline, change: Change, from: number) =>
 export const isOrderly = (time: Timeline, change: Change, observer: Caller): boolean =>
   holdsFrom(time, change, observer) === change.ended && rollbacksOf(time, change).length === 0
 
+/**
+ * R17: whether a tenant's write surely ends a value outside any namespace. Plain JSON counts as written, and so does
+ * what the previous release has loaded. V8: a written value under the key keeps the others, and nothing hides it
+ * after an outage or an interruption.
+ */
+const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
+  const { by, entry, isWritten } = value
+  if (isWritten || change.by === undefined || !crossesTo(change, entry) || entry.options.expiry === undefined)
+    return false
+  const { program, values } = time.history
+  return (
+    change.isDone &&
+    !program.clients.some(({ isReleased }) => isReleased) &&
+    !values.some((one) => one.entry === entry && one.isWritten && one.askedAt < change.ended) &&
+    [by, change.by].every((one) => time.isCalm(one, {}, value.askedAt, Infinity))
+  )
+}
+
 /** Whether a change ends a value. */
 export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   if (change.value === value) return false
@@ -73,7 +91,7 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
       got.every(({ kind }) => kind === "absence") && ended < change.began && names(change, { entry, tags })
     if (reads.some(wasAsked)) return true
   }
-  if (!names(change, value)) return false
+  if (!names(change, value) && !endsOutside(time, change, value)) return false
 
   // R1: it ends what was read from the source before it began. V2: a write that has timed out may come later.
   const madeAt = value.read === undefined ? time.lastsUntil(by, value, value.askedAt, value.madeAt) : value.madeAt

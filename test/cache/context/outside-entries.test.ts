@@ -1,0 +1,79 @@
+/** A tenant's writes to a key that also has an entry outside any namespace. */
+import { assert, describe, it } from "@effect/vitest"
+import { Deferred, Effect, Fiber, Option, Schema, type Scope } from "effect"
+import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
+
+const options = { ttl: "1 hour", staleFor: "1 hour" } as const
+const sessions = GhostDB.store("session", Schema.String, options)
+const load = (row: string) => sessions.getOrElse("a", Effect.succeed(row))
+
+const test = (name: string, body: () => Effect.gen.Return<void, unknown, GhostDB | TestCluster | Scope.Scope>) =>
+  it.effect(name, () => Effect.provide(Effect.scoped(Effect.gen(body)), TestCluster.layer()))
+
+/** Runs a write for a tenant, in a process that has not used the store outside namespaces. */
+const byTenant = Effect.fnUntraced(function* (write: Effect.Effect<unknown, unknown, GhostDB>) {
+  const client = yield* (yield* TestCluster).client()
+  yield* write.pipe(GhostDB.withNamespace("acme"), Effect.provideService(GhostDB, client))
+})
+
+const writes: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
+  delete: sessions.delete("a"),
+  deleteMany: sessions.deleteMany(["b", "a"]),
+  expire: sessions.expire("a"),
+  keepStale: Effect.andThen(load("own"), sessions.expire("a", { keepStale: true })),
+  invalidating: sessions.invalidating("a")(Effect.void),
+  "invalidating in a transaction": Transactions.around(sessions.invalidatingMany(["a"])(Effect.void)),
+  put: sessions.put("a", "own"),
+  putMany: sessions.putMany([["a", "own"]]),
+  refresh: sessions.refresh("a", Effect.succeed("own"))
+}
+
+describe.each(Object.entries(writes))("a tenant's %s", (_, write) => {
+  test("ends the loaded entry, each time", function* () {
+    for (const row of ["first", "second"]) {
+      assert.strictEqual(yield* load(row), row)
+      yield* byTenant(write)
+      assert.deepStrictEqual(yield* sessions.get("a"), Option.none())
+    }
+  })
+
+  test("keeps a running load from storing, each time", function* () {
+    for (const row of ["first", "second"]) {
+      const [hasRead, hasWritten] = [yield* Deferred.make<void>(), yield* Deferred.make<void>()]
+      const slow = Effect.andThen(Deferred.succeed(hasRead, undefined), Effect.as(Deferred.await(hasWritten), row))
+      const reader = yield* Effect.forkChild(sessions.getOrElse("a", slow))
+      yield* Effect.all([Deferred.await(hasRead), byTenant(write), Deferred.succeed(hasWritten, undefined)])
+      yield* Fiber.join(reader)
+      assert.deepStrictEqual(yield* sessions.get("a"), Option.none())
+    }
+  })
+
+  test("leaves a written entry, and lets add take a free key", function* () {
+    yield* byTenant(write)
+    assert.strictEqual(yield* sessions.add("a", "cart"), "STORED")
+    yield* byTenant(write)
+    assert.deepStrictEqual(yield* sessions.get("a"), Option.some("cart"))
+  })
+})
+
+test("a tenant's invalidation ends the result of a cached function, also as plain JSON", function* () {
+  let row = "old"
+  const schemas = { args: Schema.Tuple([Schema.String]), schema: Schema.String }
+  const find = (_: string) => Effect.sync(() => row)
+  const all = [
+    GhostDB.memoize("memoized", find, { ...schemas, ...options }),
+    GhostDB.cachedFunction(find, { ...schemas, prefix: "plain:" })
+  ]
+  for (const cached of all) yield* cached("a")
+  row = "new"
+  for (const cached of all) {
+    yield* byTenant(cached.delete("a"))
+    assert.strictEqual(yield* cached("a"), "new")
+  }
+})
+
+test("the plain JSON of forSchema counts as written", function* () {
+  const shared = GhostDB.forSchema(Schema.String, { prefix: "shared:" })
+  yield* Effect.andThen(shared.put("a", "cart"), byTenant(shared.delete("a")))
+  assert.deepStrictEqual(yield* shared.get("a"), Option.some("cart"))
+})
