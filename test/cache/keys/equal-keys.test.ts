@@ -197,7 +197,7 @@ describe("a secret", () => {
       // NaN cannot be stored, and the warning names the key.
       const log = recorder()
       yield* Effect.provide(f(Redacted.make("hunter2")), log.layer)
-      expect(JSON.stringify(log.lines)).toContain("f:{sha256:")
+      expect(JSON.stringify(log.lines)).toContain("the key sha256:")
       expect(JSON.stringify(log.lines)).not.toContain("hunter2")
     }).pipe(Effect.provide(GhostDBTest))
   )
