@@ -68,69 +68,84 @@ const quiet = Effect.provide(recorder().layer)
 
 // The test's clock stands still unless a test moves it, so each channel is younger than a second.
 describe.skipIf(!isInstalled)("a near cache's channel", () => {
+  it.effect("follows commands whose connection alone is closed", () =>
+    Effect.gen(function* () {
+      const { address, blue, green, options } = yield* twoServers()
+      const [onBlue, onGreen, reader] = [yield* writerOn(blue), yield* writerOn(green), yield* readerOn(options)]
+      yield* Effect.all([onBlue(prices.put("tea", 1)), onGreen(prices.put("tea", 2)), reader.holds(1)])
+      yield* reader.holdsLocal
+      address.to = green
+      yield* Effect.andThen(kill(blue, "normal"), reader.holds(2))
+      const before = yield* reader.holdsLocal
+      yield* onGreen(Effect.all([prices.put("tea", 3), write(1)]))
+      expect([yield* reader.read, yield* reader.readLocal]).toEqual([3, before + 1])
+      expect(yield* channelsOn(blue)).toEqual([])
+    }).pipe(quiet)
+  )
+
+  it.effect("follows commands that a demoted master has refused", () =>
+    Effect.gen(function* () {
+      const { address, blue, green, options } = yield* twoServers()
+      const [onGreen, reader] = [yield* writerOn(green), yield* readerOn(options)]
+      yield* Effect.all([reader.run(prices.put("tea", 1)), reader.holds(1)])
+      address.to = green
+      yield* Effect.all([call(blue, "replicaof", "127.0.0.1", green.port), inSync(blue)])
+      yield* Effect.all([reader.run(prices.put("tea", 2)), reader.holds(2)])
+      expect([(yield* channelsOn(blue)).length, (yield* channelsOn(green)).length]).toEqual([0, 1])
+      const before = yield* reader.holdsLocal
+      yield* onGreen(Effect.all([prices.put("tea", 3), write(1)]))
+      expect([yield* reader.read, yield* reader.readLocal]).toEqual([3, before + 1])
+    }).pipe(quiet)
+  )
+
+  it.effect("confirms nothing while the commands have no connection", () =>
+    Effect.gen(function* () {
+      const { address, blue, options } = yield* twoServers()
+      const reader = yield* readerOn(options)
+      yield* Effect.all([reader.run(prices.put("tea", 1)), reader.holds(1), reader.holdsLocal])
+      const full = yield* Effect.flatMap(freePort, (port) => start(port, "--maxclients", "1"))
+      address.to = full
+      yield* Effect.all([kill(blue, "normal"), untilReply(full, ["info", "stats"], /rejected_connections:[1-9]/)])
+      const before = yield* reader.hits
+      const reads = [yield* Effect.forkChild(reader.read), yield* Effect.forkChild(reader.readLocal)]
+      // The test's own round trips to the old server outlast a confirmation.
+      yield* Effect.replicateEffect(call(blue, "ping"), 20)
+      expect(yield* reader.hits).toBe(before)
+      address.to = blue
+      yield* Effect.forEach(reads, Fiber.join)
+      yield* reader.holds(1)
+    }).pipe(quiet)
+  )
+
+  // Without `INFO`, only a near cache that is not consistent serves from memory.
   for (const [name, rights] of Object.entries(users)) {
-    it.effect(`follows commands whose connection alone is closed, for ${name}`, () =>
+    it.effect(`follows the commands if its near cache is not consistent, for ${name}`, () =>
       Effect.gen(function* () {
         const { address, blue, green, options } = yield* twoServers(rights)
-        const [onBlue, onGreen, reader] = [yield* writerOn(blue), yield* writerOn(green), yield* readerOn(options)]
+        const [onBlue, onGreen] = [yield* writerOn(blue), yield* writerOn(green)]
+        const reader = yield* readerOn(options, { invalidations: Redis.invalidations(options) })
         yield* Effect.all([onBlue(prices.put("tea", 1)), onGreen(prices.put("tea", 2)), reader.holds(1)])
-        yield* reader.holdsLocal
         address.to = green
-        yield* Effect.andThen(kill(blue, "normal"), reader.holds(2))
-        const before = yield* reader.holdsLocal
-        yield* onGreen(Effect.all([prices.put("tea", 3), write(1)]))
-        expect([yield* reader.read, yield* reader.readLocal]).toEqual([3, before + 1])
+        yield* Effect.all([kill(blue, "normal"), reader.holds(2)])
         expect(yield* channelsOn(blue)).toEqual([])
+        yield* Effect.all([onGreen(prices.put("tea", 3)), reader.holds(3)])
       }).pipe(quiet)
     )
 
-    it.effect(`follows commands that a demoted master has refused, for ${name}`, () =>
+    it.effect(`follows them from a demoted master too, for ${name}`, () =>
       Effect.gen(function* () {
         const { address, blue, green, options } = yield* twoServers(rights)
-        const [onGreen, reader] = [yield* writerOn(green), yield* readerOn(options)]
+        const onGreen = yield* writerOn(green)
+        const reader = yield* readerOn(options, { invalidations: Redis.invalidations(options) })
         yield* Effect.all([reader.run(prices.put("tea", 1)), reader.holds(1)])
         address.to = green
         yield* Effect.all([call(blue, "replicaof", "127.0.0.1", green.port), inSync(blue)])
         yield* Effect.all([reader.run(prices.put("tea", 2)), reader.holds(2)])
         expect([(yield* channelsOn(blue)).length, (yield* channelsOn(green)).length]).toEqual([0, 1])
-        const before = yield* reader.holdsLocal
-        yield* onGreen(Effect.all([prices.put("tea", 3), write(1)]))
-        expect([yield* reader.read, yield* reader.readLocal]).toEqual([3, before + 1])
-      }).pipe(quiet)
-    )
-
-    it.effect(`confirms nothing while the commands have no connection, for ${name}`, () =>
-      Effect.gen(function* () {
-        const { address, blue, options } = yield* twoServers(rights)
-        const reader = yield* readerOn(options)
-        yield* Effect.all([reader.run(prices.put("tea", 1)), reader.holds(1), reader.holdsLocal])
-        const full = yield* Effect.flatMap(freePort, (port) => start(port, "--maxclients", "1"))
-        address.to = full
-        yield* Effect.all([kill(blue, "normal"), untilReply(full, ["info", "stats"], /rejected_connections:[1-9]/)])
-        const before = yield* reader.hits
-        const reads = [yield* Effect.forkChild(reader.read), yield* Effect.forkChild(reader.readLocal)]
-        // The test's own round trips to the old server outlast a confirmation.
-        yield* Effect.replicateEffect(call(blue, "ping"), 20)
-        expect(yield* reader.hits).toBe(before)
-        address.to = blue
-        yield* Effect.forEach(reads, Fiber.join)
-        yield* reader.holds(1)
+        yield* Effect.all([onGreen(prices.put("tea", 3)), reader.holds(3)])
       }).pipe(quiet)
     )
   }
-
-  it.effect("follows the commands if its near cache is not consistent", () =>
-    Effect.gen(function* () {
-      const { address, blue, green, options } = yield* twoServers()
-      const [onBlue, onGreen] = [yield* writerOn(blue), yield* writerOn(green)]
-      const reader = yield* readerOn(options, { invalidations: Redis.invalidations(options) })
-      yield* Effect.all([onBlue(prices.put("tea", 1)), onGreen(prices.put("tea", 2)), reader.holds(1)])
-      address.to = green
-      yield* Effect.all([kill(blue, "normal"), reader.holds(2)])
-      expect(yield* channelsOn(blue)).toEqual([])
-      yield* Effect.all([onGreen(prices.put("tea", 3)), reader.holds(3)])
-    }).pipe(quiet)
-  )
 
   for (const consistent of [true, false]) {
     const kind = consistent ? "a consistent near cache" : "any other near cache"
