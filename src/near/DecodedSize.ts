@@ -1,19 +1,29 @@
 /** Estimates the memory of a decoded value, which can far exceed that of its JSON, as when a number becomes a `Date`. */
 
-/** Rough sizes on V8's heap, in bytes. An `opaque` object hides its data, as a `Date` or a `URL` does. */
-const sizes = { reference: 8, boxedNumber: 16, object: 24, closure: 64, opaque: 112 }
+/**
+ * Rough sizes on V8's heap, in bytes. An `opaque` object hides its data, as a `Date` or a `URL` does. A
+ * `slot` is a name's place in a hash table or a hidden class.
+ */
+const sizes = { reference: 8, boxedNumber: 16, string: 16, object: 24, slot: 48, closure: 64, opaque: 112 }
 
 /** A value counts at most this many times its JSON, since it may refer to much that it does not own, such as a service. */
 const mostGrowth = 64
 
-/** The bytes that a decoded value counts. `jsonBytes` are those of its entry. */
-export const of = (value: unknown, jsonBytes: number): number => {
+/** V8 keeps an object that gets more members than this, one by one, as a hash table. */
+const mostFastMembers = 19
+
+/**
+ * The bytes that a decoded value counts. `jsonBytes` are those of its entry. All values share the names that their schema
+ * has declared, but not others, such as the keys of a record.
+ */
+export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyKey) => true): number => {
+  const ownNames = new Set<PropertyKey>()
   const limit = mostGrowth * jsonBytes
   let bytes = 0
   const visited = new Set<object>()
   const add = (part: unknown) => {
     bytes += sizes.reference
-    if (typeof part === "string") bytes += part.length
+    if (typeof part === "string") bytes += sizes.string + part.length
     else if (typeof part === "bigint") bytes += sizes.object
     else if (typeof part === "function") bytes += sizes.closure
     else if (part instanceof Date) bytes += sizes.opaque
@@ -35,6 +45,9 @@ export const of = (value: unknown, jsonBytes: number): number => {
       const names = isPlain ? Object.keys(part) : Reflect.ownKeys(part)
       bytes += names.length === 0 && !isPlain ? sizes.opaque : sizes.object
       for (const name of names) {
+        const isNew = !isDeclared(name) && ownNames.size < ownNames.add(name).size
+        if (isNew) bytes += sizes.string + sizes.reference + String(name).length
+        if (isNew || names.length > mostFastMembers) bytes += sizes.slot
         // A descriptor gives the value without running a getter.
         const member: unknown = Object.getOwnPropertyDescriptor(part, name)?.value
         if (typeof member === "number" && member !== (member | 0)) bytes += sizes.boxedNumber

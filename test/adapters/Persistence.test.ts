@@ -270,7 +270,8 @@ describe("BackingPersistence", () => {
           space.entry("a"),
           `{"generation": ${generation}, "value": {"__proto__": {"admin": true}, "b": 1}, "expiresAt": null}`
         )
-        expect(yield* store.get("a")).toEqual({ b: 1 })
+        const read = yield* store.get("a")
+        expect([Object.keys(Object(read)), Object.getPrototypeOf(read)]).toEqual([["__proto__", "b"], Object.prototype])
         const deep = `${"[".repeat(2000)}${"]".repeat(2000)}`
         yield* nodes.write(space.entry("a"), `{"generation": ${generation}, "value": ${deep}, "expiresAt": null}`)
         expect(yield* store.get("a")).toEqual(undefined)

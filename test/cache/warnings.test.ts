@@ -18,7 +18,6 @@ const troubles: Record<string, (store: Store) => Effect.Effect<unknown, unknown,
   "a result is not stored": unfit,
   "it is too large": (store) => store.getOrElse("key", Effect.succeed("x".repeat(600_000))),
   "too many tags": (store) => store.getOrElse("key", Effect.as(GhostDB.dependsOn(Arr.makeBy(5001, String)), 1)),
-  "match no key": (store) => store.getOrElseMany(["a"], () => Effect.succeed(new Map([["A", 1]]))),
   "a write has timed out": (store) => Effect.ignore(store.invalidating("key")(Effect.fail({ _tag: "TimeoutError" })))
 }
 

@@ -8,11 +8,12 @@ import { recorder } from "../support/recorder.ts"
 import { client, failureOf, isLive, scene } from "../support/scene.ts"
 
 describe("a put of 5 MiB", () => {
-  it.live("20 times: only NOT_STORED and a warning each time", () =>
+  it.live("20 times: NOT_STORED and a warning each time", () =>
     Effect.gen(function* () {
       const { context, hostile, keys, sound } = yield* scene()
       const log = recorder()
-      const before = [hostile, sound].map((node) => ({ ...node.bytes(), ...node.connections() }))
+      const bytesSent = () => [hostile, sound].flatMap((node) => Object.values(node.bytes())).reduce((a, b) => a + b)
+      const before = bytesSent()
       const value = "x".repeat(5 * 1024 * 1024)
       const results = yield* Effect.forEach(Arr.range(1, 20), (at) =>
         at % 2 === 0 ? GhostDB.put(`large-${at}`, value) : GhostDB.add(`large-${at}`, value)
@@ -26,10 +27,8 @@ describe("a put of 5 MiB", () => {
         assert.isAbove(Number(annotations.bytes), value.length)
         assert.isBelow(text.length, 200)
       }
-      assert.deepStrictEqual(
-        [hostile, sound].map((node) => ({ ...node.bytes(), ...node.connections() })),
-        before
-      )
+      // Only the removals of the old values are sent.
+      assert.isBelow(bytesSent() - before, 10_000)
       const topology = yield* Effect.provide(topologyNow, context)
       assert.strictEqual(topology.live.length, 2)
       assert.deepStrictEqual(yield* Effect.provide(GhostDB.get(keys[0]), context), Option.some(keys[0]))
@@ -43,7 +42,7 @@ describe("a put of 5 MiB", () => {
         yield* hostile.behave("answers HTTP 500")
         yield* failureOf(GhostDB.get(keys[0]))
         yield* failureOf(GhostDB.get(keys[0]))
-        yield* GhostDB.put(keys[0], "x".repeat(5 * 1024 * 1024))
+        yield* GhostDB.add(keys[0], "x".repeat(5 * 1024 * 1024))
         yield* GhostDB.get(keys[0])
         assert.isFalse(isLive(hostile)(yield* topologyNow))
       }).pipe(Effect.provide(context))

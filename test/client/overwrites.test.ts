@@ -77,23 +77,20 @@ describe.concurrent("a put on a published server", () => {
     })
   )
 
-  it.live("deletes nothing if it is too large to be sent, or has no JSON", () =>
+  it.live("deletes nothing if it has no JSON, and only deletes if it is too large to be sent", () =>
     Effect.gen(function* () {
       const { context, node, sent } = yield* published({ maxRequestBytes: 1000 })
       const large = "x".repeat(1000)
       yield* Effect.gen(function* () {
         yield* GhostDB.put("key", "small")
-        assert.strictEqual(yield* GhostDB.put("key", large), "NOT_STORED")
-        yield* GhostDB.putMany([
-          ["key", large],
-          ["other", large]
-        ])
         // @ts-expect-error reachable only from untyped code
         yield* Effect.exit(GhostDB.put("key", 1n))
         assert.deepStrictEqual(yield* GhostDB.get("key"), Option.some("small"))
+        assert.strictEqual(yield* GhostDB.put("key", large), "NOT_STORED")
+        yield* GhostDB.putMany([["other", large]])
       }).pipe(Effect.provide(context))
-      assert.deepStrictEqual(sent(), ["delete key", "put key", "get key"])
-      assert.strictEqual(node.values.size, 1)
+      assert.deepStrictEqual(sent(), ["delete key", "put key", "get key", "delete key", "delete other"])
+      assert.strictEqual(node.values.size, 0)
     })
   )
 
@@ -175,7 +172,7 @@ describe.concurrent("a put on a published server", () => {
           assert.strictEqual(yield* GhostDB.put("large", "x".repeat(5 * 1024 * 1024)), "NOT_STORED")
         }).pipe(Effect.provideService(GhostDB, db))
         assert.strictEqual(node.values.size, 51)
-        assert.strictEqual(node.requests.length, 102)
+        assert.strictEqual(node.requests.length, 103)
       })
     )
   }

@@ -7,6 +7,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import { History } from "../../src/pgcache/memory/History.ts"
 import * as Snapshot from "../../src/pgcache/memory/Snapshot.ts"
 import { isInstalled } from "../support/postgres.ts"
+import type { AnySchema } from "../support/schemas.ts"
 import { inLayer, ofUser } from "./queries.ts"
 import { isolated, run, serverLayer } from "./support.ts"
 
@@ -20,21 +21,32 @@ const Row = Schema.Struct({ id: Schema.Number, title: Schema.String })
 const rows = (count: number, letters: string) => (id: number) =>
   Effect.succeed(Array.from({ length: count }, (_, at) => ({ id: at, title: JSON.parse(`"${letters} ${id} ${at}"`) })))
 
-const shapes = {
-  "small values": rows(1, "a"),
-  lists: rows(40, "a title"),
-  "texts of two bytes a letter": rows(2, "ы".repeat(1000))
+const Counts = Schema.Record(Schema.String, Schema.Number)
+const counts = (size: number) => () =>
+  Effect.sync(() => Object.fromEntries(Array.from({ length: size }, (_, at) => [crypto.randomUUID(), at])))
+
+const shapes: Readonly<Record<string, readonly [AnySchema, (id: number) => Effect.Effect<unknown>]>> = {
+  "small values": [Schema.Array(Row), rows(1, "a")],
+  lists: [Schema.Array(Row), rows(40, "a title")],
+  "texts of two bytes a letter": [Schema.Array(Row), rows(2, "ы".repeat(1000))],
+  "excerpts of long texts": [Row, (id) => Effect.sync(() => ({ id, title: `${id} `.repeat(3000).slice(0, 1000) }))],
+  "small records": [Counts, counts(10)],
+  "large records": [Counts, counts(50)],
+  "lists of words": [
+    Schema.Array(Schema.String),
+    (id) => Effect.succeed(Array.from({ length: 100 }, (_, at) => `${id}w${at}`))
+  ]
 }
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("a layer's memory", (it) => {
     const maxBytes = 4_000_000
-    for (const [shape, load] of Object.entries(shapes)) {
+    for (const [shape, [schema, load]] of Object.entries(shapes)) {
       it.effect(`stays near maxBytes with ten times as many ${shape}`, () =>
         inLayer(
           () =>
             Effect.gen(function* () {
-              const query = PgCache.query("rows", load, { ...ofUser, schema: Schema.Array(Row) })
+              const query = PgCache.query("rows", load, { ...ofUser, schema })
               // Each group of reads shares one confirmation.
               const readFrom = (first: number) =>
                 PgCache.together(
@@ -59,7 +71,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       inLayer(
         () =>
           Effect.gen(function* () {
-            const query = PgCache.query("rows", shapes.lists, { ...ofUser, schema: Schema.Array(Row) })
+            const query = PgCache.query("rows", rows(40, "a title"), { ...ofUser, schema: Schema.Array(Row) })
             const { bytes } = yield* Effect.andThen(query(1), PgCache.stats)
             for (let first = 100; first < 2000; first += 100) {
               yield* run(`insert into users (id) select generate_series(${first}, ${first + 99})`)

@@ -1,5 +1,6 @@
 /** What the callers of a query get, and under which keys. */
 
+import { isDeepStrictEqual } from "node:util"
 import { assert, describe, layer } from "@effect/vitest"
 import { Clock, Context, Effect, Exit, Schema, SchemaGetter } from "effect"
 import { SqlClient } from "effect/sql"
@@ -9,6 +10,7 @@ import * as Clocks from "../support/Clocks.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { recording } from "../support/recordedSpans.ts"
 import * as Series from "../support/Series.ts"
+import { inTwoOrders, samples, spelled, spoil } from "../support/values.ts"
 import { inLayer, ofUser } from "./queries.ts"
 import { findName, isolated, names, run, serverLayer, users } from "./support.ts"
 
@@ -118,16 +120,64 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.strictEqual(yield* query(unfit), "Ann")
       }))
 
-    test("warns once of an argument that args lacks, also when it is bound", (logged) =>
+    test("goes without the cache for an argument that args lacks, also when it is bound", (logged) =>
       Effect.gen(function* () {
-        const query = PgCache.query("q", (id: number, _page?: number) => findName(id), ofUser)
-        const bound: (...args: Array<number>) => Effect.Effect<unknown, unknown, SqlClient.SqlClient> = Object(
-          yield* query.bound
-        )
-        yield* bound(1)
-        assert.isEmpty(logged("is dropped"))
-        yield* Effect.andThen(bound(1, 2), bound(1, 3))
-        assert.lengthOf(logged("is dropped"), 1)
+        const query = PgCache.query("q", (id: number, page = 1) => Effect.succeed(`${id} ${page}`), ofUser)
+        const bound: (...args: Array<number>) => Effect.Effect<unknown> = Object(yield* query.bound)
+        assert.deepStrictEqual(yield* Effect.all([bound(1), bound(1, 2), bound(1, 3), bound(1)]), [
+          "1 1",
+          "1 2",
+          "1 3",
+          "1 1"
+        ])
+        assert.deepStrictEqual(yield* missReasons, { absent: 1, key: 2 })
+        assert.lengthOf(logged("because of its key"), 1)
+      }))
+
+    test("has a result for each order within its arguments", () =>
+      Effect.gen(function* () {
+        for (const [name, [arg, orders]] of Object.entries(inTwoOrders)) {
+          const options = { ...ofUser, args: Schema.Tuple([arg]), reads: () => [users.all] as const }
+          const query = PgCache.query(name, (order) => Effect.succeed(spelled(order)), options)
+          const twice = [...orders, ...orders]
+          assert.deepStrictEqual(yield* Effect.forEach(twice, (order) => query(order)), twice.map(spelled))
+        }
+        assert.include(yield* PgCache.stats, { hits: 2 * Object.keys(inTwoOrders).length })
+      }))
+
+    test("gives each caller what its function gave, for any schema and whatever the others do to theirs", () =>
+      Effect.gen(function* () {
+        for (const [at, { next, schema }] of (yield* samples(150)).entries()) {
+          const [expected, load] = [next(), () => Effect.map(Effect.yieldNow, next)]
+          const read = Effect.map(PgCache.query(`q${at}`, load, { ...ofUser, schema })(1), (value) => {
+            assert(isDeepStrictEqual(value, expected), `sample ${at}`)
+            spoil(value)
+          })
+          yield* Effect.all([Effect.all([read, read, read], { concurrency: 3 }), read, read])
+        }
+        assert.isAbove((yield* PgCache.stats).hits, 150)
+      }))
+
+    test("hits for undefined beside null, and shares the plain data beside a date", () =>
+      Effect.gen(function* () {
+        const row = { role: undefined, tags: ["a"], at: new Date(0) }
+        const schema = Schema.Struct({
+          role: Schema.NullishOr(Schema.String),
+          tags: Schema.Array(Schema.String),
+          at: Schema.Date
+        })
+        const query = PgCache.query("q", () => Effect.succeed(row), { ...ofUser, schema })
+        const [miss, hit] = [yield* query(1), yield* query(1)]
+        assert.deepStrictEqual([miss, hit], [row, row])
+        assert.deepStrictEqual([hit.tags === miss.tags, hit.at === miss.at], [true, false])
+      }))
+
+    test("keeps nothing if its ttl function gives -1", (logged) =>
+      Effect.gen(function* () {
+        const query = PgCache.query("q", findName, { ...ofUser, ttl: () => -1 })
+        yield* Effect.andThen(query(1), query(1))
+        assert.include(yield* PgCache.stats, { hits: 0, loads: 2 })
+        assert.lengthOf(logged("gave -1"), 1)
       }))
 
     test("is not cached if the layer lacks one of its tables, and says so once", (logged) =>

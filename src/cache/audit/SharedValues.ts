@@ -13,7 +13,6 @@ import { perOwner } from "../../core/model/perProcess.ts"
 import { shown } from "../../core/model/shown.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import * as SafeDecode from "../codec/SafeDecode.ts"
 import type { Entries } from "../entry/Entries.ts"
 import type { Asked } from "../lookup/Asked.ts"
 import type { Call, Delivery, OnValue } from "../lookup/Call.ts"
@@ -51,7 +50,7 @@ const watch: OnValue = (call, delivery) => {
   if (client === undefined || typeof value !== "object" || value === null) return
   if (json === undefined || !mayBeShared(call, delivery)) return
   // A schema that runs effects decodes for each caller.
-  const original = atOnce(() => entries.decode(SafeDecode.copy(json)))
+  const original = atOnce(() => entries.decode(JsonValue.copy(json as Json)))
   if (original === undefined) return
 
   let changes = changesOf(entries, value, original)

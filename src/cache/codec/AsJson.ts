@@ -9,7 +9,6 @@
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
 import { changed, mapped } from "./SchemaNodes.ts"
 
 const derived = (ast: SchemaAST.AST): SchemaAST.AST => Schema.toCodecJson(Schema.make<Schema.Top>(ast)).ast
@@ -107,15 +106,3 @@ export const ofValue = by(converter(false))
 
 /** The schema by which keys become text. A key's text tells `undefined` from `null`. */
 export const ofKey = by(converter(true))
-
-/** The nodes that describe the encoded form of a node. */
-export const encodedParts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>
-  ast.encoding === undefined ? SchemaParts.childrenOf(ast) : ast.encoding.slice(-1).map(({ to }) => to)
-
-/**
- * Whether a schema node is a declared type (`Schema.declare`) without a JSON codec. Its values are stored as they are,
- * and its guard may reject them when they are read back from JSON. Such a node also counts if it lies inside a type
- * that JSON lacks, where `Schema.toCodecJson` has given it an encoding to the declaration of JSON.
- */
-export const isGuarded = (ast: SchemaAST.AST): boolean =>
-  ast._tag === "Declaration" && !hasCodec(ast) && (ast.encoding?.at(-1)?.to ?? ast)._tag === "Declaration"

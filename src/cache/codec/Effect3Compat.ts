@@ -12,7 +12,7 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as AsJson from "./AsJson.ts"
-import { accepts, changed, mapped, memoized } from "./SchemaNodes.ts"
+import { accepts, changed, mapped, memoized, withParts } from "./SchemaNodes.ts"
 
 /** Turns Effect 3's JSON of a type into that of Effect 4, and leaves any other JSON as it is. */
 type Rewrite = (json: unknown) => unknown
@@ -101,28 +101,10 @@ const withStep = (ast: SchemaAST.AST, at: number, rewrite: Rewrite | undefined):
   return changed<SchemaAST.AST>(ast, { encoding: [first, ...others] })
 }
 
-const withParts = (ast: SchemaAST.AST): SchemaAST.AST => {
-  switch (ast._tag) {
-    case "Objects":
-      return changed(ast, {
-        propertySignatures: mapped(ast.propertySignatures, (one) => changed(one, { type: convert(one.type) })),
-        indexSignatures: mapped(ast.indexSignatures, (all) => changed(all, { type: convert(all.type) }))
-      })
-    case "Arrays":
-      return changed(ast, { elements: mapped(ast.elements, convert), rest: mapped(ast.rest, convert) })
-    case "Union":
-      return changed(ast, { types: mapped(ast.types, convert) })
-    case "Suspend":
-      return changed(ast, { thunk: () => convert(ast.thunk()) })
-    default:
-      return AsJson.withUndefined(ast)
-  }
-}
-
 // A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
 const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
   const encoding = ast.encoding && mapped(ast.encoding, (link) => changed(link, { to: convert(link.to) }))
-  const converted = changed<SchemaAST.AST>(withParts(ast), { encoding })
+  const converted = changed<SchemaAST.AST>(AsJson.withUndefined(withParts(ast, convert)), { encoding })
   if (ast._tag === "Objects") return withStep(converted, 0, withUndefined(ast))
   const link = ast.encoding?.[0]
   const rewrite = link && rewriteOf(ast, link)

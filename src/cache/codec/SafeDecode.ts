@@ -1,6 +1,6 @@
 /**
- * Decodes untrusted JSON with Effect's parser. It drops `__proto__` members, refuses JSON that is nested too deeply,
- * and keeps the value out of error messages.
+ * Decodes untrusted JSON with Effect's parser. It refuses JSON whose nesting would overflow the parser's stack, and
+ * keeps the value out of error messages.
  */
 
 import * as Effect from "effect/Effect"
@@ -13,30 +13,19 @@ import { maxDepth } from "../../core/model/JsonLosses.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
 import * as Redaction from "../../core/telemetry/Redaction.ts"
 
-/** Whether JSON has at most `depth` levels, and no member `__proto__`. */
-export const isPlain = (json: unknown, depth: number): boolean => {
+/** Whether JSON has at most `depth` levels. */
+const isShallow = (json: unknown, depth: number): boolean => {
   if (typeof json !== "object" || json === null) return true
-  if (depth === 0 || Object.hasOwn(json, "__proto__")) return false
+  if (depth === 0) return false
   if (Array.isArray(json)) {
-    for (const item of json) if (!isPlain(item, depth - 1)) return false
+    for (const item of json) if (!isShallow(item, depth - 1)) return false
     return true
   }
   for (const name in json) {
     // JSON has no enumerable inherited members.
-    if (!isPlain(json[name as keyof typeof json], depth - 1)) return false
+    if (!isShallow(json[name as keyof typeof json], depth - 1)) return false
   }
   return true
-}
-
-/** A copy of JSON without `__proto__` members, down to the depth that is decoded. */
-export const copy = (json: unknown, depth = maxDepth): unknown => {
-  if (typeof json !== "object" || json === null || depth === 0) return json
-  if (Array.isArray(json)) return json.map((item) => copy(item, depth - 1))
-  const members: Record<string, unknown> = {}
-  for (const name of Object.keys(json)) {
-    if (name !== "__proto__") members[name] = copy(json[name as keyof typeof json], depth - 1)
-  }
-  return members
 }
 
 const hasFailed = (effect: unknown): boolean => Exit.isExit(effect) && !Exit.hasDies(effect)
@@ -67,10 +56,7 @@ export const decoder = <A, I, R>(
     )
   return (json) => {
     try {
-      if (isPlain(json, maxDepth)) return withoutValue(decode(json), schema.ast)
-      // A record schema would use `__proto__` as the prototype of its result; deep nesting overflows its recursion.
-      const plain = copy(json)
-      return isPlain(plain, maxDepth) ? withoutValue(decode(plain), schema.ast) : Effect.fail(tooDeep(json))
+      return isShallow(json, maxDepth) ? withoutValue(decode(json), schema.ast) : Effect.fail(tooDeep(json))
     } catch (defect) {
       return Effect.die(Redaction.thrownBySchema(defect))
     }
@@ -80,9 +66,5 @@ export const decoder = <A, I, R>(
 /** {@link decoder} for a synchronous schema; none if the value does not decode. */
 export const decoderOption = <A, I>(schema: Schema.Codec<A, I>): ((json: unknown) => Option.Option<A>) => {
   const decode = Schema.decodeUnknownOption(schema)
-  return (json) => {
-    if (isPlain(json, maxDepth)) return decode(json)
-    const plain = copy(json)
-    return isPlain(plain, maxDepth) ? decode(plain) : Option.none()
-  }
+  return (json) => (isShallow(json, maxDepth) ? decode(json) : Option.none())
 }

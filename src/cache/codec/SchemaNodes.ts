@@ -1,13 +1,18 @@
 /** Helpers that inspect and copy a schema's nodes, for code that walks through a schema, or a value alongside it. */
 import type * as SchemaAST from "effect/SchemaAST"
+import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
+import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
 import { guardOf, type List, type Shape, type Struct, shapeOf } from "./Shape.ts"
 
 /** Keeps the answer of a function for each node. */
 export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.AST) => A) => {
   const known = new WeakMap<SchemaAST.AST, A>()
   return (ast) => {
-    const made = known.get(ast) ?? make(ast)
-    known.set(ast, made)
+    let made = known.get(ast)
+    if (made === undefined) {
+      made = make(ast)
+      known.set(ast, made)
+    }
     return made
   }
 }
@@ -31,6 +36,25 @@ export const mapped = <List extends ReadonlyArray<unknown>>(
   return items.every((item, at) => item === list[at]) ? list : (items as ReadonlyArray<unknown> as List)
 }
 
+/** Copies a node with `f` applied to the nodes of its properties, items or members. */
+export const withParts = (ast: SchemaAST.AST, f: (part: SchemaAST.AST) => SchemaAST.AST): SchemaAST.AST => {
+  switch (ast._tag) {
+    case "Objects":
+      return changed(ast, {
+        propertySignatures: mapped(ast.propertySignatures, (one) => changed(one, { type: f(one.type) })),
+        indexSignatures: mapped(ast.indexSignatures, (all) => changed(all, { type: f(all.type) }))
+      })
+    case "Arrays":
+      return changed(ast, { elements: mapped(ast.elements, f), rest: mapped(ast.rest, f) })
+    case "Union":
+      return changed(ast, { types: mapped(ast.types, f) })
+    case "Suspend":
+      return changed(ast, { thunk: () => f(ast.thunk()) })
+    default:
+      return ast
+  }
+}
+
 export const shape: (ast: SchemaAST.AST) => Shape = memoized(shapeOf)
 
 const guard = memoized(guardOf)
@@ -45,10 +69,10 @@ export const accepts = (ast: SchemaAST.AST, value: unknown): boolean => {
 }
 
 /** The members of a union, and of the unions among them. Any other node is its own only member. */
-export const members = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
+export const members: (ast: SchemaAST.AST) => ReadonlyArray<SchemaAST.AST> = memoized((ast) => {
   const own = shape(ast)
   return own._tag === "Union" ? own.members.flatMap(members) : [ast]
-}
+})
 
 /** The nodes that describe the parts of a decoded value. */
 export const parts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
@@ -58,6 +82,17 @@ export const parts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   if (own._tag === "Union") return own.members
   return own._tag === "Declared" ? own.parameters : []
 }
+
+/** Whether a node says nothing about the parts of its values, as `Unknown` and `Date` do. */
+export const isWhole: (ast: SchemaAST.AST) => boolean = memoized(
+  (ast) => shape(ast)._tag !== "List" && parts(ast).length === 0
+)
+
+/** The names that a schema's structs declare, each with its place among them. */
+export const declaredNames: (ast: SchemaAST.AST) => ReadonlyMap<PropertyKey, number> = memoized((ast) => {
+  const names = new Set(SchemaMessages.nodesOf(ast).flatMap(SchemaParts.namesOf))
+  return new Map(Array.from(names, (name, at) => [name, at]))
+})
 
 /** The struct that a node is, or that it has as its only parameter, as a class does. */
 export const struct = (ast: SchemaAST.AST): Struct | undefined => {
@@ -75,8 +110,9 @@ export const properties = ({ fields, records }: Struct, value: object): Readonly
   const types = new Map<PropertyKey, SchemaAST.AST>()
   for (const { name, type } of fields) if (name in value) types.set(name, type)
   for (const { parameter, type } of records) {
-    for (const name of Object.keys(value)) {
-      const isKey = accepts(parameter, name) || (String(Number(name)) === name && accepts(parameter, Number(name)))
+    for (const name of Reflect.ownKeys({ ...value })) {
+      const isNumber = typeof name === "string" && String(Number(name)) === name
+      const isKey = accepts(parameter, name) || (isNumber && accepts(parameter, Number(name)))
       if (isKey && !types.has(name)) types.set(name, type)
     }
   }

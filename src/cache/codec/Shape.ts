@@ -46,16 +46,24 @@ export type Shape =
  * Makes the `map` function of a declared type, such as `Option`, which applies `f` to each value in the container. The
  * function runs the type's own parser with `f` in place of the parsers of the type parameters.
  */
-const mapOf =
-  (ast: SchemaAST.Declaration): Declared["map"] =>
-  (value, f) => {
-    const parameters = ast.typeParameters.map((type) => {
-      const change = SchemaGetter.transform((part: unknown) => f(type, part))
-      return Schema.Unknown.pipe(Schema.decode({ decode: change, encode: change })).ast
-    })
-    const declared = Schema.make<Schema.Codec<unknown>>(new SchemaAST.Declaration(parameters, ast.run))
-    return Option.getOrUndefined(Schema.decodeUnknownOption(declared)(value))
+const mapOf = (ast: SchemaAST.Declaration): Declared["map"] => {
+  // Making a parser costs far more than running it, so one parser serves all calls, which may nest.
+  const running: Array<Parameters<Declared["map"]>[1]> = []
+  const parameters = ast.typeParameters.map((type) => {
+    const change = SchemaGetter.transform((part: unknown) => running.at(-1)?.(type, part))
+    return Schema.Unknown.pipe(Schema.decode({ decode: change, encode: change })).ast
+  })
+  const declared = Schema.make<Schema.Codec<unknown>>(new SchemaAST.Declaration(parameters, ast.run))
+  const decode = Schema.decodeUnknownOption(declared)
+  return (value, f) => {
+    running.push(f)
+    try {
+      return Option.getOrUndefined(decode(value))
+    } finally {
+      running.pop()
+    }
   }
+}
 
 export const shapeOf = (ast: SchemaAST.AST): Shape => {
   switch (ast._tag) {

@@ -87,6 +87,9 @@ const entriesIn = (json: Json) => {
   return Object.entries<Json>({ ...versionsIn(json), "": unnamed }).filter(([, entry]) => isEnvelope(entry))
 }
 
+/** The format for the results of one `ArgumentOrder`. Each order is a version, so a write of the key ends them all. */
+export const ofOrder = ({ version }: Format, order: string): Format => formatOf(() => `${version?.() ?? ""}${order}`)
+
 /**
  * The other schema versions in a stored entry that expire later than `after`: a written one first, since no load would
  * bring it back, and then the most recently loaded.

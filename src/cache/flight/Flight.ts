@@ -79,6 +79,8 @@ export interface Flight extends Framed {
    * The callers who joined the load after it began and still wait for it. They may know of a write that it has missed.
    */
   readonly lateCallers: ReadonlySet<Asker> | undefined
+  /** Whether another caller has joined it. */
+  readonly isJoined: boolean
   readonly role: Role
   /**
    * Why the waiting callers were woken before the end: the load seems `"hung"`, by its age or because a pool is stuck,
@@ -117,6 +119,7 @@ export class OwnedFlight implements Flight {
   reason: MissReason = "absent"
   startedAt = 0
   lateCallers: Set<Asker> | undefined = undefined
+  isJoined = false
   role: Role = "first"
   wokenBy: Wake | undefined = undefined
   /** When the load counts as slow and as hung, by the leader's monotonic clock. See {@link setPatience}. */

@@ -8,6 +8,7 @@ import * as Redaction from "../../core/telemetry/Redaction.ts"
 import * as AsJson from "../codec/AsJson.ts"
 import * as Difference from "../codec/Difference.ts"
 import * as SafeDecode from "../codec/SafeDecode.ts"
+import * as ArgumentOrder from "./ArgumentOrder.ts"
 import * as KeyContents from "./KeyContents.ts"
 import * as KeyCopy from "./KeyCopy.ts"
 import * as KeyText from "./KeyText.ts"
@@ -89,12 +90,16 @@ const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) =>
         withoutUndefined,
         lost
       })
-      if (typeof encoded === "bigint" && isOfString(id, text)) return result(id, [])
+      const isNumeral = typeof encoded === "bigint" || (typeof encoded === "number" && typeof id !== "number")
+      if (isNumeral && isOfString(id, text)) return result(id, [])
       const decoded = decode(encoded, onExcess)
       // A schema that only encodes is the user's own function for keys, and cannot be checked.
       if (Exit.isFailure(decoded)) return result(KeyCopy.plain(id), onExcess === "ignore" ? undefined : [])
       const lost = Difference.find(id, decoded.value)
-      if (lost === undefined) KeyCopy.restoreClasses(id, decoded.value)
+      if (lost === undefined) {
+        ArgumentOrder.restore(id, decoded.value)
+        KeyCopy.restoreClasses(id, decoded.value)
+      }
       // A union may decode the string "order-1" as a date, so that the copy differs from the key. That does no harm
       // unless the date encodes to the same text, since only then would two keys share an entry.
       const isMisread =

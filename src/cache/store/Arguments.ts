@@ -6,9 +6,12 @@ import type * as SchemaAST from "effect/SchemaAST"
 import * as misuse from "../../core/model/misuse.ts"
 import { refuseOldSchema } from "../../core/model/oldSchema.ts"
 import { illegal } from "../../core/model/shown.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
 import * as SchemaNodes from "../codec/SchemaNodes.ts"
 import type { List, Shape } from "../codec/Shape.ts"
+import * as ArgumentOrder from "../keys/ArgumentOrder.ts"
 import * as KeyEncoding from "../keys/KeyEncoding.ts"
+import * as FurtherArguments from "./FurtherArguments.ts"
 
 export type Args = ReadonlyArray<unknown>
 
@@ -18,10 +21,15 @@ export interface Arguments {
   /** Whether the key is the list of the arguments. Otherwise it is the only one. */
   readonly isList: boolean
   readonly encode: (args: Args) => KeyEncoding.Encoded<Args>
+  /** Names the order within the arguments, which `ArgumentOrder` explains. */
+  readonly orderOf: (args: Args) => string
 }
 
 /** The cast is safe, because the signatures of cached functions let the schema need no services. */
-const encoderOf = (list: unknown) => KeyEncoding.make(list as Schema.Codec<Args, unknown>)
+const encoderOf = (list: unknown) => {
+  const schema = list as Schema.Codec<Args, unknown>
+  return { encode: KeyEncoding.make(schema), orderOf: ArgumentOrder.make(() => SchemaNodes.declaredNames(schema.ast)) }
+}
 
 const schemaOf = (args: unknown) => {
   refuseOldSchema(args)
@@ -32,7 +40,7 @@ const schemaOf = (args: unknown) => {
 const single = (args: unknown): Arguments => ({
   arity: 1,
   isList: false,
-  encode: encoderOf(Schema.Tuple([schemaOf(args)]))
+  ...encoderOf(Schema.Tuple([schemaOf(args)]))
 })
 
 /** The arguments of a schema that is itself a tuple or an array; otherwise undefined. */
@@ -40,7 +48,7 @@ const spread = (args: unknown): Arguments | undefined => {
   refuseOldSchema(args)
   const [elements, rest] = ["elements", "rest"].map((name) => Schema.isSchema(args) && Reflect.get(args.ast, name))
   if (!Array.isArray(elements) || !Array.isArray(rest)) return undefined
-  return { arity: rest.length > 0 ? Infinity : elements.length, isList: true, encode: encoderOf(args) }
+  return { arity: rest.length > 0 ? Infinity : elements.length, isList: true, ...encoderOf(args) }
 }
 
 /** The arguments of `GhostDB.cachedFunction`, which are always a list. Throws if `args` is invalid. */
@@ -76,27 +84,71 @@ export const ofQuery = (args: unknown): Arguments => {
   // The type of `Schema.Data` around a tuple is that tuple, so the compiler would let several arguments pass.
   if (shape._tag === "Declared" && shape.parameters.map(SchemaNodes.shape).some(isTuple))
     throw illegal("args wraps a tuple, and may mean one argument or several: for one, put it into a Schema.Tuple")
-  return isTuple(shape) ? { arity: shape.elements.length, isList: true, encode: encoderOf(args) } : single(args)
+  return isTuple(shape) ? { arity: shape.elements.length, isList: true, ...encoderOf(args) } : single(args)
 }
 
 const isObject = (arg: unknown) => typeof arg === "object"
 
-/** Turns a use of a key and its load into a function of the arguments. */
-export const taking = <A, E, R>(f: (...args: Args) => Effect.Effect<A, E, R>, { arity, encode, isList }: Arguments) => {
-  const copyOf = (args: Args): Args => {
+/** What the key of a call does not say. */
+export interface Variant {
+  /** Whether the function gets `FurtherArguments`. */
+  readonly hasFurther: boolean
+  readonly order: string
+}
+
+/** The variant of most calls. */
+export const usual: Variant = { hasFurther: false, order: "" }
+
+const further: Variant = { hasFurther: true, order: "" }
+
+/**
+ * Turns a use of a key and its load into a function of the arguments. `declared` is the user's function, if `f` wraps
+ * it.
+ */
+export const taking = <A, E, R>(
+  f: (...args: Args) => Effect.Effect<A, E, R>,
+  { arity, encode, isList, orderOf }: Arguments,
+  declared: (...args: never) => unknown = f
+) => {
+  const seen = FurtherArguments.seenBy(declared)
+  /** The arguments with their variant. The store decides what follows if they do not fit, since it encodes them too. */
+  const fixed = (args: Args): readonly [Args, Variant] => {
     try {
-      return args.some(isObject) ? encode(args).copy : args
+      if (!args.some(isObject)) return [args, usual]
+      const { copy } = encode(args)
+      const order = orderOf(copy)
+      return [copy, order === "" ? usual : { ...usual, order }]
     } catch {
-      // The store encodes the arguments too, and decides what follows if they do not fit.
-      return args
+      return [args, usual]
     }
   }
-  return <B>(use: (key: unknown, result: Effect.Effect<A, E, R>) => B) =>
+  return <B>(use: (key: unknown, result: Effect.Effect<A, E, R>, variant: Variant) => B) =>
     (...given: Args): B => {
-      // `Effect.forEach` also passes an index, which must not become part of the key. The arguments are copied, since
-      // the caller may change its objects as soon as this returns, and the function may change those that it gets.
-      const args = copyOf(given.slice(0, arity))
-      const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(args))))
-      return use(isList ? args : args[0], result)
+      // The arguments are copied, since the caller may change its objects as soon as this returns, and the function may
+      // change those that it gets.
+      const [args, variant] = fixed(given.slice(0, arity))
+      const hasFurther = given.length > arity && given.slice(arity, seen).some((arg) => arg !== undefined)
+      const result = Effect.suspend(() => {
+        const [own] = fixed(args)
+        return misuse.effect(
+          "a cached function returns an effect",
+          f(...own, ...(hasFurther ? given.slice(arity) : []))
+        )
+      })
+      return use(isList ? args : args[0], result, hasFurther ? further : variant)
     }
+}
+
+/** The most orders of one function for which a store or the like is kept. Making one again takes microseconds. */
+const keptVariants = 16
+
+/** Keeps what `make` gives for each variant. `ofUsual` is that of most calls. */
+export const byVariant = <S>(ofUsual: S, make: (variant: Variant) => S): ((variant: Variant) => S) => {
+  const made = new Lru<string, S>(keptVariants)
+  return (variant) => {
+    if (variant === usual) return ofUsual
+    const one = made.use(variant.order) ?? make(variant)
+    made.set(variant.order, one)
+    return one
+  }
 }

@@ -7,7 +7,6 @@ import { illegal, shown } from "../../core/model/shown.ts"
 import type { Written } from "../options/StoreOptions.ts"
 import type { Args } from "./Arguments.ts"
 import * as Arguments from "./Arguments.ts"
-import * as DroppedArguments from "./DroppedArguments.ts"
 import * as Internals from "./Internals.ts"
 import type { Invalidating, StoreOf } from "./StoreOf.ts"
 
@@ -137,6 +136,12 @@ export type MemoizedArguments<K, P extends Args> = Array<K> extends Array<P> ? P
 /** The key of such a function: the list of its arguments, or the only one. */
 export type MemoizedKey<K, P extends Args> = Array<K> extends Array<P> ? P : unknown extends K ? P : K
 
+/**
+ * Infers the type parameters in `T` from an argument, without demanding `T` of it. `AtCall` is `object` in each call, and
+ * `unknown` where `Parameters` looks at the signature.
+ */
+export type Inferring<T, AtCall> = unknown extends AtCall ? T : unknown
+
 /** Throws if untyped code gives a wrong function or prefix. */
 export const check = (f: unknown, prefix: unknown): void => {
   if (typeof f !== "function") throw illegal(`it takes a function and its options, not ${shown(f)}`)
@@ -146,17 +151,20 @@ export const check = (f: unknown, prefix: unknown): void => {
 export const make = <Self, A, E, R, G>(
   store: StoreOf<Self, A, never, R, "exact", G, Written, unknown, never>,
   f: (...args: never) => Effect.Effect<A, E, R>,
-  args: Arguments.Arguments,
-  definition: DroppedArguments.Definition<Self>
+  args: Arguments.Arguments
 ): CachedFunction<Self, Args, A, E, R, G> => {
-  // The function gets only the arguments that `args` describes.
-  const taking = Arguments.taking(f as () => Effect.Effect<A, E, R>, args)
-  const call = taking((key, result) => store.getOrElse(key, result))
-  const refresh = taking((key, result) => store.refresh(key, result))
-  return Object.assign(Internals.share(DroppedArguments.reporting(definition, call), store, !args.isList), {
+  // The signatures of cached functions have checked the arguments against the function.
+  const [taking, storeOf] = [Arguments.taking(f as () => Effect.Effect<A, E, R>, args), Internals.byVariant(store)]
+  const call = taking((key, result, variant) => storeOf(variant).getOrElse(key, result))
+  return Object.assign(Internals.share(call, store, !args.isList), {
     invalidating: taking((key) => store.invalidating(key)),
     delete: taking((key) => store.delete(key)),
-    refresh: DroppedArguments.reporting(definition, refresh),
-    bound: Effect.zipWith(store.bound, DroppedArguments.bound(definition), (store, own) => make(store, f, args, own))
+    refresh: taking((key, result, variant) => {
+      if (!variant.hasFurther) return storeOf(variant).refresh(key, result)
+      // The result is not that of the key, so the old one is only removed. Without the cache, a read fails as its load does.
+      const loaded = storeOf(variant).getOrElse(key, result) as Effect.Effect<A, E, Self | R>
+      return Effect.tap(loaded, () => store.delete(key))
+    }),
+    bound: Effect.map(store.bound, (store) => make(store, f, args))
   })
 }

@@ -5,18 +5,16 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Batch from "../../core/backend/Batch.ts"
-import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as misuse from "../../core/model/misuse.ts"
-import { illegal, kindOf } from "../../core/model/shown.ts"
+import { illegal, kindOf, shown } from "../../core/model/shown.ts"
 import * as SharedBatch from "../../core/runtime/SharedBatch.ts"
+import * as Difference from "../codec/Difference.ts"
 import type { Alone, Source } from "../load/Source.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
-import * as Warnings from "../Warnings.ts"
 import type { Loader } from "./StoreOf.ts"
 
 /** Makes the source for a loader. `ids` has the keys in the user's form, by their texts in the cluster. */
 export const sourceOf = <K, A, E, R>(
-  context: ClientContext,
   store: string,
   ids: ReadonlyMap<string, K>,
   keyOf: (id: K) => string,
@@ -26,21 +24,9 @@ export const sourceOf = <K, A, E, R>(
   const idOf = (key: string) => ids.get(key) as K
   /** The most keys that the loader was asked for at once. A loader that fails does not say for which key. */
   let most = 0
-  const doubtful = new Set<string>()
   const load = (wanted: ReadonlyArray<string>) => {
     most = Math.max(most, wanted.length)
-    return Effect.flatMap(pairsOf(loader, wanted.map(idOf)), (all) => {
-      const values = new Map(all.map(([id, value]) => [keyOf(id), value]))
-      const missed = wanted.filter((key) => !values.has(key))
-      // Rows with unexpected keys are suspicious only if there are no more rows than keys, since each row was then
-      // meant for one of those keys. With more rows, the loader may simply have returned a whole table.
-      if (missed.length === 0 || values.size > wanted.length) return Effect.succeed(values)
-      const asked = new Set(wanted)
-      const strays = [...values.keys()].filter((key) => !asked.has(key))
-      if (strays.length === 0) return Effect.succeed(values)
-      for (const key of missed) doubtful.add(key)
-      return Effect.as(Warnings.unmatchedRow(context, store, strays[0], missed[0]), values)
-    })
+    return Effect.map(pairsOf(loader, wanted.map(idOf)), (pairs) => matched(store, ids, wanted, pairs, keyOf))
   }
   // Keys that each have a load of their own, as under a lock or in the background, still share one run of the loader if
   // they start at the same moment. That run is part of all their flights and loads.
@@ -58,10 +44,43 @@ export const sourceOf = <K, A, E, R>(
       return most === 1
     },
     idOf,
-    isDoubtful: (key) => doubtful.has(key),
     load: (missing, alone) =>
       alone === undefined ? load(missing.map(({ key }) => key)) : join((ask) => ask(alone.key, alone))
   }
+}
+
+/** A key without what databases ignore or add when they compare: case, accents, blanks, dashes and leading zeros. */
+const roughly = (key: string): string =>
+  key
+    .normalize("NFKD")
+    .toLowerCase()
+    .replace(/(?<![\p{L}\d])0+(?=\d)|[\p{M}\s"{}-]/gu, "")
+
+/** A loader's values by their keys. It throws if one that was meant for a `wanted` key would be lost. */
+const matched = <K, A>(
+  store: string,
+  ofCall: ReadonlyMap<string, K>,
+  wanted: ReadonlyArray<string>,
+  pairs: ReadonlyArray<readonly [K, A]>,
+  keyOf: (id: K) => string
+): ReadonlyMap<string, A> => {
+  const mistake = (text: string) => illegal(`getOrElseMany: the loader of the store ${shown(store)} returned ${text}`)
+  const values = new Map<string, A>()
+  for (const [id, value] of pairs) {
+    const key = keyOf(id)
+    if (values.has(key) && Difference.findExactly(values.get(key), value) !== undefined && wanted.includes(key))
+      throw mistake("different rows for one key; return one value for each key, such as the list of its rows")
+    values.set(key, value)
+  }
+  const missed = wanted.filter((key) => !values.has(key))
+  if (missed.length === 0) return values
+  const alike = new Set(missed.map(roughly))
+  // If there are no more rows than keys, each was meant for one of them. More rows may simply be a whole table.
+  const isLost = (key: string) => !ofCall.has(key) && (values.size <= wanted.length || alike.has(roughly(key)))
+  if (!values.keys().some(isLost)) return values
+  throw mistake(
+    "a row that matches no key, and none for one of its keys; give keys and rows the same type and letter case, and return only the rows that were asked for"
+  )
 }
 
 const expected = "getOrElseMany takes a function that returns an effect"

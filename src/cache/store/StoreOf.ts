@@ -354,8 +354,7 @@ export interface StoreOf<
    *
    * - Callers of a key in this process share one lookup and one run of the effect. The first caller's effect runs, in
    *   its context; if that caller is interrupted, the next caller's effect runs instead. So callers of one key must
-   *   pass equivalent effects. The others get copies of the value; parts that the schema passes through unchanged are
-   *   frozen.
+   *   pass equivalent effects. The others get copies of the value.
    * - A write of the key takes precedence over a run in flight: the run's value is not stored, and later callers do not
    *   get it. On GhostDB's Go servers this holds for writes of this process.
    * - A function instead of an effect gets the previous value as an `Option`, not the key. Only if that argument is

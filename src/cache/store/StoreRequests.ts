@@ -2,7 +2,7 @@
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type * as Option from "effect/Option"
+import * as Option from "effect/Option"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Result from "effect/Result"
@@ -20,10 +20,14 @@ interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly key: K
 }
 
-/** Lookups as requests: concurrent ones are sent to the cluster together, without duplicate keys. */
+/**
+ * Lookups as requests: concurrent ones are sent to the cluster together, without duplicate keys. Each
+ * further request of a key gets a `copy`.
+ */
 export const make = <Self, K, A, E, R>(
   tag: Context.Service<Self, GhostDBService>,
-  getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Result.Result<Option.Option<A>, E>>, never, Self | R>
+  getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Result.Result<Option.Option<A>, E>>, never, Self | R>,
+  copy: (value: A) => A
 ): ((key: K) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
   type Lookup = Get<K, A, E, Self | R>
   const lookup = Request.tagged<Lookup>("effect-ghostdb/Get")
@@ -34,11 +38,17 @@ export const make = <Self, K, A, E, R>(
     },
     resolver: (entries) =>
       Effect.map(getMany(entries.map(({ request }) => request.key)), (results) => {
-        for (const entry of entries) {
-          const result = results.get(entry.request.key)
-          if (result === undefined) continue
-          entry.completeUnsafe(Result.match(result, { onFailure: Exit.fail, onSuccess: Exit.succeed }))
-        }
+        const seen = new Set<unknown>()
+        const own = (value: A) => (seen.size < seen.add(value).size ? value : copy(value))
+        // A caller may go on as soon as its request is completed, so all copies are made first.
+        const exits = entries.map(({ request }) => {
+          const result = results.get(request.key)
+          return (
+            result &&
+            Result.match(Result.map(result, Option.map(own)), { onFailure: Exit.fail, onSuccess: Exit.succeed })
+          )
+        })
+        for (const [at, exit] of exits.entries()) if (exit !== undefined) entries[at]?.completeUnsafe(exit)
       }).pipe(Effect.provideContext(entries[0].context))
   })
   return (key) =>

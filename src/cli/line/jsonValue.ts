@@ -36,5 +36,13 @@ export const parseValue = Effect.fnUntraced(function* (
       message: `the value is nested too deeply, in thousands of arrays or objects; ${advice.notJson}`
     })
   }
+  if (hasHalfCharacter(value)) {
+    return yield* new UsageError({
+      message: "the value has half of a character (a lone surrogate), which is not stored"
+    })
+  }
   return value
 })
+
+/** `JSON.stringify` escapes only those surrogates that are alone. */
+const hasHalfCharacter = (value: Json): boolean => /\\ud[89a-f]/.test(JSON.stringify(value).replaceAll("\\\\", ""))

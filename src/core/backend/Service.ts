@@ -3,21 +3,21 @@ import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
 import * as Result from "effect/Result"
-import { toOption, toStoreResult } from "../model/Answer.ts"
+import { toOption, toStoreResult, type Written } from "../model/Answer.ts"
 import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.ts"
 import type { Json } from "../model/Json.ts"
-import { Losses } from "../model/JsonLosses.ts"
-import { checkTtl, logWarnings } from "../model/misuse.ts"
+import * as JsonLosses from "../model/JsonLosses.ts"
+import { checkTtl } from "../model/misuse.ts"
 import { perProcess } from "../model/perProcess.ts"
 import { Ttl } from "../model/Ttl.ts"
 import * as Callers from "../runtime/Callers.ts"
-import { type Backend, type Entry, type KeyResult, type Read, type Results, version } from "./Backend.ts"
+import { type Backend, type KeyResult, type Read, type Results, version } from "./Backend.ts"
 import * as Batch from "./Batch.ts"
-import * as ClientContext from "./ClientContext.ts"
 import * as FailOpen from "./FailOpen.ts"
 import * as FromService from "./FromService.ts"
 import * as Interception from "./Interception.ts"
 import { announcingWrites } from "./Middleware.ts"
+import * as OldValues from "./OldValues.ts"
 import * as ReservedKeys from "./ReservedKeys.ts"
 
 const id = Symbol.for(`effect-ghostdb/${version}`)
@@ -41,9 +41,12 @@ export const ofClient = (
 
 export const make = (backend: Backend): GhostDBService => {
   const store = (command: "put" | "add", key: string, value: unknown, ttl: Ttl) => {
-    const stored = intercepted((via) =>
-      afterWarnings(backend, command, [{ key, value }], via.store(backend, command, { key, value, ttl }))
-    )
+    const stored = intercepted((via) => {
+      JsonLosses.check(key, value)
+      const written = via.store(backend, command, { key, value, ttl })
+      // The caller of a wrapper decides itself what becomes of the old value, which a load must leave.
+      return command === "put" && via === Interception.direct ? replacing(backend, [key], written) : written
+    })
     const result = Effect.map(Batch.only(stored), toStoreResult)
     return ttl === Ttl.forever ? result : checkTtl(command, key, ttl, result)
   }
@@ -91,21 +94,12 @@ const intercepted = <A, E>(command: (via: Interception.Interceptor) => Effect.Ef
     via === undefined ? command(Interception.direct) : Interception.within(undefined, command(via))
   )
 
-const lossesOf = ClientContext.slot(() => new Losses())
-
-/**
- * Warns of values that JSON does not keep as they were given. A store needs no such check: its schema has checked the
- * value.
- */
-const afterWarnings = <A>(
-  { context }: Backend,
-  name: string,
-  entries: ReadonlyArray<Pick<Entry, "key" | "value">>,
-  write: Results<A>
-): Results<A> => {
-  const warnings = entries.flatMap(({ key, value }) => lossesOf(context).warnings(name, key, value))
-  return warnings.length === 0 ? write : Effect.andThen(logWarnings(warnings), write)
-}
+/** Makes a `put` of these keys remove each old value that it has failed to replace. */
+const replacing = (backend: Backend, keys: ReadonlyArray<string>, put: Results<Written>): Results<Written> =>
+  Effect.flatMap(put, (results) => {
+    const left = results.flatMap((result, at) => (OldValues.isLeft(backend, result) ? at : []))
+    return OldValues.remove(backend, keys, left, results)
+  })
 
 const adapters = perProcess(`${version}/adapters`, () => new WeakMap<GhostDBService, Backend>())
 
@@ -177,8 +171,9 @@ export const storeMany = (
   const distinct = Batch.distinctEntries(pairs)
   const entries = Array.from(distinct, ([key, value]) => ({ key: ReservedKeys.ofUser(key), value, ttl }))
   // Behind a user's wrapper, the values are not checked for JSON losses here: the wrapped service checks each of them.
-  const checked = backend.wrapper === undefined ? entries : []
-  return Effect.map(afterWarnings(backend, `${command}Many`, checked, backend[command](entries)), (results) =>
+  if (backend.wrapper === undefined) for (const { key, value } of entries) JsonLosses.check(key, value)
+  const [keys, written] = [entries.map(({ key }) => key), backend[command](entries)]
+  return Effect.map(command === "put" ? replacing(backend, keys, written) : written, (results) =>
     Batch.zip(
       distinct.keys(),
       results.map((result) => Result.map(result, toStoreResult))

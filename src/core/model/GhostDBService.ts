@@ -46,10 +46,9 @@ export interface DataCommands {
   readonly get: (key: string) => Effect.Effect<Option.Option<Json>, NoMoreServers | KeyError>
   /**
    * Stores a value, and replaces one that is there. `NOT_STORED` if the request is larger than `maxRequestBytes`, or
-   * than the nodes' 4 MiB: the old value then stays, so `delete` it if it must not be read. A store's `put` does that
-   * by itself.
+   * than the nodes' 4 MiB: the old value is then removed.
    *
-   * A value that cannot be serialised at run time, such as one with a cycle, is a defect that names the key.
+   * A value that JSON would change, such as one with `NaN`, a `Map` or a cycle, is a defect.
    *
    * @param ttl default -1: the entry never expires
    */

@@ -7,7 +7,7 @@ import * as Later from "./Later.ts"
 
 interface SharedBatch<I, A, E, K> {
   readonly group: string
-  readonly entries: Map<K, { readonly item: I; readonly result: Deferred.Deferred<A, E> }>
+  readonly entries: Map<K, { readonly item: I; readonly result: Deferred.Deferred<A, E>; askers: number }>
   /**
    * Maps each result of `identityOf` to the first key that gave it. That key stands for all keys that are equal to it.
    */
@@ -34,7 +34,7 @@ export type Join<I, A, E, R, K> = <B, F>(
  */
 export const make = <I, A, E, R, K = string>(
   run: (
-    items: ReadonlyMap<K, { readonly item: I }>,
+    items: ReadonlyMap<K, { readonly item: I; readonly askers: number }>,
     answer: (key: K, result: Exit.Exit<A, E>) => void
   ) => Effect.Effect<void, E, R>,
   otherwise: Exit.Exit<A, E>,
@@ -77,7 +77,8 @@ export const make = <I, A, E, R, K = string>(
           const identity = identityOf(given)
           const key = batch.firstKeys.get(identity) ?? given
           batch.firstKeys.set(identity, key)
-          const entry = batch.entries.get(key) ?? { item, result: Deferred.makeUnsafe<A, E>() }
+          const entry = batch.entries.get(key) ?? { item, result: Deferred.makeUnsafe<A, E>(), askers: 0 }
+          entry.askers++
           batch.entries.set(key, entry)
           return Deferred.await(entry.result)
         })

@@ -51,7 +51,9 @@ test("a transformation runs once for a hit, also beside a type that Effect 3 enc
     let decodes = 0
     const counting = SchemaTransformation.transform({ decode: (n: number) => n + 0 * decodes++, encode: (n) => n })
     const store = GhostDB.forSchema(Schema.Tuple([Schema.Number.pipe(Schema.decode(counting)), Bytes]))
-    yield* Effect.andThen(store.put("k", [1, Uint8Array.of(1)]), store.get("k"))
+    yield* store.put("k", [1, Uint8Array.of(1)])
+    decodes = 0
+    yield* store.get("k")
     expect(decodes).toBe(1)
   }))
 

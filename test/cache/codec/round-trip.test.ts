@@ -134,17 +134,19 @@ describe("a union", () => {
     "one class into another": [Schema.Union([Person, Guest]), new Guest(fit), "$"]
   }
   for (const [what, [schema, value, path]] of Object.entries(changed)) {
-    test(`that changes ${what} gets one warning`, (logged) =>
+    test(`that would change ${what} stores nothing, and says where`, (logged) =>
       Effect.gen(function* () {
-        expect(yield* miss(schema, value)).toEqual(yield* miss(schema, value))
-        yield* storeOf(schema).refresh("1", Effect.succeed(value as never))
-        expect(logged("another member")).toEqual([expect.stringContaining(path)])
+        expect([yield* miss(schema, value), yield* miss(schema, value)]).toStrictEqual([value, value])
+        expect(yield* storeOf(schema).refresh("1", Effect.succeed(value as never))).toStrictEqual(value)
+        expect(logged("come back changed")).toEqual([expect.stringContaining(path)])
         expect(logged("secret")).toEqual([])
+        expect((yield* Effect.flip(storeOf(schema).put("1", value as never))).message).toContain(path)
+        expect(yield* storeOf(schema).get("1")).toEqual(Option.none())
       }))
   }
 
-  test("that changes the value of a put gets it too", (logged) =>
-    Effect.map(storeOf(Anybody).put("1", admin as never), () => expect(logged("another member")).toHaveLength(1)))
+  test("that would change a value still drops what none of its members declares", () =>
+    Effect.map(miss(Anybody, { ...admin, hash: "hidden" }), (got) => expect(got).toStrictEqual(admin)))
 
   const kept: Record<string, readonly [schema: unknown, value: unknown]> = {
     "with the narrower member first": [Schema.Array(Schema.Union([Admin, User])), [admin, fit]],
@@ -159,22 +161,18 @@ describe("a union", () => {
   }
 })
 
-describe("a value that encodes but never decodes gets one warning", () => {
+describe("a value that encodes but never decodes is not stored", () => {
   const OneWay = Schema.fromJsonString(Schema.Struct({ at: Schema.instanceOf(Date) }))
   const value = { at: new Date(0) }
 
-  test("at its first miss", (logged) =>
+  test("and its load gets one warning", (logged) =>
     Effect.gen(function* () {
       for (const _ of [1, 2]) {
         expect(yield* miss(OneWay, { ...value, hash: "hidden" })).toEqual(value)
-        expect(logged("never a hit")).toEqual([expect.stringContaining("$.at")])
+        expect(logged("is not read back")).toEqual([expect.stringContaining("$.at")])
       }
     }))
 
-  test("when it is read after a put", (logged) =>
-    Effect.gen(function* () {
-      yield* storeOf(OneWay).put("1", value as never)
-      expect(yield* storeOf(OneWay).get("1")).toEqual(Option.none())
-      expect(logged("never a hit")).toHaveLength(1)
-    }))
+  test("and its put fails", () =>
+    Effect.map(Effect.flip(storeOf(OneWay).put("1", value as never)), ({ _tag }) => expect(_tag).toBe("SchemaError")))
 })

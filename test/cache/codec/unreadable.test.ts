@@ -54,6 +54,10 @@ const refused: Readonly<Record<string, Case>> = {
     new Map([["secret", { [brand]: true }]])
   ],
   "a member named by a symbol": [Schema.Struct({ [brand]: Schema.Number }), { [brand]: 1 }],
+  "an instance whose JSON its declared type takes": [declared((value) => Predicate.hasProperty(value, "cents")), money],
+  "an unknown instance": [Schema.Unknown, money],
+  "an optional member named by a symbol": [Schema.Struct({ [brand]: Schema.optional(Schema.Number) }), { [brand]: 1 }],
+  "a symbol as a record's key": [Schema.Record(Schema.Symbol, Schema.Number), { [brand]: 1 }],
   "a declared Map": [Schema.instanceOf(Map), new Map([["secret", 1]])],
   "a declared Error": [Schema.instanceOf(Error), new Error("secret")],
   "a declared URL": [Schema.instanceOf(URL), new URL("urn:secret")],
@@ -66,9 +70,7 @@ const refused: Readonly<Record<string, Case>> = {
 
 const kept: Readonly<Record<string, Case>> = {
   "JSON of a declared type": [declared((value) => Predicate.hasProperty(value, "cents")), { cents: 5 }],
-  "an instance whose JSON its declared type takes": [declared((value) => Predicate.hasProperty(value, "cents")), money],
   "an instance for a struct": [Schema.Struct({ cents: Schema.Number }), money],
-  "an unknown instance, by its members": [Schema.Unknown, money],
   "an unknown object without a prototype": [Schema.Unknown, Object.create(null)],
   "an unknown row that names its kind": [
     Schema.Unknown,
@@ -138,14 +140,14 @@ it.effect("an unknown member that is undefined leaves no entry that cannot be re
   }).pipe(Effect.provide(GhostDBTest))
 )
 
-it.effect("a value is not decoded when it is written, unless its schema has a declared type without JSON", () =>
+it.effect("a value is not decoded when it is written, if its schema cannot change it", () =>
   Effect.gen(function* () {
     let checks = 0
     const Counted = filtered(Schema.Number, () => ++checks > 0)
     const encoded = Schema.encodeSync(Counted)(1)
     const ofEncoding = checks
-    yield* storeOf(Schema.Tuple([Counted, Schema.Unknown, mapOf(Schema.String, Schema.Unknown)])).put("a", {
-      it: [encoded, {}, new Map()]
+    yield* storeOf(Schema.Tuple([Counted, Schema.NullOr(Schema.Date), mapOf(Schema.String, Schema.Number)])).put("a", {
+      it: [encoded, new Date(0), new Map()]
     })
     expect(checks).toBe(2 * ofEncoding)
   }).pipe(Effect.provide(GhostDBTest))

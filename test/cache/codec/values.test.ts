@@ -215,11 +215,12 @@ it.effect('a decoder that throws is a miss with onDecodeError: "miss"', () =>
     )
     for (const expiry of ["server", "exact"] as const) {
       const texts = GhostDB.forSchema(Throwing, { prefix: `${expiry}:`, expiry, onDecodeError: "miss" })
-      yield* texts.put("a", "old")
+      const earlier = GhostDB.forSchema(Schema.String, { prefix: `${expiry}:`, expiry })
+      yield* earlier.put("a", "old")
       expect(yield* texts.get("a")).toEqual(Option.none())
       expect(yield* texts.getOrElse("a", Effect.succeed("new"))).toBe("new")
       expect(yield* texts.get("a")).toEqual(Option.some("new"))
-      yield* texts.put("b", "old")
+      yield* earlier.put("b", "old")
       yield* texts.put("c", "kept")
       const load = (keys: ReadonlyArray<string>) => Effect.succeed(keys.map((key) => [key, `new ${key}`] as const))
       expect([...(yield* texts.getMany(["b", "c"])).values()]).toEqual([
@@ -230,7 +231,7 @@ it.effect('a decoder that throws is a miss with onDecodeError: "miss"', () =>
         ["b", "new b"],
         ["c", "kept"]
       ])
-      yield* texts.put("b", "old")
+      yield* earlier.put("b", "old")
       const strict = GhostDB.forSchema(Schema.Number, { prefix: `${expiry}:`, expiry })
       expect(yield* strict.getOrElse("b", Effect.succeed(5), { onDecodeError: "miss" })).toBe(5)
     }

@@ -5,7 +5,6 @@ import { Cause, Duration, Effect, Exit, HashSet, Option, Redacted, Schema, Schem
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Difference from "../../../src/cache/codec/Difference.ts"
 import { settle } from "../../support/cache.ts"
-import { digestOf } from "../../support/digestOf.ts"
 import { recorder } from "../../support/recorder.ts"
 
 const Company = Schema.Struct({ company: Schema.String })
@@ -114,7 +113,6 @@ describe("keys that are equal share an entry", () => {
     }
   }
   const cases: ReadonlyArray<readonly [string, unknown, unknown, unknown]> = [
-    ["in another order", Project, payroll, { project: "payroll", company: "acme" }],
     ["with a member that is undefined", Company, { company: "acme" }, { company: "acme", project: undefined }],
     ["as an instance with the members of a struct", Company, { company: "acme" }, new Row("acme")],
     ["as instances of a class", Cat, new Cat({ name: "a" }), new Cat({ name: "a" })],
@@ -129,6 +127,12 @@ describe("keys that are equal share an entry", () => {
     )
   }
 })
+
+it.effect("a key in another order shares the entry of a store, but not the result of a function", () =>
+  Effect.map(answers(Project, [payroll, { project: "payroll", company: "acme" }]), (found) =>
+    expect(found.flat().sort()).toEqual([0, 0, 0, 1])
+  )
+)
 
 describe("a key that is changed after the call", () => {
   const Query = Schema.Struct({ page: Schema.Number })
@@ -236,17 +240,26 @@ describe("a loader's rows", () => {
     }).pipe(Effect.provide(GhostDBTest), Effect.provide(layer))
   }
 
-  it.effect("that match no key are reported, and their keys are not remembered as absent", () =>
+  it.effect("that match no key are a defect, also among a whole table if they resemble a key", () =>
     Effect.gen(function* () {
-      expect(yield* loading([7, "ann", "bob"])).toEqual([
-        [expect.stringMatching(`${digestOf("user:7")}.*number`)],
-        ["7"]
+      for (const ids of [
+        [7, "ann", "bob"],
+        ["7", "Ann", "bob"],
+        ["cy"],
+        ["007", "a", "b", "c"],
+        ["Änn ", "a", "b", "c"]
       ])
-      expect(yield* loading(["7", "Ann", "bob"])).toEqual([
-        [expect.stringMatching(`${digestOf("user:ann")}.*${digestOf("user:Ann")}`)],
-        ["ann"]
-      ])
+        expect(String(yield* Effect.exit(loading(ids)))).toContain("a row that matches no key")
     })
+  )
+
+  it.effect("that have one key are a defect, unless they are equal", () =>
+    Effect.gen(function* () {
+      const read = (rows: ReadonlyArray<number>) =>
+        users.getOrElseMany(["a"], { rows: () => Effect.succeed(rows), key: () => "a" })
+      expect(String(yield* Effect.exit(read([1, 2])))).toContain("different rows for one key")
+      expect([...(yield* read([1, 1]))]).toEqual([["a", 1]])
+    }).pipe(Effect.provide(GhostDBTest))
   )
 
   it.effect("may be fewer than the keys, or a whole table", () =>

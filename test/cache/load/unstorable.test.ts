@@ -3,6 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Option, Request, Schema } from "effect"
 import { GhostDB, Resolver, TestCluster } from "effect-ghostdb"
 import { all, settle } from "../../support/cache.ts"
+import { defectOf } from "../../support/exits.ts"
 import * as Requests from "../../support/Requests.ts"
 import { recorder } from "../../support/recorder.ts"
 import * as TestClock from "../../support/TestClock.ts"
@@ -75,13 +76,36 @@ describe("a ttl function", () => {
     }).pipe(Effect.provide(cluster))
   )
 
-  it.effect("means forever by -1, and is warned of that once, but not of an infinite duration", () =>
+  it.effect("stores no load for -1, and says once how to mean for ever", () =>
     Effect.gen(function* () {
       const load = left.getOrElse("-1", Effect.succeed(-1))
       expect(yield* warningsOf(left.getOrElse("1", Effect.succeed(1), { ttl: () => Duration.infinity }))).toEqual([])
-      expect(yield* warningsOf(Effect.all([load, left.put("-1", -1)]))).toEqual([expect.stringContaining("gave -1")])
+      expect(yield* warningsOf(Effect.all([load, load]))).toEqual([expect.stringContaining("Duration.infinity")])
+      expect(yield* cachedOf([-1])).toEqual([])
       yield* TestClock.adjust("1 day")
-      expect(yield* cachedOf([1, -1])).toEqual([1, -1])
+      expect(yield* cachedOf([1])).toEqual([1])
+    }).pipe(Effect.provide(cluster))
+  )
+
+  it.effect("stores nothing for any other time that has passed", () =>
+    Effect.gen(function* () {
+      for (const ttl of [-Infinity, Duration.seconds(-1), Duration.millis(-1), Duration.negativeInfinity]) {
+        expect(yield* warningsOf(left.getOrElse("1", Effect.succeed(1), { ttl: () => ttl }))).toEqual([])
+        expect(yield* cachedOf([1])).toEqual([])
+      }
+    }).pipe(Effect.provide(cluster))
+  )
+
+  it.effect("that gives -1 to a write is a defect, which leaves the old value", () =>
+    Effect.gen(function* () {
+      yield* left.put("5", 5)
+      const writes: ReadonlyArray<Effect.Effect<unknown, unknown, GhostDB>> = [
+        left.put("5", -1),
+        left.add("5", -1),
+        left.putMany([["5", -1]])
+      ]
+      for (const write of writes) expect(defectOf(yield* Effect.exit(write))).toContain("gave -1")
+      expect(yield* cachedOf([5])).toEqual([5])
     }).pipe(Effect.provide(cluster))
   )
 })

@@ -8,6 +8,7 @@ import { counter } from "../../support/cache.ts"
 import { defectOf } from "../../support/exits.ts"
 import { test } from "../../support/logged.ts"
 import { type AnySchema, withOptional } from "../../support/schemas.ts"
+import { inTwoOrders, spelled } from "../../support/values.ts"
 
 const base = { schema: Schema.String, ttl: "1 hour" } as const
 
@@ -24,21 +25,47 @@ const list = (org: unknown, page?: unknown) => Effect.succeed(`${org} ${page}`)
 const watched = Effect.flatMap(GhostDB, watch)
 
 describe.each(Object.entries({ memoize, query }))("%s", (_, define) => {
-  test("drops an argument that args lacks, and warns once with both remedies, also on a hit", (logged) =>
-    Effect.gen(function* () {
-      const call: Loose<GhostDB> = (...args) => define(list, Schema.Number)(...args)
-      yield* Effect.all([watched, call(7), call(7, undefined), call(7, undefined, 1)])
-      expect(logged("GhostDB")).toEqual([])
-      expect([yield* call(7, 2), yield* call(7, null)]).toEqual(["7 undefined", "7 undefined"])
-      expect(logged("GhostDB")).toEqual([expect.stringMatching(/"f".*describe it.*wrap the function.*needs a lambda/)])
-    }))
+  const seeing: Readonly<Record<string, Loose<never>>> = {
+    "a parameter": list,
+    "a default": (org, page = "undefined") => list(org, page),
+    "a rest": (...all) => list(...(all as [unknown])),
+    "Effect.fn": Effect.fn(function* (org: unknown, page: unknown = "undefined") {
+      return yield* list(org, page)
+    }),
+    bind: list.bind(undefined)
+  }
+  for (const [by, f] of Object.entries(seeing)) {
+    test(`goes without the cache for an argument that args lacks and its function sees by ${by}`, (logged) =>
+      Effect.gen(function* () {
+        const call = define(f, Schema.Number)
+        yield* Effect.all([watched, call(7), call(7, undefined)])
+        expect(logged("GhostDB")).toEqual([])
+        expect(yield* Effect.all([call(7, 2), call(7, null), call(7)])).toEqual(["7 2", "7 null", "7 undefined"])
+        expect(logged("GhostDB")).toEqual([expect.stringMatching(/"f".*describe it in args.*lambda/s)])
+        expect(yield* GhostDB.storeStats).toMatchObject([{ hits: 2 }])
+      }))
+  }
 
-  test("warns when it is bound, without requiring the client", (logged) =>
+  test("does so when it is bound, without requiring the client", (logged) =>
     Effect.gen(function* () {
       const bound = yield* Effect.andThen(watched, define(list, Schema.Tuple([Schema.Number])).bound)
-      expect(yield* Effect.provideService(bound(7, 2), GhostDB, undefined as never)).toBe("7 undefined")
+      expect(yield* Effect.provideService(bound(7, 2), GhostDB, undefined as never)).toBe("7 2")
       expect(logged("args lacks")).toHaveLength(1)
     }))
+
+  for (const [what, [args, orders]] of Object.entries(inTwoOrders)) {
+    test(`has a result for each order of ${what}, and hits for both`, () =>
+      Effect.gen(function* () {
+        const call = define((arg) => Effect.succeed(spelled(arg)), Schema.Tuple([args]))
+        const read = Effect.forEach(orders, (order) => call(order), { concurrency: "unbounded" })
+        const one = Effect.forEach(orders, (order) => call(order))
+        yield* watched
+        for (const results of [yield* read, yield* one]) expect(results).toEqual(orders.map(spelled))
+        const [before] = yield* GhostDB.storeStats
+        expect(yield* one).toEqual(orders.map(spelled))
+        expect(yield* GhostDB.storeStats).toMatchObject([{ loads: before?.loads }])
+      }))
+  }
 
   test("does not warn after either remedy, nor of the index of forEach", (logged) =>
     Effect.gen(function* () {
@@ -46,6 +73,35 @@ describe.each(Object.entries({ memoize, query }))("%s", (_, define) => {
       expect(yield* Effect.andThen(watched, Effect.forEach([7, 8], wrapped))).toEqual(["7 undefined", "8 undefined"])
       expect(yield* define(list, withOptional(Schema.Number, Schema.Number))(7, 2)).toBe("7 2")
       expect(logged("GhostDB")).toEqual([])
+    }))
+})
+
+describe("a memoized function", () => {
+  test("loses the results of all orders by an invalidation in any", () =>
+    Effect.gen(function* () {
+      const [{ effect }, [args, orders]] = [yield* counter, inTwoOrders["a record"]]
+      const f = GhostDB.memoize("f", () => Effect.map(effect, String), { ...base, args: Schema.Tuple([args]) })
+      const read = Effect.forEach(orders, (order) => f(order))
+      expect(yield* read).toEqual(["1", "2"])
+      expect(yield* Effect.andThen(f.delete(orders[1]), read)).toEqual(["3", "4"])
+      expect(yield* Effect.andThen(f.refresh(orders[0]), read)).toEqual(["5", "6"])
+    }))
+
+  test("keeps the usual version for properties in the order of their schema", () =>
+    Effect.gen(function* () {
+      const key = Schema.Struct({ user: Schema.Number, path: Schema.String })
+      yield* GhostDB.store("f", Schema.String, { ttl: "1 hour", key }).put({ path: "/", user: 7 }, "stored")
+      expect(yield* memoize(list, key)({ user: 7, path: "/" })).toBe("stored")
+    }))
+
+  test("projects the result for an argument that args lacks, and its refresh only removes", () =>
+    Effect.gen(function* () {
+      const find = (id: number, page = 1) => Effect.succeed({ page, id })
+      const schema = Schema.Struct({ page: Schema.Number })
+      const f = GhostDB.memoize("f", find, { ...base, args: Schema.Number, schema })
+      const [call, refresh]: ReadonlyArray<typeof find> = Object([f, f.refresh])
+      expect(yield* Effect.all([f(7), call!(7, 2), refresh!(7, 3)])).toEqual([{ page: 1 }, { page: 2 }, { page: 3 }])
+      expect(yield* GhostDB.get("f:7")).toEqual(Option.none())
     }))
 })
 

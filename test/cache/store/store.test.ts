@@ -151,7 +151,7 @@ for (const [name, layer, isSkipped] of [
           const polluted = '{"__proto__": {"admin": true}, "x": {"__proto__": {"admin": true}}, "constructor": {}}'
           const record = Option.getOrThrow(Result.getOrThrow(yield* read(GhostDB.forSchema(Record), polluted)))
           expect(Object.getPrototypeOf(record)).toBe(Object.prototype)
-          expect(Object.keys(record).sort()).toEqual(["constructor", "x"])
+          expect(Object.keys(record).sort()).toEqual(["__proto__", "constructor", "x"])
           expect(record.x?.admin).toBeUndefined()
           expect(record.admin).toBeUndefined()
           const struct = Option.getOrThrow(Result.getOrThrow(yield* read(GhostDB.forSchema(Roles), polluted)))

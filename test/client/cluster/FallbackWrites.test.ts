@@ -157,7 +157,7 @@ describe("a write on a fallback node without fences", () => {
     ["put", GhostDB.put("k", "x".repeat(2000))],
     ["putMany", GhostDB.putMany([["k", "x".repeat(2000)]])]
   ] as const) {
-    it.effect(`an oversized ${what}, which is not sent, leaves the earlier value alone`, () =>
+    it.effect(`an oversized ${what}, which is not sent, removes the earlier value`, () =>
       Effect.gen(function* () {
         const { layer, owner, send, standIn, stopped } = yield* chain
         yield* Effect.gen(function* () {
@@ -169,7 +169,7 @@ describe("a write on a fallback node without fences", () => {
           stopped.delete(standIn)
           yield* settle
           expect((yield* topologyNow).dead.map(({ node }) => node)).toEqual([owner])
-          expect(yield* GhostDB.get("k")).toEqual(Option.some("kept"))
+          expect(yield* GhostDB.get("k")).toEqual(Option.none())
         }).pipe(Effect.provide(layer(send, { maxRequestBytes: 1000 })))
       })
     )

@@ -262,7 +262,7 @@ describe("the log", () => {
       const timeout = numbers.getOrElse(odd, Effect.never, { timeout: { hard: "1 second" } })
       const late = yield* Effect.forkChild(Effect.flip(timeout))
       yield* TestClock.adjust("1 second")
-      yield* GhostDB.put(odd, { [odd]: Number.NaN })
+      const refusal = yield* Effect.catchDefect(GhostDB.put(odd, { [odd]: Number.NaN }), Effect.succeed)
       const large = yield* GhostDB.put(odd, "x".repeat(5_000_000))
       assert.strictEqual(large, "NOT_STORED")
       const message = Exit.isFailure(exit)
@@ -270,6 +270,7 @@ describe("the log", () => {
         : undefined
       const texts = [
         String(message),
+        String(refusal),
         String(yield* Fiber.join(late)),
         ...log.lines.map((line) => `${line.text} ${inspect(line)}`)
       ]

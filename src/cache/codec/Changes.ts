@@ -1,0 +1,138 @@
+/**
+ * Finds where a value has changed on its way through JSON. A union takes the first member that accepts it, so in
+ * `Union(User, Admin)` an admin comes back as a user. A transformation may round, and `Unknown` forgets classes.
+ *
+ * What the schema projects away is no change: an undeclared property, an optional `undefined`, or the class of a row
+ * for which it has a struct.
+ */
+import * as HashMap from "effect/HashMap"
+import * as HashSet from "effect/HashSet"
+import * as Predicate from "effect/Predicate"
+import type * as SchemaAST from "effect/SchemaAST"
+import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
+import * as Difference from "./Difference.ts"
+import * as SchemaNodes from "./SchemaNodes.ts"
+
+export type Path = ReadonlyArray<PropertyKey>
+
+type Types = ReadonlyArray<SchemaAST.AST>
+
+/** Whether a node is a union whose members may be taken for each other. Discriminants rule out such a mistake. */
+const overlaps = SchemaNodes.memoized((ast) => {
+  const all = SchemaNodes.members(ast)
+  if (all.length < 2) return false
+  // JSON has `null` for both.
+  if (SchemaNodes.accepts(ast, undefined) && SchemaNodes.accepts(ast, null)) return true
+  const literals = all.map(SchemaNodes.shape).flatMap((shape) => (shape._tag === "Literal" ? [shape.literal] : []))
+  const others = all.filter((member) => SchemaNodes.shape(member)._tag !== "Literal")
+  // A bigint, a date and the like are stored as texts, which may equal a literal.
+  const texts = [literals.some(Predicate.isString), literals.some(Predicate.isBigInt), others.some(SchemaNodes.isWhole)]
+  if (texts.filter(Boolean).length > 1) return true
+  if (others.length < 2) return false
+  const tags = others.map(SchemaNodes.struct).map((struct) => struct && SchemaNodes.discriminants(struct))
+  const tellsApart = (name: PropertyKey) =>
+    tags.every((own) => own?.has(name)) && new Set(tags.map((own) => own?.get(name))).size === tags.length
+  return ![...(tags[0]?.keys() ?? [])].some(tellsApart)
+})
+
+/** The declared types whose JSON is known to keep all of a value. */
+const lossless: ReadonlySet<unknown> = new Set(
+  ["Date", "Uint8Array", "Option", "ReadonlyMap", "ReadonlySet"].map((name) => `effect/schema/${name}`)
+)
+
+/** Whether a node may itself change a value, whatever its parts do. */
+const isLossy = (ast: SchemaAST.AST): boolean => {
+  if (ast._tag === "Declaration") {
+    const { annotations, encoding, typeParameters } = ast
+    // A class is encoded as the struct of its fields.
+    if (encoding !== undefined) return encoding.length > 1 || encoding[0].to !== typeParameters[0]
+    return !lossless.has(Object(annotations?.representation).id)
+  }
+  if (ast.encoding !== undefined) return true
+  if (ast._tag === "Union") return ast.types.some(isLossy)
+  if (ast._tag === "Suspend") return isLossy(ast.thunk())
+  if (ast._tag !== "Objects") return ["Unknown", "Any", "ObjectKeyword"].includes(ast._tag)
+  const hasOddNames =
+    ast.propertySignatures.some(({ name }) => typeof name === "symbol") ||
+    ast.indexSignatures.some(({ parameter }) => parameter._tag !== "String" || parameter.encoding !== undefined)
+  return hasOddNames || SchemaNodes.isWhole(ast)
+}
+
+const isSuspect = SchemaNodes.memoized((ast) => isLossy(ast) || overlaps(ast))
+
+const hasSuspect = SchemaNodes.memoized((ast) => SchemaMessages.nodesOf(ast, SchemaNodes.parts).some(isSuspect))
+
+/** Whether a schema may change any of its values. Those of other schemas need no comparison. */
+export const arePossible = (ast: SchemaAST.AST): boolean => {
+  try {
+    return hasSuspect(ast)
+  } catch {
+    // A suspended schema is not declared yet, and the value at hand may not need it.
+    return true
+  }
+}
+
+/**
+ * The path of the first part of `value` that has changed in `copy`, which its JSON was decoded to. A schema that
+ * `runsEffects` may decode a text or a number for its reader, so only a union is blamed if one becomes another.
+ */
+export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffects: boolean): Path | undefined => {
+  // It follows all members of a union at once, because trying one after the other takes exponential time in a recursive
+  // schema.
+  const compare = (types: Types, value: unknown, copy: unknown, within?: "union" | "other"): Path | undefined => {
+    if (value === copy || Object.is(value, copy)) return undefined
+    if (within === undefined && !types.some(arePossible)) return undefined
+    const suspect = types.some(overlaps) ? "union" : (within ?? (types.some(isSuspect) ? "other" : undefined))
+    const members = [...new Set(types.flatMap(SchemaNodes.members))]
+    const accepted = (part: unknown) => members.filter((member) => SchemaNodes.accepts(member, part))
+    if (!SchemaNodes.isObject(value) || !SchemaNodes.isObject(copy)) {
+      // A lost part that does not fit belongs to no member which could have been meant. `Void` keeps nothing.
+      if (copy === undefined) return accepted(value).some(({ _tag }) => _tag !== "Void") ? [] : undefined
+      return runsEffects && suspect !== "union" && typeof value === typeof copy ? undefined : []
+    }
+    const isOnly = members.length === 1
+    if (members.some((member) => SchemaNodes.isWhole(member) && (isOnly || SchemaNodes.accepts(member, value))))
+      return Difference.findExactly(value, copy)
+    if (!isOnly && Object.getPrototypeOf(value) !== Object.getPrototypeOf(copy)) {
+      if (new Set(accepted(value)).symmetricDifference(new Set(accepted(copy))).size > 0) return []
+    }
+
+    const [own, others] = [partsOf(members, value), partsOf(members, copy)]
+    for (const [name, { part, types }] of own) {
+      if (typeof name === "number" && !others.has(name)) return [name]
+      const path = compare(types, part, others.has(name) ? others.get(name)?.part : Reflect.get(copy, name), suspect)
+      if (path === undefined) continue
+      // A hash depends on undeclared properties too, so the copy may have another order.
+      const isHashed = HashSet.isHashSet(value) || HashMap.isHashMap(value)
+      const isMoved = isHashed && others.values().some((other) => !compare(types, part, other.part, suspect))
+      if (!isMoved) return [name, ...path]
+    }
+    for (const [name, { part }] of others) {
+      if (!own.has(name) && (typeof name === "number" || part !== undefined) && !(name in value)) return [name]
+    }
+    return undefined
+  }
+  return compare([ast], value, copy)
+}
+
+/**
+ * The properties or items of an object, each with its types in those members of the union that the object may match.
+ */
+const partsOf = (members: Types, value: object) => {
+  const parts = new Map<PropertyKey, { readonly part: unknown; readonly types: Types }>()
+  const add = (name: PropertyKey, part: unknown, type: SchemaAST.AST | undefined) => {
+    if (type !== undefined) parts.set(name, { part, types: [...(parts.get(name)?.types ?? []), type] })
+    return part
+  }
+  for (const member of members) {
+    const [shape, struct] = [SchemaNodes.shape(member), SchemaNodes.struct(member)]
+    if (shape._tag === "List" && Array.isArray(value)) {
+      for (const [at, item] of value.entries()) add(at, item, SchemaNodes.typeOfItem(shape, at, value.length))
+    }
+    let count = 0
+    if (shape._tag === "Declared" && shape.map(value, (type, part) => add(count++, part, type)) === undefined) continue
+    if (count > 0 || struct === undefined || (members.length > 1 && SchemaNodes.distance(struct, value) > 0)) continue
+    for (const [name, type] of SchemaNodes.properties(struct, value)) add(name, Reflect.get(value, name), type)
+  }
+  return parts
+}

@@ -1,0 +1,140 @@
+/**
+ * Copies a value with only what its schema declares, without encoding it. Effect's parser does that only for a value
+ * that fits as a whole, so one bad row would expose the hidden columns of all the others. And of a union it keeps only
+ * the first member that fits, while this keeps what any such member declares.
+ */
+
+import * as Equal from "effect/Equal"
+import * as Predicate from "effect/Predicate"
+import * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
+import * as Copies from "./Copies.ts"
+import * as SchemaNodes from "./SchemaNodes.ts"
+import type { Declared, List, Struct } from "./Shape.ts"
+
+export interface Copy<A> {
+  readonly value: A
+  /** False if it shares a part with the original, such as an instance of a class that the schema does not describe. */
+  readonly isSeparate: boolean
+}
+
+type Types = ReadonlyArray<SchemaAST.AST>
+
+/** The value with only what its schema declares. The declared parts are kept, whether they fit or not. */
+export const of = <A>(ast: SchemaAST.AST, value: A): Copy<A> => {
+  const walk = new Walk()
+  try {
+    // The type of a value comes from its schema, so it has no undeclared properties.
+    return { value: walk.copy([ast], value) as A, isSeparate: walk.isSeparate }
+  } catch {
+    // A getter has thrown, or the value is too deep for the stack.
+    return { value, isSeparate: false }
+  }
+}
+
+class Walk {
+  isSeparate = true
+  /** The objects that enclose the part being copied, each with what a cyclic reference to it becomes. */
+  readonly #ancestors = new Map<object, object>()
+
+  copy(types: Types, value: unknown): unknown {
+    if (!SchemaNodes.isObject(value)) return value
+    const members = meantMembers(types, value)
+    const shapes = members.map(SchemaNodes.shape)
+    const declared = shapes.filter((shape) => shape._tag === "Declared")
+    if (value instanceof Date || members.length === 0 || members.some(SchemaNodes.isWhole)) {
+      // Effect's own values, such as a `Duration`, cannot be changed.
+      return declared.length > 0 && Equal.isEqual(value) ? value : this.#whole(value)
+    }
+    const structs = members.flatMap((member) => SchemaNodes.struct(member) ?? [])
+    if (declared.length > 0) return this.#declared(declared, structs, value)
+    const lists = shapes.filter((shape) => shape._tag === "List")
+    if (lists.length > 0 && (structs.length === 0 || Array.isArray(value))) return this.#list(lists, value)
+    // A query may give a list where the schema has one row.
+    return Array.isArray(value) ? Array.from(value, (item) => this.copy(members, item)) : this.#struct(structs, value)
+  }
+
+  #whole(value: unknown): unknown {
+    if (!SchemaNodes.isObject(value)) return value
+    let copy: object | undefined
+    if (!this.#ancestors.has(value)) {
+      this.#ancestors.set(value, value)
+      copy = Copies.withParts(value, (part) => this.#whole(part))
+      this.#ancestors.delete(value)
+    }
+    this.isSeparate &&= copy !== undefined
+    return copy ?? value
+  }
+
+  #list(lists: ReadonlyArray<List>, value: object): unknown {
+    const typesAt = (at: number, length: number) =>
+      lists.flatMap((list) => SchemaNodes.typeOfItem(list, at, length) ?? [])
+    // A query may give one row where the schema has a list.
+    return Predicate.isIterable(value)
+      ? [...value].map((item, at, { length }) => this.copy(typesAt(at, length), item))
+      : this.copy(typesAt(0, 1), value)
+  }
+
+  #struct(structs: ReadonlyArray<Struct>, value: object): object {
+    const begun = this.#ancestors.get(value)
+    if (begun !== undefined) return begun
+    const copy = {}
+    this.#ancestors.set(value, copy)
+    const properties = structs.flatMap((struct) => [...SchemaNodes.properties(struct, value)])
+    for (const [name, same] of Map.groupBy(properties, ([name]) => name)) {
+      const types = same.map(([, type]) => type)
+      const part = this.copy(types, Reflect.get(value, name))
+      // An assignment would take the key `__proto__` of a record for the prototype.
+      Object.defineProperty(copy, name, { value: part, enumerable: true, writable: true, configurable: true })
+    }
+    this.#ancestors.delete(value)
+    return copy
+  }
+
+  /** Copies a container, or rebuilds an instance of a class with only its declared fields. */
+  #declared(declared: ReadonlyArray<Declared>, structs: ReadonlyArray<Struct>, value: object): unknown {
+    const parameters = declared.flatMap(({ parameters }) => parameters)
+    const mapped = declared[0]?.map(value, (type, part) => this.copy(declared.length > 1 ? parameters : [type], part))
+    // The value is a plain object where the schema expects an instance or a container.
+    if (mapped === undefined) return this.copy(parameters.slice(0, 1), value)
+    const own: unknown = value.constructor
+    if (!Schema.isSchema(own) || typeof own !== "function") return mapped === value ? this.#whole(value) : mapped
+    const fields = this.#struct(structs, value)
+    try {
+      // Only the constructor sets private fields.
+      return Reflect.construct(own, [fields, { disableChecks: true }])
+    } catch {
+      return Object.setPrototypeOf(fields, Object.getPrototypeOf(value))
+    }
+  }
+}
+
+/** The members of a union that accept an object, or else the member that the object resembles most. */
+const meantMembers = (types: Types, value: object): Types => {
+  const members = [...new Set(types.flatMap(SchemaNodes.members))]
+  if (members.length < 2) return members
+  const accepting = members.filter((member) => SchemaNodes.accepts(member, value))
+  if (accepting.length > 0) return accepting
+  const distances = members.map((member) => distanceTo(member, value))
+  const at = distances.indexOf(Math.min(...distances))
+  return members.slice(at, at + 1)
+}
+
+/**
+ * The result of `distanceTo` if the value and the node are containers of different kinds, such as an array and a
+ * struct. Only a node that has no parts at all is farther away.
+ */
+const far = Number.MAX_VALUE
+
+/** How badly an object matches a schema node, where 0 is the best match. A list is judged by the first object in it. */
+const distanceTo = (ast: SchemaAST.AST | undefined, value: object): number => {
+  if (ast === undefined) return Infinity
+  const [shape, struct] = [SchemaNodes.shape(ast), SchemaNodes.struct(ast)]
+  if (shape._tag === "Union") return Math.min(...shape.members.map((member) => distanceTo(member, value)))
+  if (shape._tag === "Declared" && shape.map(value, (_, part) => part) !== undefined) return 0
+  if (struct !== undefined) return Array.isArray(value) ? far : SchemaNodes.distance(struct, value)
+  if (shape._tag !== "List") return SchemaNodes.parts(ast).length > 0 ? far : Infinity
+  if (!Array.isArray(value)) return far
+  const at = value.findIndex(SchemaNodes.isObject)
+  return at < 0 ? 0 : distanceTo(SchemaNodes.typeOfItem(shape, at, value.length), value[at])
+}

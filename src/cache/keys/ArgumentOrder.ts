@@ -1,0 +1,86 @@
+/**
+ * The order of the properties, and of the items of Sets and Maps, in a function's arguments. The text of a key ignores
+ * it, so that an invalidation reaches the results for all orders. But a function can see it, as in the columns to sort
+ * by, so a result is only for its own order.
+ */
+import * as Chunk from "effect/Chunk"
+import * as Predicate from "effect/Predicate"
+import * as Redacted from "effect/Redacted"
+import * as Sha256 from "../../core/model/Sha256.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import { isPlainObject, isUnordered } from "../codec/Difference.ts"
+import { isObject } from "../codec/SchemaNodes.ts"
+
+/** The places of the names that a schema declares. */
+type Places = ReadonlyMap<PropertyKey, number>
+
+/** The names of an object's members. One that is `undefined` counts as missing. */
+const namesOf = (part: object) => Object.keys(part).filter((name) => Reflect.get(part, name) !== undefined)
+
+const partsOf = (part: object): ReadonlyArray<unknown> => {
+  if (Redacted.isRedacted(part)) return [Redacted.value(part)]
+  if (Array.isArray(part) || isUnordered(part) || Chunk.isChunk(part)) return [...part]
+  return ArrayBuffer.isView(part) ? [] : namesOf(part).map((name) => Reflect.get(part, name))
+}
+
+const isCollection = (part: object) => part instanceof Set || part instanceof Map
+
+/** Spells out the order. Properties are known by their names, and the items of a Set or Map only by their `contents`. */
+const textOf = (part: unknown, contents: boolean): string => {
+  if (!isObject(part)) return contents ? `${typeof part}${JSON.stringify(String(part))}` : ""
+  const parts = partsOf(part)
+  if (parts.length === 0) {
+    const hasJson = Predicate.hasProperty(part, "toJSON") || ArrayBuffer.isView(part)
+    return contents && hasJson ? JSON.stringify(part) : "()"
+  }
+  const names = isPlainObject(part) || (contents && !Array.isArray(part)) ? JSON.stringify(namesOf(part)) : ""
+  return `${names}(${parts.map((one) => textOf(one, contents || isCollection(part))).join()})`
+}
+
+const isAscending = <A>(items: ReadonlyArray<A>, precedes: (one: A, other: A) => boolean): boolean =>
+  // The index is that of the item before, which exists.
+  items.slice(1).every((item, at) => precedes(items[at] as A, item))
+
+/** Whether properties come as the schema has them, and all others and the items of Sets and Maps are sorted. */
+const isUsual = (part: unknown, places: Places): boolean => {
+  if (!isObject(part)) return true
+  const parts = partsOf(part)
+  const placeOf = (name: string) => places.get(name) ?? Infinity
+  const isInOrder = isCollection(part)
+    ? isAscending(parts, (one, other) => textOf(one, true) <= textOf(other, true))
+    : !isPlainObject(part) ||
+      isAscending(namesOf(part), (a, b) => (placeOf(a) === placeOf(b) ? a < b : placeOf(a) < placeOf(b)))
+  return isInOrder && parts.every((one) => isUsual(one, places))
+}
+
+/** Most programs have a few orders, whose texts are short, and a digest costs more than a hit. */
+const kept = { orders: 64, length: 1000 }
+
+/** Makes the function that names the order of arguments. The usual order has the empty name, and none shows a value. */
+export const make = (places: () => Places): ((args: unknown) => string) => {
+  const names = new Lru<string, string>(kept.orders)
+  return (args) => {
+    if (!isObject(args) || isUsual(args, places())) return ""
+    const text = textOf(args, false)
+    const name = names.use(text) ?? `~${Sha256.hex(text).slice(0, 32)}`
+    if (text.length <= kept.length) names.set(text, name)
+    return name
+  }
+}
+
+/** Gives the objects in a decoded key the order of the original's properties. A struct is decoded in its own order. */
+export const restore = (given: unknown, copy: unknown): void => {
+  if (given === copy || !isObject(given) || !isObject(copy)) return
+  if (!isPlainObject(copy)) {
+    const originals = partsOf(given)
+    for (const [at, part] of partsOf(copy).entries()) restore(originals[at], part)
+    return
+  }
+  const [wanted, own] = [Object.keys(given).filter((name) => Object.hasOwn(copy, name)), Object.keys(copy)]
+  for (const name of wanted) restore(Reflect.get(given, name), Reflect.get(copy, name))
+  if (wanted.every((name, at) => name === own[at])) return
+  for (const name of wanted) {
+    const member = Object.getOwnPropertyDescriptor(copy, name) ?? {}
+    if (Reflect.deleteProperty(copy, name)) Object.defineProperty(copy, name, member)
+  }
+}
