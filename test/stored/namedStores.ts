@@ -87,7 +87,10 @@ const owners = [
 const outlasting = (name: string, end: (name: string) => Step, left: ReadonlyArray<string>): Kind => ({
   write: () =>
     Effect.forEach(owners, ([owner, tenant, rule]) =>
-      within(tenant, tagged(name, rule).getOrElse("1", Effect.succeed(owner)))
+      // A tenant's delete would end a loaded entry outside any namespace.
+      tenant === undefined
+        ? Effect.as(tagged(name, rule).put("1", owner), owner)
+        : within(tenant, tagged(name, rule).getOrElse("1", Effect.succeed(owner)))
     ),
   end: () => end(name),
   read: () => Effect.forEach(owners, ([, tenant, rule]) => within(tenant, tagged(name, rule).get("1"))),
