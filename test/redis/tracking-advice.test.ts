@@ -17,7 +17,11 @@ describe.skipIf(!isInstalled)("a channel that lacks one of the client's masters"
       const db = yield* Redis.make(options)
       yield* Effect.gen(function* () {
         const { confirm, stream } = yield* isSet ? Redis.invalidations(options) : backendOf(db).context.channel!
-        register(backendOf(db).context, options, { masters: [{ name: "the new master" }] } as never)
+        register(backendOf(db).context, options, {
+          masters: [{ name: "the new master" }],
+          onImport: new Set(),
+          onDoubt: new Set()
+        } as never)
         yield* Effect.forkScoped(Stream.runDrain(stream))
         let reason: string | undefined
         const ask = Effect.sync(() => {
