@@ -115,7 +115,7 @@ export const samples = (count: number) => {
       return { schema, next: () => (left.length > 0 ? left.pop() : assert.fail("no copy is left")) }
     })
   )
-  return Effect.promise(() => fc.sample(all, count))
+  return Effect.promise(() => fc.sample(all, { numRuns: count }))
 }
 
 /** Changes each part of a value that is not frozen, as a careless caller does. */

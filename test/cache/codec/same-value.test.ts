@@ -25,7 +25,7 @@ describe("with any schema and value", () => {
         })
         yield* Effect.all([Effect.all([read, read, read], all), Effect.all([read, read], all)])
       }
-      expect(hits).toBeGreaterThan(100)
+      expect(hits).toBeGreaterThan(200)
     }).pipe(Effect.provide(GhostDBMemory())))
 
   test("a put is read back as it was given, or fails and leaves the old entry", () =>
