@@ -140,8 +140,9 @@ describe("Resolver.cached", () => {
       const { batches, resolver } = database()
       const Throwing = Schema.Number.pipe(
         Schema.decodeTo(Schema.Number, {
-          decode: SchemaGetter.transform((): number => {
-            throw new Error("cannot be read")
+          decode: SchemaGetter.transform((n) => {
+            if (n === 0) throw new Error("cannot be read")
+            return n
           }),
           encode: SchemaGetter.transform((n) => n)
         })

@@ -35,7 +35,8 @@ const lenient = (onLarge: (response: Http.ServerResponse, server: Http.Server) =
       const server = Http.createServer((request, response) => {
         if (Number(request.headers["content-length"]) > large.length && onLarge(response, server)) return
         if (request.url === "/get") onGet()
-        const Message = { "/ping": "Pong!", "/get": "CACHE_MISS" }[request.url ?? ""] ?? "STORED"
+        const answers: Record<string, string> = { "/ping": "Pong!", "/get": "CACHE_MISS", "/delete": "NOT_FOUND" }
+        const Message = answers[request.url ?? ""] ?? "STORED"
         const reply = JSON.stringify({ Gobj: { Key: "", Value: null, TTL: -1 }, Status: 1, Message, Error: "" })
         request.resume().on("end", () => response.end(reply))
       })

@@ -116,7 +116,7 @@ export const taking = <A, E, R>(
     try {
       if (!args.some(isObject)) return [args, usual]
       const { copy } = encode(args)
-      const order = orderOf(copy)
+      const order = orderOf(copy.slice(0, seen))
       return [copy, order === "" ? usual : { ...usual, order }]
     } catch {
       return [args, usual]

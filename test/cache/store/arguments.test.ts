@@ -80,7 +80,7 @@ describe("a memoized function", () => {
   test("loses the results of all orders by an invalidation in any", () =>
     Effect.gen(function* () {
       const [{ effect }, [args, orders]] = [yield* counter, inTwoOrders["a record"]]
-      const f = GhostDB.memoize("f", () => Effect.map(effect, String), { ...base, args: Schema.Tuple([args]) })
+      const f = GhostDB.memoize("f", (_) => Effect.map(effect, String), { ...base, args: Schema.Tuple([args]) })
       const read = Effect.forEach(orders, (order) => f(order))
       expect(yield* read).toEqual(["1", "2"])
       expect(yield* Effect.andThen(f.delete(orders[1]), read)).toEqual(["3", "4"])
