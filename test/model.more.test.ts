@@ -7,8 +7,16 @@ import { firstCongestedSeed } from "./lab/model/generate/congestion.ts"
 import { firstConsistentSeed } from "./lab/model/generate/consistency.ts"
 import { firstDefaultSeed } from "./lab/model/generate/defaults.ts"
 import { firstReloadSeed } from "./lab/model/generate/reloads.ts"
+import { firstRepeatSeed } from "./lab/model/generate/repeats.ts"
 import { serverKinds } from "./lab/model/Program.ts"
-import { congestedSeeds, consistentSeeds, defaultSeeds, reloadSeeds, shortRun } from "./lab/model/shortRun.ts"
+import {
+  congestedSeeds,
+  consistentSeeds,
+  defaultSeeds,
+  reloadSeeds,
+  repeatSeeds,
+  shortRun
+} from "./lab/model/shortRun.ts"
 import { isInstalled } from "./redis/programs.ts"
 import { expectNoFinding, model, quickSeeds, replay, timeout } from "./support/model.ts"
 
@@ -28,7 +36,8 @@ it.skipIf(!isInstalled).each([
   ["consistent near caches", firstConsistentSeed, consistentSeeds],
   ["limited reloads, replacing failures and retried writes", firstReloadSeed, reloadSeeds],
   ["congestion", firstCongestedSeed, congestedSeeds],
-  ["default options and written values", firstDefaultSeed, defaultSeeds]
+  ["default options and written values", firstDefaultSeed, defaultSeeds],
+  ["repeated removals", firstRepeatSeed, repeatSeeds]
 ])("the programs with %s break no rule", { timeout }, (_, first, seeds) =>
   expectNoFinding(serverKinds.join(), first, first + seeds - 1)
 )

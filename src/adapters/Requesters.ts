@@ -19,7 +19,7 @@ import * as Callers from "../core/runtime/Callers.ts"
 import * as ResolverBatch from "./ResolverBatch.ts"
 
 /** What stores know of the caller that has made a request. */
-export interface Requester extends Pick<Caller.Caller, "loads" | "namespace" | "transaction"> {
+export interface Requester extends Pick<Caller.Caller, "changes" | "loads" | "namespace" | "transaction"> {
   readonly frame: Frames.Frame | undefined
   /**
    * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit that it runs
@@ -30,8 +30,15 @@ export interface Requester extends Pick<Caller.Caller, "loads" | "namespace" | "
 
 const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
   const caller = Caller.of(fiber)
-  const { loads, namespace, transaction } = caller
-  return { loads, namespace, transaction, frame: Resolvers.frameOf(fiber), role: ResolverBatch.roleOf(caller) }
+  const { changes, loads, namespace, transaction } = caller
+  return {
+    changes,
+    loads,
+    namespace,
+    transaction,
+    frame: Resolvers.frameOf(fiber),
+    role: ResolverBatch.roleOf(caller)
+  }
 }
 
 const known = new WeakMap<object, Requester>()
@@ -87,12 +94,13 @@ export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>):
   of(entry).namespace.owner === Owners.everybody
 
 /**
- * The key by which a batch is split: the caller's namespace, audit and transaction. Callers whose tenant is unknown are
+ * The key by which a batch is split: the caller's namespace, audit, transaction and write. Callers whose tenant is unknown are
  * also grouped by their services.
  */
 const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => {
   const services = isAmbiguous(entry) ? Callers.ofContext(entry.context) : ""
-  return `${of(entry).role} ${Callers.nameOf(of(entry).transaction?.id)} ${services}`
+  const write = Callers.nameOf(of(entry).changes.findLast(({ isRunning }) => isRunning))
+  return `${of(entry).role} ${Callers.nameOf(of(entry).transaction?.id)} ${write} ${services}`
 }
 
 /**

@@ -9,14 +9,15 @@ import * as JsonValue from "../../core/model/JsonValue.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
 import * as RoundTrip from "../codec/RoundTrip.ts"
 import * as ValueCodec from "../codec/ValueCodec.ts"
+import * as Changes from "../context/Changes.ts"
 import * as Databases from "../entry/Databases.ts"
 import type { Entries } from "../entry/Entries.ts"
-import { type Found, nothing, type StoredEntry } from "../entry/EntryFormat.ts"
+import { type Found, isNothing, nothing, type StoredEntry } from "../entry/EntryFormat.ts"
 import * as Freshness from "../entry/Freshness.ts"
 import type { MissReason } from "../stats/Reasons.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 import * as TagState from "../tags/TagState.ts"
-import type { Call } from "./Call.ts"
+import type { Call, Changing } from "./Call.ts"
 import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./Verdict.ts"
 
 type Meaning<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
@@ -56,6 +57,7 @@ export const ofError = <A, E, R>(
 
 const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
   const { asked, backend, caller, settings } = call
+  if (call.changing !== undefined && isChanging(call, call.changing, found)) return unusable(found, "invalidated")
   const databases = Result.isSuccess(found.entry) ? found.entry.success.databases : undefined
   // The load does not get another database's value as the previous one either.
   if (databases !== undefined && Databases.isForeign(backend.context, databases, found.isInvalidated))
@@ -90,11 +92,19 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Me
   }
 }
 
+/** Whether an entry was loaded from data that the caller is changing. A written one has no other source, and is served. */
+const isChanging = <A, E, R>(call: Call<A, E, R>, { changes, isPlainLoaded }: Changing, found: Found): boolean => {
+  const { compared, entry, key } = found
+  if (Result.isFailure(entry) || !(entry.success.isLoaded || (isPlainLoaded && call.asked.way !== "get"))) return false
+  const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
+  return keys.some((one) => Changes.include(changes, one))
+}
+
 /** Why an entry has ended. */
 export const reasonOfEnded = (found: Found): MissReason => {
   const { compared, entry } = found
   if (Result.isSuccess(entry) && entry.success._tag === "Failure" && entry.success.expiresAt === nothing.expiresAt)
-    return "version"
+    return isNothing(found.json) ? "absent" : "version"
   const isUnread = (key: string) => {
     const state = compared?.states.get(key)
     return state?._tag === "Unknown" && state.error?._tag === "NoMoreServers"

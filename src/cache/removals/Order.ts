@@ -7,6 +7,7 @@
  */
 import type { Backend } from "../../core/backend/Backend.ts"
 import type { Removal } from "./Removals.ts"
+import * as Sparing from "./Sparing.ts"
 
 /**
  * If a store is called more than this many times in a row, the calls are taken for a loop over unrelated keys, and go
@@ -22,10 +23,17 @@ const keysPerRoundTrip = 50
 
 type Group = [Removal, ...Array<Removal>]
 
-const merged = (group: Readonly<Group>): Removal => ({
-  ...group[0],
-  keys: [...new Set(group.flatMap(({ keys }) => keys))]
-})
+const merged = (group: Readonly<Group>): Removal => {
+  const all = new Map<string, Sparing.Spare | undefined>()
+  for (const { keys, spares } of group) {
+    for (const key of keys)
+      all.set(key, all.has(key) ? Sparing.common(all.get(key), spares?.get(key)) : spares?.get(key))
+  }
+  const spares = new Map<string, Sparing.Spare>()
+  for (const [key, spare] of all) if (spare !== undefined) spares.set(key, spare)
+  const envelopes = group.every((one) => one.envelopes === group[0].envelopes) ? group[0].envelopes : undefined
+  return { ...group[0], envelopes, keys: [...all.keys()], spares: spares.size === 0 ? undefined : spares }
+}
 
 const isSameTarget = (one: Removal, other: Removal): boolean => one.backend === other.backend && one.kind === other.kind
 
@@ -38,7 +46,7 @@ export const together = (
   for (const removal of removals) {
     const groups = byBackend.get(removal.backend) ?? new Map<string, Group>()
     byBackend.set(removal.backend, groups)
-    const name = `${removal.kind} ${nameOf(removal)}`
+    const name = `${removal.kind} ${removal.kind === "entries" && removal.envelopes !== undefined} ${nameOf(removal)}`
     if (groups.get(name)?.push(removal) === undefined) groups.set(name, [removal])
   }
   return [...byBackend.values()].flatMap((groups) => Array.from(groups.values(), merged))
@@ -49,7 +57,8 @@ const withoutRepeats = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal
   const steps: Array<Removal> = []
   for (const removal of removals) {
     const last = steps.at(-1)
-    const repeated = last?.keys.length === 1 && isSameTarget(last, removal) ? last.keys[0] : undefined
+    const covers = last?.spares === undefined || removal.spares !== undefined
+    const repeated = last?.keys.length === 1 && covers && isSameTarget(last, removal) ? last.keys[0] : undefined
     const keys = removal.keys.filter((key) => key !== repeated)
     if (keys.length > 0) steps.push({ ...removal, keys })
   }

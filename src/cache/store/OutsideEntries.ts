@@ -93,6 +93,15 @@ const crossing = (backend: Backend, end: End): Backend => {
           backend.put(entries, options)
         ),
         ([results, outages]) => {
+          // A strict `put` is how a repeated removal ends an entry, and its failure is retried.
+          if (options?.strict === true) {
+            return Effect.succeed(
+              results.map((result, at) => {
+                const outage = outages.get(entries[at]?.key ?? "")
+                return outage === undefined ? result : Result.fail(outage)
+              })
+            )
+          }
           const [first] = outages.values()
           return Effect.as(
             first === undefined ? Effect.void : Outage.record(backend.context, first, outages.size),

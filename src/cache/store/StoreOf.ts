@@ -171,6 +171,8 @@ export interface StoreOf<
    * - Put it on the statement or its transaction, never around a handler, stream, race or fork.
    * - If the write fails, the removal is sent again five seconds later, in case the database still commits. That
    *   is not done for a store with `transactional: false`.
+   * - A row with the key's members can stand for the key. Any other unfit key is a defect, and the write does not run.
+   * - A read of the key inside the write loads it again, unless its value was put.
    * - An outage of the cache is no error. The removal is logged, and retried in the background.
    * - A client that closes stops a fiber that begins a write.
    * - Several `invalidating` calls in one pipeline remove their keys in order. In a tracked transaction, the removals

@@ -5,7 +5,8 @@
  * | ----------------- | ------------------------------------------------------------------- |
  * | `?…`              | a missing version, and the first one that a load makes in its place |
  * | `<random>`        | the version that an `expireTags` has written                        |
- * | `<base>~<random>` | the version that a `keepStale` has written after either of those    |
+ * | `<base>~<random>` | the version that a `keepStale` has written after any other one      |
+ * | `+<random><since>:<original>` | the version that a repeated expiry has written in place of `<original>` |
  */
 
 /** Makes an id or a token of 64 random bits. Ids and tokens are short because entries hold up to three for each tag. */
@@ -24,3 +25,20 @@ export const baseOf = (id: string): string => (id.includes("~") ? id.slice(0, id
  * has the form `?…` without a `~`, which `expireTags` never writes.
  */
 export const isAbsence = (id: string): boolean => id.startsWith("?") && !id.includes("~")
+
+/** A version, as the expiry that it stands for. Entries that were written under it after `since` are valid. */
+export interface Original {
+  readonly name: string
+  readonly since: number
+}
+
+/** The original of the version with this name, which is that version itself unless a repeated expiry has written it. */
+export const originalOf = (name: string): Original => {
+  const [, since = 0, original = name] = /^\+[\da-f]{16}([\d.]+):([^~]*)$/.exec(name) ?? []
+  return { name: original.replaceAll("~", "-"), since: Number(since) }
+}
+
+/** Makes the id for a repeated expiry. To loaded entries, and to earlier releases, it is that of any other expiry. */
+export const repeating = ({ name, since }: Original): string => `+${random()}${since}:${name}`
+
+export const isRepeat = (id: string): boolean => id.startsWith("+") && !id.includes("~")

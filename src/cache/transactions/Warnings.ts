@@ -20,17 +20,9 @@ const once = ({ context }: Backend, message: string): Effect.Effect<void> =>
 export const untracked = (backend: Backend): Effect.Effect<void> =>
   once(
     backend,
-    "GhostDB transactions: a store is used in a transaction that is not tracked, so it may keep old values. " +
-      "Add .pipe(Transactions.track(SqlClient.SqlClient)) to the layer of your SQL client. If it is there, " +
-      "withTransaction was copied before it, as by @effect/sql-kysely: build that on the tracked layer"
-  )
-
-export const notStored = (backend: Backend, store: string): Effect.Effect<void> =>
-  once(
-    backend,
-    `GhostDB transactions: the store ${shown(store)} does not keep values that are put or added in a transaction, ` +
-      "but removes their keys. If they are not in your database, as sessions are not, give the store the option " +
-      "transactional: false. If they are, transactional: true ends this warning"
+    "GhostDB transactions: a store loads in a transaction that is not tracked, where no loaded value is cached, and " +
+      "what the transaction has invalidated gets no hits. Read the store outside the transaction. To save a second " +
+      "removal after the commit, add .pipe(Transactions.track(SqlClient.SqlClient)) to the layer of your SQL client"
   )
 
 export const onlyInTransactions = (backend: Backend, store: string): Effect.Effect<void> =>

@@ -8,6 +8,7 @@ import type { Ttl } from "../model/Ttl.ts"
 import * as Fibers from "../runtime/Fibers.ts"
 import type { Backend, Commands, Results, WriteOptions } from "./Backend.ts"
 import type { ClientContext, Spares } from "./ClientContext.ts"
+import * as LaterPuts from "./LaterPuts.ts"
 import * as ReadGroups from "./ReadGroups.ts"
 
 /**
@@ -44,7 +45,8 @@ export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
   withMiddleware(backend, {
     get: backend.get,
     getMany: backend.getMany,
-    ...aroundWrites(backend, (targets, options, write) => {
+    ...aroundWrites(backend, (targets, options, send) => {
+      const write: typeof send = (own) => LaterPuts.noting(backend.context, targets, own?.fill !== undefined, send(own))
       if (options?.fill === "load") return write(options)
       if (options?.fill === "replace") return Effect.withFiber((fiber) => ReadGroups.writing(fiber, write(options)))
       const keys = targets.map(({ key }) => key)

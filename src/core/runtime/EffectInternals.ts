@@ -176,6 +176,31 @@ const innermost = Context.Service<never, Context.Key<never, object>>("effect/sql
 export const transactionKey = (context: Context.Context<never>): Context.Key<never, object> | undefined =>
   Context.getOrUndefined(context, innermost)
 
+const importSql = () => Promise.all([import("effect/sql/SqlClient"), import("effect/reactivity/Reactivity")])
+
+let sqlModules: Awaited<ReturnType<typeof importSql>> | undefined
+
+/** Only the first use waits for the import. */
+const withSqlModules = Effect.suspend(() =>
+  sqlModules === undefined ? Effect.promise(async () => (sqlModules = await importSql())) : Effect.succeed(sqlModules)
+)
+
+/**
+ * Has an effect run after the commit of the transaction that the caller's context has under `key`. The caller may lack
+ * the SQL client, but all clients with one key share their callbacks, so a client without a database is made. If the
+ * transaction has ended, the effect runs at once.
+ */
+export const afterCommit = (key: string, effect: Effect.Effect<void>): Effect.Effect<void> =>
+  withSqlModules.pipe(
+    Effect.flatMap(([SqlClient, Reactivity]) => {
+      // The cast is safe, because this client compiles and sends no statement.
+      const options = { transactionService: Context.Service(key), spanAttributes: [], compiler: {} } as never
+      return Effect.provideServiceEffect(SqlClient.make(options), Reactivity.Reactivity, Reactivity.make)
+    }),
+    Effect.flatMap((client) => client.afterCommit(effect)),
+    Effect.catchDefect(() => effect)
+  )
+
 let isKeyProven = false
 
 /**

@@ -4,7 +4,7 @@ import * as Predicate from "effect/Predicate"
 import * as Fibers from "./Fibers.ts"
 
 /** Recognizes the service of an SQL transaction by its shape: a pair of a connection and a nesting depth. */
-const isTransaction = (service: unknown): service is object =>
+export const isTransaction = (service: unknown): service is readonly [connection: object, depth: number] =>
   Array.isArray(service) && Predicate.isNumber(service[1]) && Predicate.hasProperty(service[0], "executeUnprepared")
 
 /** The result for each context that was searched. A search visits every service, and most calls repeat a context. */

@@ -35,3 +35,27 @@ export const afterCommit = (client: Client, effect: Effect.Effect<void>): Effect
 /** Whether the client has taken its transaction out of a context, as it does for the callbacks after a commit. */
 export const hasLeft = (context: Context.Context<never>, { transactionService }: Client): boolean =>
   transactionService !== undefined && Context.getOrUndefined(context, transactionService) === undefined
+
+/** The connection of what {@link of} has given, and whether that is known to be no savepoint. */
+export const levelOf = (id: object): { readonly connection: object; readonly isOutermost: boolean } =>
+  SqlServices.isTransaction(id)
+    ? { connection: id[0], isOutermost: id[1] === 0 }
+    : { connection: id, isOutermost: true }
+
+/** A transaction, or its innermost savepoint. */
+export interface Open {
+  readonly id: object
+  /** Runs an effect after the commit, or at once if the transaction has ended. A rollback drops it. */
+  readonly afterCommit: (effect: Effect.Effect<void>) => Effect.Effect<void>
+}
+
+/** The transactions of all SQL clients in a context. */
+export const allIn = (context: Context.Context<never>): ReadonlyArray<Open> => {
+  const innermost = of(context)
+  if (innermost === undefined) return []
+  return [...context.mapUnsafe].flatMap(([key, id]) =>
+    id === innermost || SqlServices.isTransaction(id)
+      ? { id, afterCommit: (effect: Effect.Effect<void>) => EffectInternals.afterCommit(key, effect) }
+      : []
+  )
+}

@@ -92,6 +92,7 @@ test("a refresh that is interrupted before its write removes the old value", () 
     yield* names.put("1", "old")
     yield* cutShort((hang) => names.refresh("1", Effect.as(hang, "new"), { tags: (name) => [name] }))
     yield* pass(100)
+    yield* pass(2000)
     expect(yield* GhostDB.get("name:1")).toEqual(Option.none())
   }))
 

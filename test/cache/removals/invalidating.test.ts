@@ -202,10 +202,10 @@ describe("a write that fails while a statement is on its way", () => {
     transactional: false,
     tags: (_, id) => [`logins:${id.split("/")[0]}`]
   })
-  for (const [how, signingOut, gives] of [
-    ["GhostDB.invalidatingTags ends", GhostDB.invalidatingTags(["logins:ann"]), Option.none()],
-    ["another store's invalidatingTags ends", names.invalidatingTags(["logins:ann"]), Option.none()],
-    ["its own store's invalidatingTags spares", logins.invalidatingTags(["logins:ann"]), Option.some("new")]
+  for (const [how, signingOut] of [
+    ["GhostDB.invalidatingTags spares", GhostDB.invalidatingTags(["logins:ann"])],
+    ["another store's invalidatingTags spares", names.invalidatingTags(["logins:ann"])],
+    ["its own store's invalidatingTags spares", logins.invalidatingTags(["logins:ann"])]
   ] as const) {
     for (const [where, within] of [
       ["write", <A, E, R>(write: Effect.Effect<A, E, R>) => write],
@@ -220,7 +220,10 @@ describe("a write that fails while a statement is on its way", () => {
           yield* logins.put("ann/2", "new")
           expect(yield* logins.get("ann/2")).toEqual(Option.some("new"))
           yield* pass(60_000)
-          expect(yield* Effect.all([logins.get("ann/1"), logins.get("ann/2")])).toEqual([Option.none(), gives])
+          expect(yield* Effect.all([logins.get("ann/1"), logins.get("ann/2")])).toEqual([
+            Option.none(),
+            Option.some("new")
+          ])
         }))
     }
   }
@@ -461,10 +464,12 @@ describe("the repeat of a removal", () => {
 
   test("follows a failed call of another fiber if it has failed too", () =>
     Effect.gen(function* () {
-      const { page, saveAtOnce } = database()
-      yield* Effect.all([page, saveAtOnce, refuse("put", "delete")])
+      // The retry of plain JSON is a `delete`, which can be refused while the tag's `put` is not.
+      const parts = GhostDB.forSchema(Schema.String, { prefix: "part:" })
+      const page = pages.getOrElse("1", parts.getOrElse("1", Effect.succeed("new")))
+      yield* Effect.all([parts.put("1", "old"), page, refuse("put", "delete")])
       yield* Effect.all([
-        start(names.delete("1")),
+        start(parts.delete("1")),
         start(GhostDB.expireTags(["pages"])),
         heal,
         refuse("delete"),
@@ -513,6 +518,8 @@ describe("a mistake in the call", () => {
       const forms = [
         GhostDB.store("row", Schema.String, { ttl: "1 hour", namespace: "required" }).invalidating("1"),
         names.invalidatingMany(undefined as never),
+        GhostDB.store("row", Schema.String, options).invalidating({} as never),
+        GhostDB.forSchema(Schema.String, { prefix: "plain:" }).invalidating(7 as never),
         GhostDB.invalidatingTags(undefined as never)
       ]
       for (const form of forms) expect(String(yield* Effect.exit(form(saveAtOnce)))).toContain("IllegalArgument")
@@ -520,15 +527,6 @@ describe("a mistake in the call", () => {
       expect(
         String(yield* Effect.exit(names.invalidating("1")<void, never, never>(Promise.resolve() as never)))
       ).toContain("takes the effect")
-    }))
-
-  test("but a key that can have no entry is only logged", (logged) =>
-    Effect.gen(function* () {
-      const written = Effect.succeed("written").pipe(
-        GhostDB.store("row", Schema.String, options).invalidating({} as never),
-        GhostDB.forSchema(Schema.String, { prefix: "plain:" }).invalidating(7 as never)
-      )
-      expect([yield* written, logged("does not fit").length]).toEqual(["written", 2])
     }))
 })
 

@@ -75,14 +75,20 @@ for (const [name, layer, isSkipped] of [
           const expiresAt = (yield* Clock.currentTimeMillis) + 250
           yield* exact.put("a", 1)
           yield* exact.put("b", 2, -1)
-          expect(yield* GhostDB.get("exact:a")).toEqual(Option.some({ value: 1, expiresAt }))
-          expect(yield* GhostDB.get("exact:b")).toEqual(Option.some({ value: 2, expiresAt: null }))
+          expect(yield* GhostDB.get("exact:a")).toEqual(
+            Option.some({ value: 1, expiresAt, writtenAt: expect.any(Number) })
+          )
+          expect(yield* GhostDB.get("exact:b")).toEqual(
+            Option.some({ value: 2, expiresAt: null, writtenAt: expect.any(Number) })
+          )
           yield* (yield* Nodes).pass("249 millis")
           expect(yield* exact.get("a")).toEqual(Option.some(1))
           expect(yield* exact.add("a", 3)).toBe("NOT_STORED")
           yield* (yield* Nodes).pass("1 millis")
           expect(yield* exact.get("a")).toEqual(Option.none())
-          expect(yield* GhostDB.get("exact:a")).toEqual(Option.some({ value: 1, expiresAt }))
+          expect(yield* GhostDB.get("exact:a")).toEqual(
+            Option.some({ value: 1, expiresAt, writtenAt: expect.any(Number) })
+          )
           // The server still has the entry, but its value has expired.
           expect(yield* exact.add("a", 4)).toBe("STORED")
           expect(yield* exact.get("a")).toEqual(Option.some(4))

@@ -30,6 +30,7 @@ const invalidator = (load: Invalidator["load"], read: Call<unknown>, invalidate:
 /** The store has `staleFor`, so that an entry which is only made stale does not pass for one that has ended. */
 export const storeOf = (options: Parameters<Way>[0] = {}) =>
   GhostDB.store("name", Schema.String, {
+    transactional: true,
     ...options,
     ttl: "1 hour",
     staleFor: "1 hour",

@@ -87,7 +87,8 @@ describe("every way to invalidate", () => {
         const [card, page] = [yield* Latch.make(true), yield* Latch.make(true)]
         const gates: Record<string, Effect.Effect<void>> = { "page:card": card.await, "page:page": page.await }
         const here = inProcess(yield* tapped((_, key, send) => Effect.andThen(gates[key] ?? Effect.void, send)))
-        const rebuilt = (key: string) => Effect.all([here(pages.delete(key)), elsewhere(pages.add(key, "cached"))])
+        const rebuilt = (key: string) =>
+          Effect.all([here(pages.delete(key)), elsewhere(pages.getOrElse(key, Effect.succeed("cached")))])
         // Each repeat is held up while the next key is removed.
         yield* Effect.all([inOutage(here(invalidate)), rebuilt("card"), card.close, retry])
         yield* Effect.all([rebuilt("page"), page.close, card.open, retry])
@@ -196,10 +197,13 @@ describe("the repeat of a page's removal, behind a retry", () => {
         const db = yield* GhostDB
         const [first, second] = [inProcess(yield* services[pair[0]](db)), inProcess(yield* services[pair[1]](db))]
         const page = Effect.map(pages.get("1"), Option.getOrNull)
+        // A load cannot store while puts are refused, so its entry is made in advance, and added later.
+        yield* pages.getOrElse("1", Effect.succeed("old"))
+        const loaded = Option.getOrThrow(yield* GhostDB.get("page:1"))
         // The server refuses the versions of tags, and takes deletes. A later failure of another fiber waits too.
         yield* Effect.all([refuse("put"), Effect.exit(first(names.expireTags(["user:1"])))])
         yield* Effect.all([start(first(Effect.exit(names.expireTags(["user:2"])))), pass(millis)])
-        yield* Effect.all([second(pages.delete("1")), retry, elsewhere(pages.add("1", "old"))])
+        yield* Effect.all([second(pages.delete("1")), retry, elsewhere(GhostDB.add("page:1", loaded))])
         return [yield* page, yield* Effect.andThen(Effect.all([heal, retry, retry]), page)]
       })
     )

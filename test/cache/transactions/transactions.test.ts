@@ -473,20 +473,6 @@ describe("values that are not the database's", () => {
       expect([yield* sessions.get("s"), yield* seen("a")]).toEqual([Option.some("ann"), 1])
       expect(lines).toEqual([])
     }))
-
-  for (const command of ["put", "add", "putMany", "addMany"] as const) {
-    test(`are not lost by ${command} without a warning, once for each store`, (lines) =>
-      Effect.gen(function* () {
-        for (const prefix of ["session:", "session:", "cart:"]) {
-          const store = GhostDB.forSchema(Schema.String, { prefix })
-          const write: Effect.Effect<unknown, unknown, GhostDB> =
-            command === "put" || command === "add" ? store[command]("s", "ann") : store[command]([["s", "ann"]])
-          yield* around(write)
-        }
-        expect(lines.map(({ text }) => /session|cart/.exec(text)?.[0])).toEqual(["session", "cart"])
-        expect(lines[0]?.text).toContain("transactional: false")
-      }))
-  }
 })
 
 describe("a removal that fails", () => {

@@ -147,6 +147,8 @@ export interface Change extends Target {
   readonly isSecond?: boolean
   /** Whether it is an `add`, which reaches no entry but its own. */
   isAdd?: boolean
+  /** Whether it repeats an earlier removal, and so spares the values that were put since (R22). */
+  isRepeat?: boolean
   /** Whether it is an `add` that has answered that it stores nothing. */
   isRefused?: boolean
 }

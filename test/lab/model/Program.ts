@@ -202,6 +202,10 @@ export interface Transaction {
   readonly takes?: number
   /** It is one write with an `invalidating` for each action, if they all are removals and the client has that form. */
   readonly isPipeline?: true
+  /** The pipeline's write reads its keys after it has changed their rows. */
+  readonly readsBack?: true
+  /** The pipeline runs in a transaction of Effect's SQL client that is not tracked, and whose commit `takes` long. */
+  readonly isUntracked?: true
   /** It fails in the end. */
   readonly rollsBack?: true
 }

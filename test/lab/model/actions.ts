@@ -1,6 +1,7 @@
 /** Carries out the actions of a step, and records what they ask for and get. */
 import { Cause, Effect, Exit, Fiber, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
+import { untrackedTransaction } from "../../support/untracked.ts"
 import * as Audits from "./audits.ts"
 import * as H from "./History.ts"
 import * as Operator from "./operator.ts"
@@ -456,7 +457,7 @@ const fitsPipeline = (scene: Scene, action: Action): action is Write | Expire =>
 /** A write changes its rows when it ends, even if its caller has given up or it reports a failure. */
 const pipeline = (
   scene: Scene,
-  { rollsBack, takes = 1 }: Transaction,
+  { isUntracked, readsBack, rollsBack, takes = 1 }: Transaction,
   removals: ReadonlyArray<Write | Expire>
 ): Act => {
   const postponed = scene.postponed ?? []
@@ -477,26 +478,71 @@ const pipeline = (
       add: scene.stores[action.store]!.invalidating(keys)
     }
   })
+  const isPlain = scene.postponed === undefined && !isReleased(scene)
+  const isInSql =
+    isUntracked === true &&
+    isPlain &&
+    steps.every(({ targets }) => targets.every((one) => !("entry" in one) || one.entry.options.transactional !== false))
   let committedAt = Infinity
-  const commit = Effect.sync(() => {
-    scene.say("writes")
-    committedAt = scene.moment()
-    for (const { name, targets } of steps) {
-      const { changes, end } = begin({ ...scene, postponed }, `invalidating ${name}`, targets, false, true)
-      for (const change of changes) change.isInSource = scene.postponed === undefined
-      end(true, true)
-    }
-  })
+  const record = (isRepeat: boolean) =>
+    Effect.sync(() => {
+      scene.say(isRepeat ? "commits" : "writes")
+      committedAt = scene.moment()
+      for (const { name, targets } of steps) {
+        const { changes, end } = begin({ ...scene, postponed }, `invalidating ${name}`, targets, false, true)
+        for (const change of changes) Object.assign(change, { isInSource: scene.postponed === undefined, isRepeat })
+        end(true, true)
+      }
+    })
+  const endAll = () => {
+    if (scene.postponed === undefined) for (const change of postponed.splice(0)) change.ended = scene.moment()
+  }
   const overtaken = Effect.sync(() =>
     scene.history.breaches.push({ rule: "R22, an interrupted write", detail: "the database may still carry it out" })
   )
-  const waited = Effect.onInterrupt(Effect.sleep(takes), () => overtaken)
-  const written = Effect.all([waited, commit, rollsBack ? Effect.fail("no answer") : Effect.void])
-  const whole = steps.reduce<Effect.Effect<unknown, string, GhostDB>>((write, { add }) => add(write), written)
+  const waited = Effect.onInterrupt(Effect.sleep(isInSql ? 1 : takes), () => overtaken)
+  const readBack = Effect.forEach(readsBack && isPlain ? removals : [], (removal) => readInWrite(scene, removal))
+  const written = Effect.all([waited, record(false), readBack, rollsBack ? Effect.fail("no answer") : Effect.void])
+  const statement = steps.reduce<Effect.Effect<unknown, string, GhostDB>>((write, { add }) => add(write), written)
+  const whole = isInSql
+    ? untrackedTransaction(Effect.andThen(Effect.sleep(takes), record(true)))(
+        Effect.tap(statement, Effect.sync(endAll))
+      )
+    : statement
   return call(scene, `a write, invalidating ${steps.map(({ name }) => name).join("; ")}`, Effect.ignore(whole), () => {
-    if (scene.postponed === undefined) for (const change of postponed) change.ended = scene.moment()
+    endAll()
     if (rollsBack) for (const { targets } of steps) secondRemoval(scene, targets, committedAt)
     return "done"
+  })
+}
+
+/** R22: a read inside the write of `invalidating` gets no loaded value of a key that the write changes. */
+const readInWrite = (scene: Scene, removal: Write | Expire): Act => {
+  if (removal.do === "expireTags") return Effect.void
+  const { key, store } = removal
+  const keys = keysOf(removal.do, removal)
+  if (scene.entryOf(store, key, scene.namespace).options.expiry === undefined) return Effect.void
+  const read = scene.stores[store]!.read({ do: "getOrElseMany", store, key }, keys, (missing) =>
+    Effect.succeed(missing.map(placeholder))
+  )
+  return Effect.map(Effect.exit(read), (exit) => {
+    for (const { id } of Exit.isSuccess(exit) ? exit.value : []) {
+      if (scene.history.values[id]?.read === undefined) continue
+      scene.history.breaches.push({ rule: "R22, an old value inside a write", detail: `the read got #${id}` })
+    }
+  })
+}
+
+const isReleased = ({ by, history }: Scene) => history.program.clients[by.client]?.isReleased === true
+
+/** R7: in a transaction, a `put` or an `add` is a defect unless its store says `transactional`. */
+const unlessLost = (scene: Scene, action: Write): Act => {
+  const { name, options } = scene.entryOf(action.store, action.key, scene.namespace)
+  const isLost = /^(put|add)/.test(action.do) && scene.postponed !== undefined && options.transactional === undefined
+  if (!isLost || isReleased(scene)) return write(scene, action)
+  return Effect.map(Effect.exit(scene.stores[action.store]!.write(action, [placeholder(action.key)])), (exit) => {
+    if (Exit.isFailure(exit) && /transactional: false/.test(String(Cause.squash(exit.cause)))) return
+    scene.history.breaches.push({ rule: "R7, a lost put", detail: `${action.do} ${name} was no defect` })
   })
 }
 
@@ -504,7 +550,15 @@ const pipeline = (
 const secondRemoval = (scene: Scene, targets: ReadonlyArray<H.Target>, failedAt: number) => {
   const { by, history, namespace } = scene
   const [began, ended] = [failedAt + (by.isPerRequest ? 1000 : 5000) - 1, scene.moment() + 5050]
-  const facts = { isSecond: true, isOwed: true, isDone: false, isInTransaction: true, keepsStale: false, after: [] }
+  const facts = {
+    isSecond: true,
+    isRepeat: true,
+    isOwed: true,
+    isDone: false,
+    isInTransaction: true,
+    keepsStale: false,
+    after: []
+  }
   for (const target of targets.filter(({ entry }) => entry?.options.transactional !== false))
     history.changes.push({ ...target, ...facts, name: "a second removal", by, namespace, began, ended })
 }
@@ -580,7 +634,7 @@ const act = (scene: Scene, action: Exclude<Action, Fork>): Act => {
       return unlessRefused(
         scene,
         action,
-        () => write(scene, action),
+        () => unlessLost(scene, action),
         (store) => store.write(action, [placeholder(action.key)])
       )
     default:

@@ -16,6 +16,9 @@ export const congestedSeeds = 15
 /** So do so many of the seeds with default options and written values. */
 export const defaultSeeds = 20
 
+/** So do so many of the seeds with repeated removals, untracked transactions and reads inside writes. */
+export const repeatSeeds = 30
+
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
 export const outboxSeeds = 16
 

@@ -235,8 +235,10 @@ export const make = (code: Code, at: number, program: Program, { client }: Calle
     }
   }
 
+  const takesRows = plan.key === "struct" && program.clients[client]?.isReleased !== true
+  const rowFor = (key: number) => (takesRows ? ({ id: key, column: "further" } as never) : keyOf(key))
   const invalidating: Store["invalidating"] = (keys) =>
-    keys.length === 1 ? store.invalidating(keyOf(keys[0]!)) : store.invalidatingMany(keys.map(keyOf))
+    keys.length === 1 ? store.invalidating(rowFor(keys[0]!)) : store.invalidatingMany(keys.map(rowFor))
 
   return { plain: store, wayOf, read, write, invalidating }
 }

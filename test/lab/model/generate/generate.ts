@@ -9,6 +9,7 @@ import { mixed } from "./mixed.ts"
 import { withNamespaces } from "./namespaces.ts"
 import { races } from "./races.ts"
 import { firstReloadSeed, withReloadOptions, withStalePage } from "./reloads.ts"
+import { firstRepeatSeed, withRepeats } from "./repeats.ts"
 import { withRetriedWrite } from "./retriedWrites.ts"
 import { type Choices, settingOf } from "./setting.ts"
 
@@ -37,13 +38,14 @@ export const generate = (seed: number, choices: Choices): Program => {
   const draw = { mixed, races }[choices.kind ?? (seed % 4 === 0 ? "mixed" : "races")]
   const hasReloads = seed >= firstReloadSeed && seed < firstDefaultSeed && random.chance(0.7)
   const any = settingOf(random, choices)
-  const hasDefaults = seed >= firstDefaultSeed
+  const hasDefaults = seed >= firstDefaultSeed && (seed < firstRepeatSeed || seed % 2 === 0)
   const usual = hasDefaults ? withDefaultOptions(any) : any
   const setting = hasReloads ? withReloadOptions(random, usual) : usual
   const isConsistent = seed >= firstConsistentSeed && random.chance(0.7)
   const first = { seed, ...draw(random, isConsistent ? withConsistentClients(random, setting) : setting) }
   const paged = hasReloads ? withStalePage(random, first) : first
-  const drawn = seed >= firstReloadSeed && random.chance(0.5) ? withRetriedWrite(random, paged) : paged
+  const retried = seed >= firstReloadSeed && random.chance(0.5) ? withRetriedWrite(random, paged) : paged
+  const drawn = seed >= firstRepeatSeed ? withRepeats(random, retried) : retried
   const whole = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
   const program = hasDefaults ? withWrittenValues(random, whole) : whole
   if (isInProcess(program.server)) return inOneProcess(program)

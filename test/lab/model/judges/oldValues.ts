@@ -78,9 +78,12 @@ const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
   )
 }
 
+/** R22: whether a change may spare a value that was put or added, because the removal that it repeats has come before. */
+export const maySpare = ({ isRepeat }: Change, { isWritten }: Value): boolean => isRepeat === true && isWritten === true
+
 /** Whether a change ends a value. */
 export const ends = (time: Timeline, change: Change, value: Value): boolean => {
-  if (change.value === value) return false
+  if (change.value === value || maySpare(change, value)) return false
   const { by, entry, reads } = value
   const parts = reads.flatMap(({ got }) => (got.length === 1 ? got : []))
 
@@ -171,6 +174,7 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   const isEnded = (change: Change) =>
     ends(time, change, value) ||
     (heeds &&
+      !maySpare(change, value) &&
       change.tag !== undefined &&
       value.madeAt < change.began &&
       read.ended < change.began + versionLife &&

@@ -1,0 +1,49 @@
+/**
+ * The keys and tags whose data a caller is changing, inside `invalidating` or in an untracked transaction. Their loaded
+ * entries may be older than the caller's own write, and so may other callers' loads of them.
+ */
+import * as Effect from "effect/Effect"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+
+/** Keys of entries, or of tag versions. */
+interface Changed {
+  readonly kind: "entries" | "tags"
+  readonly keys: ReadonlyArray<string>
+}
+
+export class Changes {
+  /** False once the write has ended. A fiber that it has forked may live on. */
+  isRunning = true
+  hasTags = false
+  readonly keys = new Set<string>()
+
+  add({ keys, kind }: Changed): void {
+    for (const key of keys) this.keys.add(key)
+    this.hasTags ||= kind === "tags" && keys.length > 0
+  }
+}
+
+/** The changes of all writes around a caller. */
+export type Around = ReadonlyArray<Changes>
+
+export const none: Around = []
+
+export const around = Fibers.inherited<Around>("effect-ghostdb/Changes/1", none)
+
+/** Runs a write that changes the data of these keys. */
+export const during = <A, E, R>(changed: Changed, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.suspend(() => {
+    const own = new Changes()
+    own.add(changed)
+    return Effect.ensuring(
+      around.locallyWith(write, (outer) => [...outer.filter(({ isRunning }) => isRunning), own]),
+      Effect.sync(() => {
+        own.isRunning = false
+      })
+    )
+  })
+
+export const include = (all: Around, key: string): boolean =>
+  all.some(({ isRunning, keys }) => isRunning && keys.has(key))
+
+export const includeTags = (all: Around): boolean => all.some(({ hasTags, isRunning }) => isRunning && hasTags)

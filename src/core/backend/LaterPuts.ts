@@ -1,0 +1,50 @@
+/**
+ * Notes which keys a client has put since their removal, so that a repeat of that removal can leave them out. Plain JSON
+ * needs this, because it does not show whether it was put or loaded.
+ */
+import * as Effect from "effect/Effect"
+import { perOwner } from "../model/perProcess.ts"
+import { Lru } from "../runtime/Lru.ts"
+import type { Backend, Results } from "./Backend.ts"
+import type { ClientContext } from "./ClientContext.ts"
+
+/** A client watches this many keys. It cannot wait for each repeat, since none follows a rollback. */
+const mostKeys = 10_000
+
+interface Watched {
+  keys?: Lru<string, { isPut: boolean }>
+}
+
+const watchedBy = perOwner<ClientContext, Watched>("LaterPuts/1", () => ({}))
+
+/** Begins to watch keys that have just been removed. */
+export const watch = ({ context }: Backend, keys: ReadonlyArray<string>): void => {
+  const watched = watchedBy(context)
+  watched.keys ??= new Lru(mostKeys)
+  for (const key of keys) watched.keys.set(key, { isPut: false })
+}
+
+/** Whether a put is the client's last write of a watched key. Behind a wrapper, that may have been another tenant's. */
+export const has = ({ context, wrapper }: Backend, key: string): boolean =>
+  wrapper === undefined && watchedBy(context).keys?.use(key)?.isPut === true
+
+/** Runs a write, and notes its answers. With `isFill`, its values were loaded. */
+export const noting = <A extends string>(
+  context: ClientContext,
+  targets: ReadonlyArray<{ readonly key: string }>,
+  isFill: boolean,
+  write: Results<A>
+): Results<A> => {
+  const { keys } = watchedBy(context)
+  if (keys === undefined) return write
+  const watched = targets.map(({ key }) => keys.use(key))
+  return Effect.map(write, (results) => {
+    for (const [at, result] of results.entries()) {
+      const one = watched[at]
+      if (one === undefined || result._tag === "Failure") continue
+      if (result.success === "STORED" || result.success === "REMOVED")
+        one.isPut = result.success === "STORED" && !isFill
+    }
+    return results
+  })
+}
