@@ -320,7 +320,8 @@ describe("misuse", () => {
         return [(yield* Effect.flip(GhostDB.get(`${key}\ud800`))).message, yield* defectOf(putUndefined)]
       })
       const messages = yield* program.pipe(Effect.provide(GhostDBTest), Effect.provide(layer))
-      assert.strictEqual(lines.length, 2)
+      // The removal of each old value is too large as well.
+      assert.strictEqual(lines.length, 4)
       for (const text of [...messages, ...lines.map((line) => JSON.stringify(line))]) assert.isBelow(text.length, 500)
     })
   )

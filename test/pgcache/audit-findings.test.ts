@@ -56,16 +56,6 @@ const others: Record<string, Mistake> = {
       return Effect.forEach([1, 2], (user) => Effect.provideService(own(0), CurrentUser, user))
     }
   ],
-  "a changed Date": [
-    /"date" has a value that a caller has changed, for .*, at \S*at\. /,
-    (db) => {
-      const read = dateOf(db)(1)
-      return Effect.andThen(
-        Effect.map(read, ({ at }) => at.setTime(1)),
-        read
-      )
-    }
-  ],
   "a missing migration": [
     /"list" cannot be cached, because the schema "ghostdb_log" has no log.*PgCache\.migration/,
     (db) => Effect.andThen(db.run(PgCache.removal([users, posts])), listBy(select(db, ofUser))(1))
@@ -121,10 +111,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       )
     )
 
-    it.effect("finds a value that was changed after its last read when the layer closes", () =>
+    it.effect("finds nothing in a caller who changes its own Date", () =>
       Effect.map(
         onEffectSql((db) => Effect.map(dateOf(db)(1), ({ at }) => at.setTime(1))),
-        ({ ofEnd }) => assert.match(ofEnd, /"date" has a value that a caller has changed/)
+        ({ ofEnd }) => assert.strictEqual(ofEnd, "")
       )
     )
 

@@ -104,7 +104,7 @@ const atOnce = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefined =>
  * `original`, which no caller has, and the `others` agree with the record. That leaves out a part that is encrypted anew
  * each time.
  */
-export const changesOf = <A, R>(entries: Entries<A, R>, value: A, original: A) => {
+const changesOf = <A, R>(entries: Entries<A, R>, value: A, original: A) => {
   const encoded = (one: A): Json => JsonValue.copy(atOnce(() => entries.encode("", one)) ?? null)
   const records = [Snapshot.of, encoded].map((formOf) => ({ formOf, before: formOf(value) }))
   return (...others: ReadonlyArray<A>): ReadonlyArray<string> => {
