@@ -6,31 +6,34 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import * as Service from "../../src/core/backend/Service.ts"
 import { isolated, run, serverLayer, value } from "../outbox/support.ts"
 import { findName, start, users } from "../pgcache/support.ts"
+import { inOwnProcess } from "../support/inOwnProcess.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { type Entry, fixture } from "./places.ts"
 import { filledIn, logFactsSql, logWordsOf } from "./words.ts"
 
 const recordedSql = fixture("0.12.0-1e84336/pgcache.sql")
 
-const nameOf = PgCache.query("name", findName, {
-  args: Schema.Number,
-  schema: Schema.NullOr(Schema.String),
-  ttl: "1 hour",
-  reads: (id) => [users.where({ id })]
-})
-
 /**
  * Starts a process, restores the shared entries of the users 1 and 2, and gives the effect that reads their names. The
  * entries have the name "stored", and the rows have the name "row".
  */
-const restore = (release: string) =>
+const restore = (file: string, version?: number) =>
   Effect.gen(function* () {
+    const nameOf = inOwnProcess(() =>
+      PgCache.query("name", findName, {
+        args: Schema.Number,
+        schema: Schema.NullOr(Schema.String),
+        ttl: "1 hour",
+        version,
+        reads: (id) => [users.where({ id })]
+      })
+    )
     yield* run("insert into users values (1, 'row', 'a'), (2, 'row', 'a')", recordedSql)
-    const inProcess = yield* start(PgCache.layerShared([users]))
+    const inProcess = yield* start(PgCache.layerShared([users], { release: "next" }))
     // A process can judge only the entries that were loaded after it has begun to follow the log.
     yield* inProcess(nameOf(3))
     const words = logWordsOf(yield* value(logFactsSql(users.name)), users.name)
-    const { entries }: { entries: Array<Entry> } = filledIn(fixture(`${release}/pgcache.json`), words)
+    const { entries }: { entries: Array<Entry> } = filledIn(fixture(file), words)
     yield* Service.backendOf(yield* GhostDB).put(
       entries.map(({ key, value }) => ({ key, value: JSON.parse(value), ttl: 3600 }))
     )
@@ -39,18 +42,22 @@ const restore = (release: string) =>
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })((it) => {
-    it.effect("a shared entry is a hit, unless the release's triggers have noted a write since", () =>
-      Effect.gen(function* () {
-        const names = yield* restore("0.12.0-1e84336-effect4")
-        yield* run("update users set name = 'new' where id = 2")
-        assert.deepStrictEqual(yield* names, ["stored", "new"])
-      }).pipe(isolated())
+    it.effect(
+      "a shared entry with the query's version is a hit, unless the release's triggers have noted a write since",
+      () =>
+        Effect.gen(function* () {
+          const names = yield* restore("0.12.0-1e84336-effect4/pgcache-versioned.json", 1)
+          yield* run("update users set name = 'new' where id = 2")
+          assert.deepStrictEqual(yield* names, ["stored", "new"])
+        }).pipe(isolated())
     )
 
-    it.effect("a shared entry with Effect 3's version of the schema is loaded again", () =>
-      Effect.gen(function* () {
-        assert.deepStrictEqual(yield* Effect.flatten(restore("0.12.0-1e84336")), ["row", "row"])
-      }).pipe(isolated())
+    it.effect.each(["0.12.0-1e84336", "0.12.0-1e84336-effect4"])(
+      "a shared entry of %s without a version is of another release, and is loaded again",
+      (release) =>
+        Effect.gen(function* () {
+          assert.deepStrictEqual(yield* Effect.flatten(restore(`${release}/pgcache.json`)), ["row", "row"])
+        }).pipe(isolated())
     )
 
     it.effect("the migration keeps the log's notes, and its triggers write those that are on record", () =>

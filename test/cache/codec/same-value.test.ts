@@ -84,7 +84,7 @@ test("undefined is stored as null, with its paths beside the value", () =>
   Effect.gen(function* () {
     yield* GhostDB.forSchema(Schema.Array(Nullish), { prefix: "s:", expiry: "exact" }).put("k", [null, undefined])
     const stored = { value: [null, null], undefined: [["1"]], expiresAt: null }
-    expect(yield* GhostDB.get("s:k")).toEqual(Option.some(stored))
+    expect(yield* GhostDB.get("s:k")).toEqual(Option.some({ ...stored, writtenAt: expect.any(Number) }))
   }))
 
 test("a cached failure is the load's own for later callers too", () =>

@@ -478,11 +478,15 @@ describe("tenants", () => {
   const unaware = { ways: [...ofAdapters, "GhostDB.flush"] as const, gives: everybody, because: "it has no namespaces" }
   const own = {
     gives: ["a"],
-    except: [unaware, { ways: plain, gives: ["a", "outside"], because: "it also removes the plain key" }]
+    except: [
+      unaware,
+      { ways: plain, gives: ["a", "outside"], because: "it also removes the plain key" },
+      { ways: byKey, gives: ["a", "outside"], because: "what was loaded outside may be the tenant's row" }
+    ]
   }
 
   rule(
-    "a tenant ends only its own entry",
+    "a tenant ends no other tenant's entry",
     own,
     endedBy((call) => inA(call))
   )
@@ -511,15 +515,12 @@ describe("tenants", () => {
   )
 
   rule(
-    "a warning tells a tenant who misses an entry that was cached outside its namespace",
-    {
-      ways: byKey,
-      gives: true
-    },
+    "a warning tells a tenant who misses an entry that was written outside its namespace",
+    { ways: byKey.filter((way) => !way.endsWith("memoize")), gives: true },
     (way) =>
       Effect.gen(function* () {
-        const [{ fill, invalidate }, { layer, lines }] = [way(), recorder()]
-        yield* Effect.provide(Effect.all([fill, inA(invalidate)]), layer)
+        const [{ invalidate }, { layer, lines }] = [way(), recorder()]
+        yield* Effect.provide(Effect.all([storeOf().put("1", "session"), inA(invalidate)]), layer)
         return lines.some(({ text }) => text.includes("namespace"))
       })
   )
