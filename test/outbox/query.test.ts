@@ -35,14 +35,16 @@ describe("a query", () => {
     ["two", Schema.Tuple([Schema.Number, Schema.String]), [7, "a"]]
   ] as const
   for (const [name, args, given] of calls) {
-    it.effect(`gives its function and its reads the arguments, and no others: ${name}`, () =>
+    it.effect(`runs without the cache for an argument that args lacks: ${name}`, () =>
       Effect.gen(function* () {
         const [loaded, declared]: [Array<unknown>, Array<unknown>] = [[], []]
         const reads = (...all: Array<unknown>) => (declared.push(all) > 0 ? [todos.all] : [])
         const f = (...all: Array<unknown>) => Effect.succeed(loaded.push(all))
         const query = yield* Outbox.query("q", f, { ...options, args, reads } as never).bound
-        for (const index of [0, 1]) yield* Reflect.apply(query, undefined, [...given, index]) as Effect.Effect<number>
-        expect({ loaded, declared }).toEqual({ loaded: [given], declared: [given, given] })
+        for (const further of [[], [], [0], [0]])
+          yield* Reflect.apply(query, undefined, [...given, ...further]) as Effect.Effect<number>
+        expect(loaded).toEqual([given, [...given, 0], [...given, 0]])
+        expect(declared).toEqual([given, ...loaded])
       }).pipe(Effect.provide(Watched))
     )
   }
