@@ -82,6 +82,20 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     )
 
     shared(
+      "forgets what the servers have given it once its name is taken again",
+      "1",
+      Effect.fnUntraced(function* (one, other) {
+        const [a, b] = [inOwnProcess(() => giving("late", "a")), giving("late", "b")]
+        yield* other(giving("start", "", { local: true })(1))
+        yield* Effect.all([one(a(1)), other(b(1))])
+        assert.include(yield* other(PgCache.stats), { hits: 1 })
+        giving("late", "a")
+        assert.strictEqual(yield* other(b(1)), "b")
+      }),
+      [/defined more than once/]
+    )
+
+    shared(
       "with neither a release nor a version stays in its process, which says once how to share it",
       undefined,
       Effect.fnUntraced(function* (one, other) {

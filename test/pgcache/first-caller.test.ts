@@ -13,6 +13,7 @@ import { isolated, serverLayer } from "./support.ts"
 
 class Connection extends Context.Service<Connection, { isOpen: boolean }>()("test/first-caller/Connection") {}
 class User extends Context.Service<User, { readonly id: number }>()("test/first-caller/User") {}
+class Folder extends Context.Service<Folder, string>()("test/first-caller/Folder") {}
 
 const storage = new AsyncLocalStorage<{ isOpen: boolean }>()
 
@@ -49,11 +50,16 @@ const closing = {
 /** The ways in which callers differ without any harm. */
 const harmless = {
   nothing: (read: Read) => read,
-  "their users and their logs": (read: Read) =>
-    Effect.annotateLogs(Effect.provideService(read, User, { id: Math.random() }), { request: Math.random() }),
   "their spans and scopes": (read: Read) => Effect.withSpan(Effect.scoped(read), "request"),
-  "their entries into one namespace": (read: Read) => GhostDB.withNamespace(read, "tenant"),
-  "their HTTP requests": (read: Read) =>
+  "their entries into one namespace": (read: Read) => GhostDB.withNamespace(read, "tenant")
+}
+
+/** The ways in which a caller has something whose end nobody could see. */
+const opaque = {
+  "a user's record": (read: Read) => Effect.provideService(read, User, { id: 1 }),
+  "a proxy": (read: Read) => Effect.provideService(read, User, new Proxy({ id: 1 }, {})),
+  "the name of a folder": (read: Read) => Effect.provideService(read, Folder, crypto.randomUUID()),
+  "an HTTP request": (read: Read) =>
     Effect.gen(function* () {
       const router = yield* HttpRouter.make
       const respond = Effect.map(Effect.orDie(read), (name) => HttpServerResponse.text(String(name)))
@@ -110,6 +116,17 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const query = yield* gated
         assert.deepStrictEqual(yield* handOver(query, () => around(query.nameOf(1))), ["Ada", "Ada"])
         assert.strictEqual(query.state.loads, 1)
+      })
+    }
+
+    for (const [what, around] of Object.entries(opaque)) {
+      test(`ends if each caller has ${what} of its own`, function* () {
+        const query = yield* gated
+        const first = yield* Effect.forkChild(around(query.nameOf(1)))
+        yield* until(() => query.state.loads === 1)
+        const second = yield* forkConfirmed(around(query.nameOf(1)))
+        yield* Effect.all([Fiber.interrupt(first), until(() => query.state.loads === 2), query.gate.open])
+        assert.strictEqual(yield* Fiber.join(second), "Ada")
       })
     }
 

@@ -47,9 +47,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     test("confirms for the hits inside its load, once", function* () {
       const { nameOf } = names()
-      const both = PgCache.query("both", (_: number) => Effect.map(Effect.all([nameOf(1), nameOf(2)]), String), ofUser)
+      const both = PgCache.query("both", (_: number) => Effect.map(Effect.all([nameOf(2), nameOf(1)]), String), ofUser)
       yield* Effect.andThen(settle(both), rename)
-      assert.deepStrictEqual(yield* counted(both(3)), ["Ann,Bob", 1])
+      assert.deepStrictEqual(yield* counted(both(3)), ["Bob,Ann", 1])
     })
 
     test("confirms again after a write has cost its query an entry", function* () {

@@ -64,7 +64,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         }))
     }
 
-    test("inside another needs no confirmation, and shares its load with the other outer ones", () =>
+    test("at the start of another needs no confirmation, and shares its load with the other outer ones", () =>
       Effect.gen(function* () {
         const { loads, nameOf } = names()
         const outer = PgCache.query("outer", (_id: number) => nameOf(1), ofNobody)
@@ -76,6 +76,34 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.deepStrictEqual(loads, [1, 1])
         yield* run("update users set name = 'Amy' where id = 1")
         assert.deepStrictEqual(yield* readAll, ["Amy", "Amy", "Amy"])
+      }))
+
+    for (const way of ["its own statement", "a fork", "a query inside it"] as const) {
+      test(`inside another sees what that load has written by ${way}`, () =>
+        Effect.gen(function* () {
+          const [{ nameOf }, insert] = [names(), run("insert into users values (4, 'Di')")]
+          const write = {
+            "its own statement": insert,
+            "a fork": Effect.timeout(insert, "1 hour"),
+            "a query inside it": PgCache.query("insert", (_: number) => Effect.as(insert, ""), ofNobody)(4)
+          }[way]
+          const ensure = Effect.fnUntraced(function* (id: number) {
+            if ((yield* nameOf(id)) === null) yield* write
+            return yield* nameOf(id)
+          })
+          yield* nameOf(4)
+          assert.strictEqual(yield* PgCache.query("ensure", ensure, ofNobody)(4), "Di")
+        }))
+    }
+
+    test("inside another is as new as that load's last statement, and hits in a row share a confirmation", () =>
+      Effect.gen(function* () {
+        const { nameOf } = names()
+        const hits = Effect.forEach([1, 2, 3], (id) => nameOf(id))
+        const load = (_: number) => Effect.map(Effect.andThen(findName(1), hits), String)
+        const before = yield* Effect.andThen(hits, PgCache.stats)
+        assert.strictEqual(yield* PgCache.query("outer", load, ofNobody)(1), "Ada,Bob,Cy")
+        assert.include(yield* PgCache.stats, { confirmations: before.confirmations + 2, hits: 3 })
       }))
 
     test("depends on the rows that it names after its statement", () =>

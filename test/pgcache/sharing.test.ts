@@ -2,6 +2,7 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Exit, Fiber, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
+import { limits } from "../../src/pgcache/read/Habits.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { until } from "../support/until.ts"
 import { withLimits } from "../support/withLimits.ts"
@@ -222,6 +223,30 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         gate.open
       )
       assert.deepStrictEqual([(yield* Fiber.join(all)).filter(Exit.isFailure).length, state.loads], [1, 2])
+    })
+
+    test("take no failure of a load that has had other services", function* () {
+      const gate = yield* Latch.make()
+      const { nameOf, state } = scripted(Effect.andThen(gate.await, Effect.fail("aborted")), Effect.fail("aborted"))
+      const read = Effect.suspend(() => Effect.exit(withOwn(nameOf(1))))
+      const all = yield* Effect.forkChild(concurrently(5, read))
+      yield* Effect.all([until(() => state.loads === 1), gate.open])
+      assert.lengthOf((yield* Fiber.join(all)).filter(Exit.isFailure), 2)
+    })
+
+    test("do not wait for hung loads that all have a service which they lack", function* () {
+      const [pool, reserved, state] = [() => {}, () => {}, { loads: 0 }]
+      const load = Effect.fnUntraced(function* (_: number) {
+        state.loads++
+        // Only the first load passes for hung.
+        limits.leastPatience = 3_600_000
+        return (yield* Own) === pool ? yield* Effect.never : "Ada"
+      })
+      const nameOf = PgCache.query("name", load, ofUser)
+      yield* withLimits({ leastPatience: 10 })
+      yield* Effect.forkChild(concurrently(6, Effect.provideService(nameOf(1), Own, pool)))
+      yield* until(() => state.loads === 2)
+      assert.deepStrictEqual([yield* Effect.provideService(nameOf(1), Own, reserved), state.loads], ["Ada", 3])
     })
 
     test("share a second load soon if the first hangs", function* () {

@@ -42,7 +42,7 @@ const thisTurn = (): object => {
   return turn
 }
 
-class Group {
+export class Group {
   readonly outer: Group | undefined
   since = 0
   /** The turn in which the group began or last read, or in which its near cache has last answered it. */
@@ -109,7 +109,11 @@ export const has = (fiber: AnyFiber): boolean => groupOf(fiber) !== undefined
 /** The tick at which the running fiber's reads count as begun, or undefined if it is in no group of its own. */
 export const sinceOf = (fiber: AnyFiber): number | undefined => {
   const group = groupOf(fiber)
-  if (group === undefined) return undefined
+  return group && sinceIn(group, fiber)
+}
+
+/** The same for a group that its owner keeps, and that no other reads of the fiber use. */
+export const sinceIn = (group: Group, fiber: AnyFiber): number => {
   const forks = EffectInternals.childrenOf(fiber)
   const hasWaited = group.turn !== thisTurn() || group.forks?.some((fork) => forks?.has(fork) !== true) === true
   if (hasWaited || Fibers.now(group.clock) - group.beganAt > maxAge) group.restart()
@@ -120,8 +124,10 @@ export const sinceOf = (fiber: AnyFiber): number | undefined => {
 
 /** Runs the read that follows a call of {@link sinceOf}. Its waits do not make the fiber's group begin afresh. */
 export const reading = <A, E>(fiber: AnyFiber, read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  readingIn(entered.get(fiber), read)
+
+export const readingIn = <A, E>(group: Group | undefined, read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.map(read, (value) => {
-    const group = entered.get(fiber)
     if (group !== undefined) group.turn = thisTurn()
     return value
   })

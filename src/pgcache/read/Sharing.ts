@@ -12,9 +12,11 @@
  * - **A write overtakes the load.** A leads, B claims, a write commits, and C's confirmation brings its note. A and B
  *   began before that, and take the result. C cannot, so it begins a second load beside the first, which D shares.
  * - **The load hangs.** A leads, and B and C claim. When the flight is overdue, B begins a second, which C claims too.
- *   Both take whichever result comes first, since the first load may just be slow.
+ *   Both take whichever result comes first, since the first load may just be slow. If both have a pool that D lacks,
+ *   they may be waiting for the connection that D holds. So D begins a third, and that pool is then not common to all.
  * - **The load fails.** A gets the failure, which may be that of one connection. B begins a second load, which C claims.
- *   If that fails too, C takes its failure, so that a failing query does not run once for each caller.
+ *   If that fails too, C takes its failure, so that a failing query does not run once for each caller. But if B's
+ *   services are not C's, the failure may be theirs, as that of an `AbortSignal` is, and C begins its own load.
  * - **The load waits for its own caller**, as when two keys read each other. That caller begins another load at once.
  */
 import type * as Cause from "effect/Cause"
@@ -114,14 +116,15 @@ export class Caller<A, E, R> implements Waiting {
   #reason: MissReason
   /** How many of the flights that it has claimed have failed. */
   #failures = 0
+  /** True if it could not take a second failure. It then waits for no further flight. */
+  #hasWaitedInVain = false
   /** The key's `ends` when this caller last looked at its claims. */
   #seenEnds: number
   #resume: (() => void) | undefined
   /** The flight that it leads, and how that has ended. */
   #own: Flight | undefined
   #exit: Exit.Exit<A, E> | undefined
-  /** Once it has left its flight: whether a waiting caller shows that the flight's surroundings are open. */
-  #isOpenFor: ((waiting: Surroundings) => boolean) | undefined
+  #hasLeft = false
   #isAsking = false
   #hasDropped = false
 
@@ -143,7 +146,7 @@ export class Caller<A, E, R> implements Waiting {
   decide(): Effect.Effect<A, E, R> {
     const { call, claims } = this
     const { expected, running } = this.#key
-    if (running.length === 0 || call.isAhead) return this.#lead()
+    if (running.length === 0 || call.isAhead || this.#hasWaitedInVain) return this.#lead()
     const [now, frame, deadline] = [
       RealTime.now(),
       Frames.innermost.of(call.fiber),
@@ -151,6 +154,8 @@ export class Caller<A, E, R> implements Waiting {
     ]
     // If all loads hang, the callers would otherwise get their turns one per timeout.
     if (now >= deadline) return Miss.alone(call, this.#reason)
+    const isOverdue = running.some(({ dueAt }) => dueAt <= now)
+    if (isOverdue && this.surroundings.lackCommon(running.map(({ surroundings }) => surroundings))) return this.#lead()
     const others = running.filter((flight) => !Frames.waitsFor(flight, frame))
     let until = now
     for (const flight of others) {
@@ -201,7 +206,11 @@ export class Caller<A, E, R> implements Waiting {
       claims.delete(flight)
       const { outcome } = flight
       if (outcome === undefined) continue
-      if ("failure" in outcome.result && !this.mayTakeFailure()) continue
+      if ("failure" in outcome.result) {
+        if (!this.mayTakeFailure()) continue
+        this.#hasWaitedInVain = !this.surroundings.equals(flight.surroundings)
+        if (this.#hasWaitedInVain) continue
+      }
       if (flight.serves(call, tags)) return this.#take(outcome)
       habitsOf(call).onChange()
     }
@@ -234,7 +243,7 @@ export class Caller<A, E, R> implements Waiting {
   #lead(): Effect.Effect<A, E, R> {
     const [{ call }, key, habits, now] = [this, this.#key, habitsOf(this.call), RealTime.now()]
     const dueAt = now + Math.min(habits.patience(key.running, now), call.cache.timeout)
-    const flight = new Flight(call.hasPosition, now, dueAt, () => this.isBacked())
+    const flight = new Flight(call.hasPosition, this.surroundings, now, dueAt, () => this.isBacked())
     this.#own = flight
     key.running = [...key.running, flight]
     habits.onStart(call.isConfirmed, now)
@@ -263,20 +272,20 @@ export class Caller<A, E, R> implements Waiting {
     key.running = key.running.filter((other) => other !== flight && !isHung(other))
     if (hasValue) key.expected = isLasting(this.call, outcome) ? outcome.tags : undefined
     if (hasValue && load !== undefined) habitsOf(this.call).onLoaded(now - flight.startedAt)
-    if (!hasValue && this.#isOpenFor !== undefined) flight.outcome = undefined
+    if (!hasValue && this.#hasLeft) flight.outcome = undefined
     wakeAll(key, this.call.since)
   }
 
   /** Whether its flight may go on, and its result be used. */
   isBacked(): boolean {
-    const [own, isOpenFor] = [this.#own, this.#isOpenFor]
+    const own = this.#own
     if (own === undefined || own.hasEnded) return !this.#hasDropped
-    if (isOpenFor === undefined) return this.call.isBacked()
+    if (!this.#hasLeft) return this.call.isBacked()
     // Two flights whose leaders have left may have claims on each other, which back neither.
     if (own.fiber === undefined || this.#isAsking) return false
     this.#isAsking = true
     const backs = ({ call, claims, surroundings }: Waiting) =>
-      claims.has(own) && isOpenFor(surroundings) && call.isBacked()
+      claims.has(own) && this.surroundings.areHeldBy(surroundings) && call.isBacked()
     const isBacked = this.#key.callers.values().some(backs)
     this.#isAsking = false
     return isBacked
@@ -300,7 +309,7 @@ export class Caller<A, E, R> implements Waiting {
     if (own === undefined || own.hasEnded) return Effect.void
     // The loads around the call may make a value of its timeout.
     if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load.tags, own.load.isUnguarded)
-    this.#isOpenFor = key.callers.size === 0 ? () => false : this.surroundings.watch()
+    this.#hasLeft = true
     departed.set(own, this)
     this.checkBacking()
     return this.#hasDropped && own.fiber !== undefined ? Effect.asVoid(Fiber.await(own.fiber)) : Effect.void

@@ -27,6 +27,9 @@ export const fates = ({ loads, reads }: History): ReadonlyArray<Finding> => {
     if (source.isFallback) return found("a fallback of a closed service", `got one ${from}`)
     if (!read.hasFailed || source.read === read) return []
     if (source.read.ended < source.ended) return found("a failure whose caller has left", `got one ${from}`)
-    return isSecondFailure(source, read) ? [] : found("another caller's failure", `got one ${from}`)
+    const isOfOtherServices = !read.isInner && !source.read.isInner && (read.hasConnection || source.read.hasConnection)
+    return isSecondFailure(source, read) && !isOfOtherServices
+      ? []
+      : found("another caller's failure", `got one ${from}`)
   })
 }

@@ -100,13 +100,24 @@ export const faults = {
         }
     )
   },
+  "a query inside a load reads as of that load's start": {
+    rule: "an old value",
+    planted: replacing(
+      Load.prototype,
+      "sinceOfInner",
+      () =>
+        function (this: Load) {
+          return this.aheadOf ?? this.asOf - 1
+        }
+    )
+  },
   "a load ends with its first caller": {
     rule: "a load that ends with its first caller",
-    planted: replacing(Surroundings.prototype, "watch", () => () => () => false)
+    planted: replacing(Surroundings.prototype, "areHeldBy", () => () => false)
   },
   "a load outlives its first caller's services": {
     rule: "a fallback of a closed service",
-    planted: replacing(Surroundings.prototype, "watch", () => () => () => true)
+    planted: replacing(Surroundings.prototype, "areHeldBy", () => () => true)
   },
   "callers take the first failure": {
     rule: "another caller's failure",

@@ -144,6 +144,11 @@ const judgeOf = (by: Process, history: History) => {
     const beside = (read.isInTransaction ? [] : (joinable.get(read.key) ?? [])).filter(
       (other) => other.began < began && began < other.ended && !other.wasInterrupted
     )
+    // A caller who cannot take a second failure, since that had other services, waits for no third load.
+    const failures = joinable
+      .get(read.key)
+      ?.filter((other) => other.read.fate === "fails" && other.ended <= began && other.read.ended >= read.began)
+    if ((failures?.length ?? 0) > 1) return []
     const running = beside.find((other) => !mayBeUseless(other, read, began))
     if (running !== undefined) return found("a load that is not shared", `beside ${describe(running.read)}`)
     if (beside.filter((other) => !mayBeHung(other, began)).length >= limits.loads)

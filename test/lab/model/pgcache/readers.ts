@@ -4,6 +4,7 @@ import { Cause, Context, Data, Effect, Fiber, Latch, Option, Request, Schema, ty
 import { SqlClient } from "effect/sql"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
+import * as Fibers from "../../../../src/core/runtime/Fibers.ts"
 import * as Requests from "../../../support/Requests.ts"
 import type { Random } from "../../simulation/Random.ts"
 import { allRows, type Fate, type History, type Load, type Process, poison, type Read, Value } from "./History.ts"
@@ -14,8 +15,8 @@ type Part = Omit<Value, "load">
 type Place = Pick<Read, "from" | "hasConnection" | "isInner" | "isInTransaction"> & { readonly namespace: string }
 type Services = PgCache.PgCache | SqlClient.SqlClient
 
-/** The index of the read whose load is running. A number cannot close, so that load may outlive its caller. */
-class Calling extends Context.Service<Calling, number>()("test/model/pgcache/Calling") {}
+/** The index of the read whose load is running. It is no service, so that load may outlive its caller. */
+const calling = Fibers.inherited("test/model/pgcache/calling", -1)
 
 class Connection extends Context.Service<Connection, { readonly isOpen: () => boolean }>()(
   "test/model/pgcache/Connection"
@@ -82,8 +83,18 @@ export const make = (
 
   /** Reads other queries, in turn or at once. It goes on after their failures, and so depends on those rows too. */
   const nested = (place: Place, org: number, inner: ReadonlyArray<Name>) => {
+    let { from } = place
+    // After a wait, a read must see what has been committed meanwhile.
+    const wait = Effect.suspend(() => {
+      if (!chance(0.3)) return Effect.void
+      return Effect.map(Effect.sleep(int(1, 25)), () => {
+        from = history.now()
+      })
+    })
     const parts = inner.map((name, at) =>
-      Effect.tap(read(name, orgs[(org + at) % orgs.length]!, { ...place, isInner: true }), () => sometimesSlow)
+      Effect.suspend(() => read(name, orgs[(org + at) % orgs.length]!, { ...place, from, isInner: true })).pipe(
+        Effect.tap(wait)
+      )
     )
     return Effect.map(Effect.all(parts, { concurrency: place.isInTransaction ? 1 : pick([1, 1, 2]) }), (values) => ({
       cells: values.flatMap(({ cells }) => cells),
@@ -98,7 +109,7 @@ export const make = (
   ) => {
     const run = (argument: number) =>
       Effect.gen(function* () {
-        const at = yield* Calling
+        const at = yield* Effect.withFiber((fiber) => Effect.succeed(calling.of(fiber)))
         const [read, { hold, place }] = [history.reads[at]!, calls.get(at)!]
         const load: Load = { ...history.open(), read }
         const index = history.loads.push(load) - 1
@@ -158,7 +169,7 @@ export const make = (
       const at = history.reads.push(read) - 1
       calls.set(at, { place, hold })
       history.pace.onRead()
-      const called = Effect.provideService(queries[name](argument), Calling, at)
+      const called = calling.locallyWith(queries[name](argument), () => at)
       return (place.hasConnection && !place.isInner ? withConnection(called) : called).pipe(
         Effect.catch(({ value }) => {
           read.hasFailed = true
