@@ -19,17 +19,29 @@ import * as Fill from "../flight/Fill.ts"
 export interface Envelopes {
   /** When the live value under a key was written, or `-Infinity` if the key holds anything else. */
   readonly writtenAt: (json: Json, now: number) => number
+  /** Whether anything under a key lacks the mark of a load. */
+  readonly holdsWritten: (json: Json) => boolean
   /** An entry that every reader takes for a miss. */
   readonly nothing: Json
 }
 
 /** Which written value a removal leaves under a key or a tag. */
 export interface Spare {
-  /** It was written after this time of `WriteTimes`. That is 0 if the original removal has ended all earlier values. */
+  /**
+   * It was written after this time of `WriteTimes`. That is 0 if the original removal has ended all earlier values, or
+   * {@link allWritten}.
+   */
   readonly since: number
   /** Without this, a key holds plain JSON, and only this client's own put is spared. */
   readonly envelopes: Envelopes | undefined
 }
+
+/** The `since` of a removal that ends only entries with the mark of a load, and leaves a key alone if in doubt. */
+export const allWritten = -Infinity
+
+const isSpared = ({ envelopes, since }: Spare, json: Json, now: number): boolean =>
+  envelopes !== undefined &&
+  (since === allWritten ? envelopes.holdsWritten(json) : envelopes.writtenAt(json, now) > since)
 
 /** What two removals of a key both spare. */
 export const common = (one: Spare | undefined, other: Spare | undefined): Spare | undefined =>
@@ -37,7 +49,7 @@ export const common = (one: Spare | undefined, other: Spare | undefined): Spare 
     ? undefined
     : { since: Math.max(one.since, other.since), envelopes: one.envelopes }
 
-/** How often a key is read while others write it. After the last attempt it is removed whatever it holds. */
+/** How often a key is read while others write it. Then it is removed, unless all written values are spared. */
 const attempts = 3
 
 type Results = Map<string, KeyResult<unknown>>
@@ -53,12 +65,14 @@ const removeOnce = Effect.fnUntraced(function* (
   const reads = yield* backend.getMany(keys, { fresh: true, strict: true, holdFor: 0 })
   const now = yield* Clock.currentTimeMillis
   const due = [...Batch.zip(keys, reads)].flatMap(([key, read]) => {
-    const { envelopes, since = Infinity } = spares.get(key) ?? {}
+    const spare = spares.get(key) ?? { since: Infinity, envelopes: undefined }
     const isSettled =
       Result.isFailure(read) ||
-      (read.success._tag === "Hit" && envelopes !== undefined && envelopes.writtenAt(read.success.value, now) > since)
+      (read.success._tag === "Hit"
+        ? isSpared(spare, read.success.value, now)
+        : spare.since === allWritten && !fill.isFenced(key))
     if (isSettled) results.set(key, read)
-    return isSettled ? [] : { key, value: envelopes?.nothing, ttl: 1 }
+    return isSettled ? [] : { key, value: spare.envelopes?.nothing, ttl: 1 }
   })
   const fenced = due.filter(({ key }) => fill.isFenced(key))
   const answers = fenced.length === 0 ? undefined : yield* fill.store(fenced, { strict: true }, { holdsWrites: false })
@@ -92,17 +106,22 @@ export const remove = Effect.fnUntraced(function* (
   const hasEnvelope = (key: string) => spares.get(key)?.envelopes !== undefined
   const plain = keys.filter((key) => !hasEnvelope(key) && !(spares.has(key) && LaterPuts.has(backend, key)))
   yield* removeAll(backend, plain, results)
+  const endsOnlyLoads = (key: string) => spares.get(key)?.since === allWritten
   let open: ReadonlyArray<string> = keys.filter(hasEnvelope)
   for (let attempt = 0; attempt < attempts && open.length > 0; attempt++) {
     const [asked, targets] = [open, open.map((key) => ({ key }))]
     const once = (fill: Fill.Fill) => removeOnce(backend, fill, asked, spares, results)
-    // A wrapper gets a plain removal, since it may count or forward removals.
+    // A wrapper may count or forward removals, so it gets a plain one unless that must be conditional.
     open = yield* announce(backend.context, asked, undefined, () =>
-      backend.wrapper === undefined
+      backend.wrapper === undefined || asked.some(endsOnlyLoads)
         ? Fill.run(backend, targets, { kind: "replace", isExact: true }, once)
         : Fill.resume(backend, targets, "replace", once)
     )
   }
-  yield* removeAll(backend, open, results)
+  yield* removeAll(
+    backend,
+    open.filter((key) => !endsOnlyLoads(key)),
+    results
+  )
   return keys.map((key) => results.get(key) ?? Result.succeed(undefined))
 })

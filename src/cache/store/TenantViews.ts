@@ -37,8 +37,6 @@ export class Views<A, R, K> {
   /** The view for callers outside any namespace. It is the only view of a store with `namespace: "common"`. */
   readonly root: View<A, R, K>
   readonly rule: Options["rule"]
-  /** Whether this process has put or added a value. Otherwise it takes plain JSON in the store for a loaded value. */
-  wasPut = false
   #ofTenants: Lru<Owners.Owner, View<A, R, K>> | undefined
 
   constructor(entries: Entries.Entries<A, R>, fix: (id: K) => Fixed<K>, options: Options) {

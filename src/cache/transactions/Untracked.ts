@@ -1,14 +1,15 @@
 /**
  * A transaction of an SQL client without `Transactions.track`. Nothing tells this package of its rollback, so removals
  * cannot wait for its end. They are sent at once, and repeated after the commit, before which anybody may have cached
- * the old rows again.
+ * the old rows again. The repeat ends only values that are known to be loaded, so tags and plain JSON get none.
  */
 import * as Effect from "effect/Effect"
 import { perOwner, perProcess } from "../../core/model/perProcess.ts"
 import * as SqlTransaction from "../../core/runtime/SqlTransaction.ts"
 import { Changes } from "../context/Changes.ts"
 import * as AfterWrite from "../removals/AfterWrite.ts"
-import { type Removal, repeatOf } from "../removals/Removals.ts"
+import { type Removal, repeatForLoads } from "../removals/Removals.ts"
+import * as Warnings from "./Warnings.ts"
 
 export interface Untracked {
   readonly _tag: "Untracked"
@@ -62,9 +63,15 @@ export const repeatAfterCommit = (removals: ReadonlyArray<Removal>): Effect.Effe
       ({ id, afterCommit }) => {
         noteChanges(id, wanted)
         const repeats = repeatsOf(id)
-        const isFirst = repeats.length === 0
-        for (const removal of wanted) repeats.push(repeatOf(removal))
-        return isFirst ? afterCommit(Effect.suspend(() => AfterWrite.send(repeats.splice(0)))) : Effect.void
+        const wasEmpty = repeats.length === 0
+        let warning = Effect.void
+        for (const removal of wanted) {
+          const repeat = repeatForLoads(removal)
+          if (repeat === undefined) warning = Warnings.untracked(removal.backend)
+          else repeats.push(repeat)
+        }
+        if (!wasEmpty || repeats.length === 0) return warning
+        return Effect.andThen(warning, afterCommit(Effect.suspend(() => AfterWrite.send(repeats.splice(0)))))
       },
       { discard: true }
     )

@@ -20,9 +20,10 @@ const once = ({ context }: Backend, message: string): Effect.Effect<void> =>
 export const untracked = (backend: Backend): Effect.Effect<void> =>
   once(
     backend,
-    "GhostDB transactions: a store loads in a transaction that is not tracked, where no loaded value is cached, and " +
-      "what the transaction has invalidated gets no hits. Read the store outside the transaction. To save a second " +
-      "removal after the commit, add .pipe(Transactions.track(SqlClient.SqlClient)) to the layer of your SQL client"
+    "GhostDB transactions: a store is used in a transaction that is not tracked, where no loaded value is cached, and " +
+      "an invalidation of tags or plain JSON may leave old values. Add .pipe(Transactions.track(SqlClient.SqlClient)) " +
+      "to the layer of your SQL client. If it is there, withTransaction was copied before it, as by a query " +
+      "builder: build that on the tracked layer"
   )
 
 export const onlyInTransactions = (backend: Backend, store: string): Effect.Effect<void> =>

@@ -18,17 +18,17 @@ const removals: Record<string, Act> = {
   "a store": sessions.clear
 }
 
-/** Each sends a removal, runs `between`, and has the removal repeated. */
-const repeats: Record<string, (removal: Act, between: Act) => Act> = {
-  "the second removal after a failure": (removal, between) =>
-    Effect.all([
-      Effect.ignore(Transactions.around(Effect.andThen(removal, Effect.fail("conflict")))),
-      between,
-      TestClock.adjust("6 seconds")
-    ]),
-  "the removal after an untracked commit": (removal, between) =>
-    untrackedTransaction()(Effect.andThen(removal, Transactions.outside(between)))
-}
+/** Sends a removal in a write that fails, runs `between`, and waits for the second removal. */
+const afterFailure = (removal: Act, between: Act): Act =>
+  Effect.all([
+    Effect.ignore(Transactions.around(Effect.andThen(removal, Effect.fail("conflict")))),
+    between,
+    TestClock.adjust("6 seconds")
+  ])
+
+/** Sends a removal in an untracked transaction, and runs `between` before the commit. */
+const afterCommit = (removal: Act, between: Act): Act =>
+  untrackedTransaction()(Effect.andThen(removal, Transactions.outside(between)))
 
 describe.each([
   ["nodes", GhostDBTest],
@@ -37,8 +37,11 @@ describe.each([
   const test = (name: string, body: () => Generator<Act, void, never>) =>
     it.effect(name, () => Effect.gen(body).pipe(Effect.provide(layer), quiet))
 
-  describe.each(Object.entries(repeats))("%s", (_, repeat) => {
-    describe.each(Object.entries(removals))("of %s", (_, removal) => {
+  describe.each([
+    ["the second removal after a failure", afterFailure],
+    ["an untracked commit", afterCommit]
+  ])("%s", (_, repeat) => {
+    describe.each(Object.entries(removals))("of %s", (what, removal) => {
       test("spares a later put", function* () {
         yield* repeat(removal, sessions.put("a", "new"))
         assert.deepStrictEqual(yield* sessions.get("a"), Option.some("new"))
@@ -50,23 +53,49 @@ describe.each([
         assert.deepStrictEqual(yield* sessions.get("a"), Option.none())
       })
 
-      test("ends a later load", function* () {
-        yield* repeat(removal, sessions.getOrElse("a", Effect.succeed("old")))
-        assert.strictEqual(yield* sessions.getOrElse("a", Effect.succeed("new")), "new")
-      })
+      if (repeat === afterFailure || what === "a key")
+        test("ends a later load", function* () {
+          yield* repeat(removal, sessions.getOrElse("a", Effect.succeed("old")))
+          assert.strictEqual(yield* sessions.getOrElse("a", Effect.succeed("new")), "new")
+        })
 
       test("brings back no put that another removal has ended", function* () {
         yield* repeat(removal, Effect.andThen(sessions.put("a", "new"), removal))
         assert.deepStrictEqual(yield* sessions.get("a"), Option.none())
       })
     })
+  })
 
-    test("spares the client's own put of plain JSON, and ends a load of it", function* () {
-      yield* repeat(
-        plain.deleteMany(["put", "loaded"]),
-        Effect.all([plain.put("put", "new"), plain.getOrElse("loaded", Effect.succeed("old"))])
-      )
-      assert.deepStrictEqual(yield* plain.getSomes(["put", "loaded"]), new Map([["put", "new"]]))
+  test("a second removal spares the client's own put of plain JSON, and ends a load of it", function* () {
+    yield* afterFailure(
+      plain.deleteMany(["put", "loaded"]),
+      Effect.all([plain.put("put", "new"), plain.getOrElse("loaded", Effect.succeed("old"))])
+    )
+    assert.deepStrictEqual(yield* plain.getSomes(["put", "loaded"]), new Map([["put", "new"]]))
+  })
+
+  describe("an untracked commit", () => {
+    test("spares an entry without marks, as release 0.12.0 puts it", function* () {
+      const exact = GhostDB.forSchema(Schema.String, { prefix: "exact:", ttl: "1 hour", expiry: "exact" })
+      yield* afterCommit(exact.delete("a"), GhostDB.put("exact:a", { value: "new", expiresAt: null }))
+      assert.deepStrictEqual(yield* exact.get("a"), Option.some("new"))
+    })
+
+    test("leaves the versions of tags, by which release 0.12.0 judges a later put", function* () {
+      for (const removal of [GhostDB.expireTags(["all"]), sessions.clear]) {
+        const recorded = Effect.andThen(sessions.put("a", "new"), GhostDB.get("session:a")).pipe(
+          Effect.map((entry) => /"seen":\[.*?\]/.exec(JSON.stringify(entry))?.[0])
+        )
+        const inside = yield* untrackedTransaction()(Effect.andThen(removal, recorded))
+        assert.isString(inside)
+        assert.strictEqual(yield* recorded, inside)
+      }
+    })
+
+    test("spares many plain values", function* () {
+      const keys = Array.from({ length: 10_100 }, (_, at) => `k${at}`)
+      yield* afterCommit(GhostDB.deleteMany(keys), GhostDB.putMany(keys.map((key) => [key, 1])))
+      assert.deepStrictEqual(yield* GhostDB.get("k0"), Option.some(1))
     })
   })
 
@@ -120,3 +149,15 @@ describe.each(Object.entries(removals))("the retry for %s", (_, removal) => {
     )
   )
 })
+
+it.effect.each([
+  ["a plain delete", GhostDB.delete("plain:lock")],
+  ["the delete of a store with plain JSON", plain.delete("lock")]
+] as const)("after %s, an untracked commit spares the lock that another client has taken", ([, release]) =>
+  Effect.gen(function* () {
+    const other = yield* (yield* TestCluster).client()
+    yield* plain.add("lock", "mine")
+    yield* afterCommit(release, Effect.provideService(plain.add("lock", "theirs"), GhostDB, other))
+    assert.deepStrictEqual(yield* plain.get("lock"), Option.some("theirs"))
+  }).pipe(Effect.scoped, Effect.provide(TestCluster.layer({ nodes: 1 })), quiet)
+)

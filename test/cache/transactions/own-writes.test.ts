@@ -22,13 +22,9 @@ const price = (row: number) => prices.getOrElse("tea", Effect.succeed(row))
 describe("in an untracked transaction", () => {
   const removals: Record<string, Act> = {
     invalidating: Effect.void.pipe(prices.invalidating("tea")),
-    invalidatingTags: Effect.void.pipe(GhostDB.invalidatingTags(["prices"])),
     delete: prices.delete("tea"),
     expire: prices.expire("tea", { keepStale: true }),
-    refresh: prices.refresh("tea", Effect.succeed(120)),
-    expireTags: GhostDB.expireTags(["prices"]),
-    clear: prices.clear,
-    "a plain delete": GhostDB.delete("price:tea")
+    refresh: prices.refresh("tea", Effect.succeed(120))
   }
   const nestings: Record<string, (transaction: Around) => Around> = {
     "at its top": () => (body) => body,
@@ -48,10 +44,21 @@ describe("in an untracked transaction", () => {
     }
   })
 
-  test("a load of plain JSON ends too", function* () {
-    const read = (row: number) => plain.getOrElse("tea", Effect.succeed(row))
-    yield* untrackedTransaction()(Effect.andThen(plain.delete("tea"), Transactions.outside(read(100))))
-    assert.strictEqual(yield* read(120), 120)
+  test("the result of a cached function ends too", function* () {
+    let row = 100
+    const priceOf = GhostDB.memoize("priceOf", (_: string) => Effect.sync(() => row), {
+      args: Schema.String,
+      schema: Schema.Number,
+      ttl: "1 hour"
+    })
+    yield* untrackedTransaction()(Effect.andThen(priceOf.delete("tea"), Transactions.outside(priceOf("tea"))))
+    row = 120
+    assert.strictEqual(yield* priceOf("tea"), 120)
+  })
+
+  test("a read gets no loaded value of a tag that the transaction has expired", function* () {
+    const reads = Effect.all([GhostDB.expireTags(["prices"]), Transactions.outside(price(100)), price(120)])
+    assert.strictEqual((yield* untrackedTransaction()(reads))[2], 120)
   })
 
   test("a rollback leaves no uncommitted row, and the next transaction has its hits", function* () {
@@ -93,10 +100,9 @@ describe("a read inside invalidating", () => {
     })
   })
 
-  test("gets the new row of plain JSON", function* () {
-    const read = (row: number) => plain.getOrElse("tea", Effect.succeed(row))
-    yield* read(100)
-    assert.strictEqual(yield* read(120).pipe(plain.invalidating("tea")), 120)
+  test("gets plain JSON, which another process may have written", function* () {
+    yield* GhostDB.put("plain:cart", 3)
+    assert.strictEqual(yield* plain.getOrElse("cart", Effect.succeed(0)).pipe(plain.invalidating("cart")), 3)
   })
 
   test("stores and hits other keys", function* () {

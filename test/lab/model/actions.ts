@@ -481,8 +481,9 @@ const pipeline = (
   const isPlain = scene.postponed === undefined && !isReleased(scene)
   const isInSql =
     isUntracked === true &&
-    isPlain &&
-    steps.every(({ targets }) => targets.every((one) => !("entry" in one) || one.entry.options.transactional !== false))
+    scene.postponed === undefined &&
+    !scene.history.program.clients.some(({ isReleased }) => isReleased) &&
+    steps.every(({ targets }) => targets.every(isRepeatedAfterCommit))
   let committedAt = Infinity
   const record = (isRepeat: boolean) =>
     Effect.sync(() => {
@@ -515,6 +516,10 @@ const pipeline = (
     return "done"
   })
 }
+
+/** R7, V5: an untracked commit repeats only the removal of a key whose entry shows whether it was loaded. */
+const isRepeatedAfterCommit = ({ entry }: H.Target): boolean =>
+  entry?.options.expiry !== undefined && entry.options.transactional !== false
 
 /** R22: a read inside the write of `invalidating` gets no loaded value of a key that the write changes. */
 const readInWrite = (scene: Scene, removal: Write | Expire): Act => {
