@@ -62,17 +62,19 @@ const crossing = (backend: Backend, end: End): Backend => {
   /** Runs a write beside the end of its keys' outside entries, and gives the outages of that, by the write's keys. */
   const beside = <A>(keys: ReadonlyArray<string>, write: Effect.Effect<A>) => {
     const own = [...new Set(keys)].filter((key) => typeof key === "string" && ReservedKeys.outOfNamespace(key).name)
-    const outside = own.map((key) => ReservedKeys.outOfNamespace(key).text)
+    const outsideOf = (key: string) => ReservedKeys.outOfNamespace(key).text
+    // A retry may have the same key of several tenants.
+    const outside = [...new Set(own.map(outsideOf))]
     const ended = own.length === 0 ? Effect.succeed([]) : end(strict, outside)
-    const outages = Effect.map(
-      ended,
-      (results) =>
-        new Map(
-          [...Batch.zip(own, results)].flatMap(([key, one]) =>
-            Outage.isOutageResult(one) ? [[key, one.failure] as const] : []
-          )
-        )
-    )
+    const outages = Effect.map(ended, (results) => {
+      const answers = new Map(Batch.zip(outside, results))
+      return new Map(
+        own.flatMap((key) => {
+          const one = answers.get(outsideOf(key))
+          return one !== undefined && Outage.isOutageResult(one) ? [[key, one.failure] as const] : []
+        })
+      )
+    })
     return Effect.zip(write, outages, { concurrent: own.length > 0 })
   }
   const { add, count, fences, get, getMany, holds, release, base = backend } = backend

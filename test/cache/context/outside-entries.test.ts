@@ -1,6 +1,7 @@
 /** A tenant's writes to a key that also has an entry outside any namespace. */
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Option, Schema, type Scope } from "effect"
+import { TestClock } from "effect/testing"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 
 const options = { ttl: "1 hour", staleFor: "1 hour" } as const
@@ -76,4 +77,17 @@ test("the plain JSON of forSchema counts as written", function* () {
   const shared = GhostDB.forSchema(Schema.String, { prefix: "shared:" })
   yield* Effect.andThen(shared.put("a", "cart"), byTenant(shared.delete("a")))
   assert.deepStrictEqual(yield* shared.get("a"), Option.some("cart"))
+})
+
+test("the retry of two tenants' removals of one key comes to an end", function* () {
+  const cluster = yield* TestCluster
+  const inBoth = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
+    Effect.forEach(["acme", "globex"], (tenant) => GhostDB.withNamespace(effect, tenant), { concurrency: 2 })
+  for (const node of cluster.nodes) yield* cluster.inject(node, { reply: "", status: 429 }, { command: ["delete"] })
+  yield* inBoth(Effect.flip(sessions.delete("a")))
+  yield* cluster.heal()
+  yield* TestClock.adjust("5 seconds")
+  yield* inBoth(load("first"))
+  yield* TestClock.adjust("5 seconds")
+  assert.deepStrictEqual(yield* inBoth(load("second")), ["first", "first"])
 })
