@@ -55,10 +55,10 @@ describe.skipIf(!isInstalled)("a process that is blocked", () => {
       yield* nextTurn
       block(1000)
       yield* Effect.retry(db.put("a", 1), { times: 1000, schedule: Schedule.spaced("10 millis") })
-      const commands = yield* Effect.forkChild(Effect.all([db.get("a"), db.ping, db.nodeSize(url)], { concurrency: 3 }))
+      const commands = yield* Effect.forkChild(Effect.all([db.get("a"), db.ping, db.delete("b")], { concurrency: 3 }))
       yield* nextTurn
       block(1000)
-      expect(yield* Fiber.join(commands)).toEqual([Option.some(1), [url], Option.some(1)])
+      expect(yield* Fiber.join(commands)).toEqual([Option.some(1), [url], "NOT_FOUND"])
       expect(yield* connections).toBe(before + 1)
     })
   )
