@@ -568,7 +568,11 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       withCache(() =>
         Effect.gen(function* () {
           const url = yield* database
-          const [sql, other] = [Outbox.driver(yield* postgresJs(url)), yield* pgClient(url)]
+          // While its last connection is still opening, postgres.js refuses a query beside a COPY.
+          const connected = Effect.tap(postgresJs(url), (pool) =>
+            promised(async () => (await Promise.all([pool.reserve(), pool.reserve()])).forEach((one) => one.release()))
+          )
+          const [sql, other] = [Outbox.driver(yield* connected), yield* pgClient(url)]
           yield* migrate(sql)
           yield* startIdle({ driver: sql })
           yield* fill(1)
@@ -578,7 +582,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           assert.isFalse(yield* isCached(1))
 
           // The outbox's first query takes the free connection, so its second one could be put behind the COPY.
-          const raw = yield* postgresJs(url)
+          const raw = yield* connected
           const { lender, proxy } = ofPostgresJs(raw, new Usage())
           const second = proxy`copy (select pg_advisory_xact_lock(1)) to stdout`.readable()
           const blocked = "select from pg_stat_activity where wait_event = 'advisory' and datname = current_database()"
