@@ -38,7 +38,7 @@ export const originalOf = (name: string): Original => {
   return { name: original.replaceAll("~", "-"), since: Number(since) }
 }
 
-/** Makes the id for a repeated expiry. To loaded entries, and to earlier releases, it is that of any other expiry. */
+/** Makes the id for a repeated expiry. To loaded entries, it is that of any other expiry. */
 export const repeating = ({ name, since }: Original): string => `+${random()}${since}:${name}`
 
 export const isRepeat = (id: string): boolean => id.startsWith("+") && !id.includes("~")
