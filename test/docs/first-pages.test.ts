@@ -1,0 +1,25 @@
+/** What a newcomer reads first: programs that run, and five pages that need only `GhostDB.store`. */
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
+import { expect, it } from "@effect/vitest"
+import { published, root } from "./snippets.ts"
+
+const text = (file: string) => readFileSync(join(root, file), "utf8")
+
+it("the README's first program is the file that a clone runs", () => {
+  const [, first = ""] = /^```ts\n(.*?)^```$/ms.exec(text("README.md")) ?? []
+  expect(first).toBe(text("examples/greeting.ts"))
+})
+
+it("no page has TypeScript in a block that the tests do not run", () => {
+  expect(published().filter((file) => text(file).includes("```typescript"))).toEqual([])
+})
+
+it.each(["getting-started", "stores", "invalidation", "testing", "consistency"])(
+  "%s.md teaches GhostDB.store, without the options for experts",
+  (page) => {
+    const content = text(`examples/guide/${page}.md`)
+    expect(content).toContain("GhostDB.store(")
+    expect(content).not.toMatch(/forSchema|expiry|version[`:]|(?<!--)replicas|wrapper/)
+  }
+)
