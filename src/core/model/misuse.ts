@@ -21,7 +21,7 @@ const stack = (): string => {
 
 /**
  * The place in the user's code that has called the package, as ` at file:line:column`. It is the first stack frame
- * outside the package, whose code is either in separate modules or in the one file that Node.js loads (`entries.ts`).
+ * outside the package, whose code is either in separate modules or in the one file that Node.js loads.
  * The result is empty if the place is unknown, as in a program's own bundle.
  */
 const place = (): string => {

@@ -145,7 +145,8 @@ const stackTrace = async () => {
   const program = `import { GhostDB } from "effect-ghostdb"; import { Schema } from "effect"
 try { GhostDB.store("price", Schema.Number, { ttl: "soon" }) } catch (error) { console.log(error.stack) }`
   const stack = await succeed(process.execPath, ["--enable-source-maps", "--input-type=module", "--eval", program])
-  const [, file, line] = /at named\d* \((?:file:\/\/)?(.*\/dist\/lib\/core\/model\/misuse\.js):(\d+)/.exec(stack) ?? []
+  const [, file, line] =
+    /at explained\S* \((?:file:\/\/)?(.*\/dist\/lib\/core\/model\/misuse\.js):(\d+)/.exec(stack) ?? []
   ok(file !== undefined, stack)
   match(readFileSync(file, "utf8").split("\n")[Number(line) - 1] ?? "", /throw illegal/)
 }
