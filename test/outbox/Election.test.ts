@@ -55,7 +55,7 @@ it("any number of them cost no cache on a server its place", () => {
   expect(holdersAfter(...[...servers, ...memories].map((id): Check => [0, id]))).toBe([...servers, "m3"].join())
 })
 
-it("caches on servers fare alike beside any number of them and beside tests", () => {
+it("caches on servers fare alike beside any number of them and beside tests", async () => {
   const caches = ["a1", "a2", "b", "c", "m1", "m2", "m3"]
   const check = FastCheck.tuple(FastCheck.nat(3), FastCheck.constantFrom(...caches), FastCheck.subarray(caches))
   const isAlike = (steps: ReadonlyArray<[pause: number, cache: string, running: Array<string>]>) => {
@@ -69,7 +69,7 @@ it("caches on servers fare alike beside any number of them and beside tests", ()
     )
     expect(holdersAfter(...checks)?.replace(/m\d/, Election.inProcess)).toBe(holdersAfter(...ofTests))
   }
-  FastCheck.assert(FastCheck.property(FastCheck.array(check, { maxLength: 30, size: "max" }), isAlike), {
+  await FastCheck.assert(FastCheck.property(FastCheck.array(check, { maxLength: 30, size: "max" }), isAlike), {
     seed: 1,
     numRuns: 500
   })
