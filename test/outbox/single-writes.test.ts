@@ -6,7 +6,7 @@ import { Cause, Context, Effect, Exit, Layer, Redacted, Schema, Stream } from "e
 import { SqlClient, SqlSchema } from "effect/sql"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as WriteDetection from "../../src/tables/connection/WriteDetection.ts"
+import * as WriteDetection from "../../src/tables/text/WriteDetection.ts"
 import * as CountingProxy from "../support/CountingProxy.ts"
 import * as Postgres from "../support/postgres.ts"
 import { recorder } from "../support/recorder.ts"

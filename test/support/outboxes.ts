@@ -1,7 +1,7 @@
 /** Stands in for the layer of an outbox. */
 import { Effect } from "effect"
 import * as Outboxes from "../../src/cache/transactions/Outboxes.ts"
-import { mayWrite } from "../../src/tables/connection/WriteDetection.ts"
+import { mayWrite } from "../../src/tables/text/WriteDetection.ts"
 
 /** Lists an outbox until the scope closes. Apart from its `own` members, it has no table, and each write waits for `all`. */
 export const addOutbox = (own: Partial<Outboxes.Outbox>) => {

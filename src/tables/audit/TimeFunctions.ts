@@ -1,5 +1,5 @@
 /** Finds the words by which a query reads the clock. Its result then changes without a write. */
-import { codeOf } from "../connection/Tokens.ts"
+import { codeOf } from "../text/Tokens.ts"
 
 /** With one argument, `age` counts from today. */
 const inCode =

@@ -1,5 +1,5 @@
 /** Runs the outbox's own queries on a client of node-postgres. */
-import { inline } from "../connection/Tokens.ts"
+import { inline } from "../text/Tokens.ts"
 import { type Lease, outsideTransactionOnly } from "./Lender.ts"
 
 interface Result {

@@ -4,7 +4,7 @@
  * loses a connection that is reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
  */
 import * as Predicate from "effect/Predicate"
-import { inline } from "../connection/Tokens.ts"
+import { inline } from "../text/Tokens.ts"
 import type { Lease } from "./Lender.ts"
 
 interface Sql {

@@ -1,6 +1,6 @@
 /** Tells by their words which statements of one transaction may return rows that the transaction has written. */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
-import { firstWordOf } from "../connection/WriteDetection.ts"
+import { firstWordOf } from "../text/WriteDetection.ts"
 import { mayWrite } from "./Writes.ts"
 
 /** The first words of statements that return no rows. */

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Outboxes from "../../cache/transactions/Outboxes.ts"
 import type { HookedTransaction } from "../../cache/transactions/WrappedClients.ts"
-import * as WriteDetection from "../connection/WriteDetection.ts"
+import * as WriteDetection from "../text/WriteDetection.ts"
 
 const noFunctions: ReadonlySet<string> = new Set()
 

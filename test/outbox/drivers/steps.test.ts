@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
-import * as Tokens from "../../../src/tables/connection/Tokens.ts"
-import * as WriteDetection from "../../../src/tables/connection/WriteDetection.ts"
 import * as Steps from "../../../src/tables/driver/Steps.ts"
+import * as Tokens from "../../../src/tables/text/Tokens.ts"
+import * as WriteDetection from "../../../src/tables/text/WriteDetection.ts"
 
 const shown = (text: string) =>
   Steps.of(text)

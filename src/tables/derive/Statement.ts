@@ -1,0 +1,30 @@
+/** What the derivation needs to know of a statement that a load has sent. */
+import type * as Effect from "effect/Effect"
+
+/** A client or a pool of the application. Plans are kept for each such object, so make it once. */
+export interface Source {
+  /**
+   * Runs a query on it, for its role and its `search_path`, and gives the text in the column `answer` of the only row.
+   * The query must not be observed, and must not run in a transaction of the application. It is never interrupted.
+   */
+  readonly run: (text: string, parameters: ReadonlyArray<string>) => Effect.Effect<string, unknown>
+  /** The oid of the type with which the driver sends a parameter, or 0 if it leaves that to the server. */
+  readonly typeOf: (value: unknown) => number
+}
+
+/** Names and values of settings, in the order in which they were made. The role is the setting `role`. */
+export type Settings = ReadonlyArray<readonly [name: string, value: string]>
+
+export interface Statement {
+  readonly source: Source
+  readonly text: string
+  /** The values as they were when it was sent. */
+  readonly parameters: ReadonlyArray<unknown>
+  /** The local settings that the load's own transaction had by then. */
+  readonly settings: Settings
+  /**
+   * The values of the result's column at a position, from 0. It gives undefined if they are unknown, or if a parser may
+   * have changed them. A join's values then come from a probe.
+   */
+  readonly output?: ((at: number) => ReadonlyArray<unknown> | undefined) | undefined
+}
