@@ -9,13 +9,18 @@ import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
 import * as Predicate from "effect/Predicate"
 import type * as SchemaAST from "effect/SchemaAST"
+import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
 import * as Difference from "./Difference.ts"
 import * as SchemaNodes from "./SchemaNodes.ts"
+import type { List } from "./Shape.ts"
 
 export type Path = ReadonlyArray<PropertyKey>
 
 type Types = ReadonlyArray<SchemaAST.AST>
+
+/** The kind of node around a part that may have changed it. */
+type Suspect = "union" | "other"
 
 /** Whether a node is a union whose members may be taken for each other. Discriminants rule out such a mistake. */
 const overlaps = SchemaNodes.memoized((ast) => {
@@ -40,8 +45,18 @@ const lossless: ReadonlySet<unknown> = new Set(
   ["Date", "Uint8Array", "Option", "ReadonlyMap", "ReadonlySet"].map((name) => `effect/schema/${name}`)
 )
 
+/** The transformations whose text is known to keep all of a value. */
+const exactTexts: ReadonlySet<unknown> = new Set([
+  SchemaTransformation.bigintFromString,
+  SchemaTransformation.dateFromString,
+  SchemaTransformation.numberFromString
+])
+
 /** Whether a node may itself change a value, whatever its parts do. */
 const isLossy = (ast: SchemaAST.AST): boolean => {
+  const link = ast.encoding?.length === 1 ? ast.encoding[0] : undefined
+  if (exactTexts.has(link?.transformation) && link?.to.encoding === undefined)
+    return isLossy(SchemaNodes.changed<SchemaAST.AST>(ast, { encoding: undefined }))
   if (ast._tag === "Declaration") {
     const { annotations, encoding, typeParameters } = ast
     // A class is encoded as the struct of its fields.
@@ -72,6 +87,14 @@ export const arePossible = (ast: SchemaAST.AST): boolean => {
   }
 }
 
+/** The fields that may change, if a node is a struct or a class that changes nothing itself. */
+const suspectFields = SchemaNodes.memoized((ast) => {
+  const isClass = ast._tag === "Declaration" && ast.encoding !== undefined
+  const struct = (isClass || SchemaNodes.shape(ast)._tag === "Struct") && SchemaNodes.struct(ast)
+  if (!struct || struct.records.length > 0) return null
+  return struct.fields.filter(({ type }) => arePossible(type)).map(({ name, type }) => ({ name, types: [type] }))
+})
+
 /**
  * The path of the first part of `value` that has changed in `copy`, which its JSON was decoded to. A schema that
  * `runsEffects` may decode a text or a number for its reader, so only a union is blamed if one becomes another.
@@ -79,11 +102,50 @@ export const arePossible = (ast: SchemaAST.AST): boolean => {
 export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffects: boolean): Path | undefined => {
   // It follows all members of a union at once, because trying one after the other takes exponential time in a recursive
   // schema.
-  const compare = (types: Types, value: unknown, copy: unknown, within?: "union" | "other"): Path | undefined => {
+  const compare = (types: Types, value: unknown, copy: unknown, within?: Suspect): Path | undefined => {
     if (value === copy || Object.is(value, copy)) return undefined
     if (within === undefined && !types.some(arePossible)) return undefined
     const suspect = types.some(overlaps) ? "union" : (within ?? (types.some(isSuspect) ? "other" : undefined))
-    const members = [...new Set(types.flatMap(SchemaNodes.members))]
+    const only = types.length === 1 ? types[0] : undefined
+    if (only !== undefined && suspect === undefined && SchemaNodes.isObject(value) && SchemaNodes.isObject(copy)) {
+      const [shape, fields] = [SchemaNodes.shape(only), suspectFields(only)]
+      if (fields !== null) return inFields(fields, value, copy)
+      if (shape._tag === "List" && Array.isArray(value) && Array.isArray(copy)) return inItems(shape, value, copy)
+    }
+    return inAnyMember(
+      only ? SchemaNodes.members(only) : [...new Set(types.flatMap(SchemaNodes.members))],
+      value,
+      copy,
+      suspect
+    )
+  }
+
+  // Most of a schema can change nothing, so these two only lead to the parts that can.
+  const inFields = (fields: NonNullable<ReturnType<typeof suspectFields>>, value: object, copy: object) => {
+    for (const { name, types } of fields) {
+      const other: unknown = Reflect.get(copy, name)
+      const path =
+        name in value ? compare(types, Reflect.get(value, name), other) : other === undefined ? undefined : []
+      if (path !== undefined) return [name, ...path]
+    }
+    return undefined
+  }
+  const inItems = (list: List, value: ReadonlyArray<unknown>, copy: ReadonlyArray<unknown>) => {
+    for (let at = 0; at < Math.max(value.length, copy.length); at++) {
+      const type = SchemaNodes.typeOfItem(list, at, value.length)
+      if (type === undefined) continue
+      const path = at < value.length && at < copy.length ? compare([type], value[at], copy[at]) : []
+      if (path !== undefined) return [at, ...path]
+    }
+    return undefined
+  }
+
+  const inAnyMember = (
+    members: Types,
+    value: unknown,
+    copy: unknown,
+    suspect: Suspect | undefined
+  ): Path | undefined => {
     const accepted = (part: unknown) => members.filter((member) => SchemaNodes.accepts(member, part))
     if (!SchemaNodes.isObject(value) || !SchemaNodes.isObject(copy)) {
       // A lost part that does not fit belongs to no member which could have been meant. `Void` keeps nothing.

@@ -41,6 +41,7 @@ export const find = (given: unknown, copy: unknown, exact?: Exact): Path | undef
 }
 
 const inObject = (given: object, copy: object, exact: Exact): Path | undefined => {
+  if (isBareDate(given) && isBareDate(copy)) return Object.is(given.getTime(), copy.getTime()) ? undefined : []
   // The schema of an error describes only these members.
   if (exact !== undefined && given instanceof Error && copy instanceof Error)
     return given.name === copy.name && given.message === copy.message ? undefined : []
@@ -69,6 +70,9 @@ const inObject = (given: object, copy: object, exact: Exact): Path | undefined =
     ? find(given.toJSON(), copy.toJSON(), exact)
     : inMembers(given, copy, exact)
 }
+
+const isBareDate = (part: object): part is Date =>
+  Object.getPrototypeOf(part) === Date.prototype && Object.keys(part).length === 0
 
 const isList = (part: object): part is ArrayLike<unknown> => Array.isArray(part) || part instanceof Uint8Array
 

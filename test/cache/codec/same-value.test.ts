@@ -157,3 +157,16 @@ describe("callers at the same moment each get their own value, on a miss and aft
       }))
   }
 })
+
+test("a miss decodes its value once, although that is also the check for changes", () =>
+  Effect.gen(function* () {
+    let decoded = 0
+    const decode = (n: number) => {
+      decoded++
+      return n
+    }
+    const Counted = Schema.Number.pipe(Schema.decode(SchemaTransformation.transform({ decode, encode: Math.round })))
+    const store = GhostDB.store("s", Schema.Array(Schema.Struct({ n: Counted })), hour)
+    const rows = [{ n: 1, secret: "x" }]
+    expect([yield* store.getOrElse("k", Effect.succeed(rows)), decoded]).toEqual([[{ n: 1 }], 1])
+  }).pipe(Effect.provide(GhostDBMemory())))
