@@ -2,6 +2,25 @@
 
 /** Each sentence follows "because". Its argument is the table, function or error that the refusal is about. */
 const sentences = {
+  unseen: () =>
+    "it waits for something that the cache cannot see; wrap its pool in PgCache.driver, do other work outside the query, or name all its rows in the option reads",
+  no_statement: () => "it has read no table",
+  transaction: () =>
+    "it runs in a transaction that its caller has begun, whose writes a hit does not show; begin that with Transactions.drizzle, Transactions.kysely, Transactions.prisma or Transactions.fromCallback",
+  session: (change: string) =>
+    `a connection of its pool has changed its state (${change}); make settings local to a transaction inside the query, or give them to the pool's configuration`,
+  failed_statement: () =>
+    "one of its statements has failed or has not ended; handle errors and timeouts outside the query",
+  time: (what: string) => `it reads ${what}, which changes without a write; give it a ttl, or compare times after the read`,
+  random: () => "it reads Effect's random numbers; draw them outside the query",
+  mutated: (what: string) => `${what} has changed during the load; give each call a value of its own`,
+  uncopied: (what: string) => `its result has ${what}, which cannot be copied; give it a schema, or return plain data`,
+  unrepeated: (what: string) =>
+    `its keys never repeat, since ${what} differs from call to call; give the function only the data that it needs`,
+  store: () =>
+    "it reads a store or names a tag, whose invalidations do not reach it; read the store outside the query, or make that a PgCache.query too",
+  other_layer: (name: string) => `it reads the query ${name} of another layer, whose log does not reach it`,
+  inner: () => "it calls a query whose result is not cached",
   unlisted: (table: string) =>
     `it reads the table ${table}, which the layer lacks; give that to PgCache.migration and to the layer`,
   untracked: (what: string) => `it reads ${what}, whose changes fire no trigger; read that outside the query`,

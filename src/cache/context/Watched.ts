@@ -29,8 +29,10 @@ export const ForOtherTenants: Mark = Fibers.reference("effect-ghostdb/ForOtherTe
 const marked = (context: Context.Context<never>) =>
   [InBatch, ForOtherLoads, ForOtherTenants].reduce((context, mark) => Context.add(context, mark, true), context)
 
-const haveSameServices = ({ mapUnsafe: one }: Context.Context<never>, { mapUnsafe: other }: Context.Context<never>) =>
-  one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
+const haveSameServices = (first: Context.Context<never>, second: Context.Context<never>) => {
+  const [one, other] = [Fibers.mapOf(first), Fibers.mapOf(second)]
+  return one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
+}
 
 /** Whether a context names its scheduler. That of a batch always does, and any other seldom. */
 export const hasScheduler = (context: Context.Context<never>): boolean =>

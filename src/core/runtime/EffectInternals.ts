@@ -5,7 +5,6 @@
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import { constVoid } from "effect/Function"
 import * as Predicate from "effect/Predicate"
 import * as Request from "effect/Request"
@@ -70,34 +69,13 @@ export const awaitsRequest = (fiber: object): boolean => cancellerOf(fiber) === 
 export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
   "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
 
-// The running fiber
+// Layers
 
-type Running = Fiber.Fiber<unknown, unknown> | undefined
-
-const runningKey = "~effect/Fiber/currentFiber"
-
-/** Whether {@link watchRunningFiber} works. This must be called in a fiber. */
-export const showsRunningFiber = (): boolean => {
-  const fiber = Fiber.getCurrent()
-  return fiber !== undefined && Reflect.get(globalThis, runningKey) === fiber
-}
-
-/**
- * Calls `onSwitch` whenever any fiber starts, resumes or pauses, until the returned function is called. Effect has no
- * hook for that, but it writes the running fiber into a global, which gets a setter. A later call replaces the listener.
- */
-export const watchRunningFiber = (onSwitch: (fiber: Running, previous: Running) => void): (() => void) => {
-  const define = (member: PropertyDescriptor) =>
-    void Object.defineProperty(globalThis, runningKey, { ...member, configurable: true, enumerable: true })
-  let running: Running = Fiber.getCurrent()
-  const set = (fiber: Running) => {
-    const previous = running
-    running = fiber
-    onSwitch(fiber, previous)
-  }
-  define({ get: () => running, set })
-  return () => define({ value: running, writable: true })
-}
+/** The contexts that the layers of a memo map have built so far. Without the private members, there are none. */
+export const builtBy = (memoMap: unknown): ReadonlyArray<Context.Context<never>> =>
+  Array.from<unknown>(Object(memoMap).map?.values?.() ?? [])
+    .map((entry): unknown => Object(entry).deferred?.effect?.value)
+    .filter(Context.isContext)
 
 // Deferreds
 
@@ -175,6 +153,12 @@ const innermost = Context.Service<never, Context.Key<never, object>>("effect/sql
 /** The key of the service of the innermost transaction. See {@link namesTransactions}. */
 export const transactionKey = (context: Context.Context<never>): Context.Key<never, object> | undefined =>
   Context.getOrUndefined(context, innermost)
+
+/** The compiler of a statement, which all statements of its client pass. It is undefined without the private member. */
+export const compilerOf = (statement: object): { compile: (...parts: never) => unknown } | undefined => {
+  const compiler = Reflect.get(statement, "compiler")
+  return Predicate.isFunction(compiler?.compile) ? compiler : undefined
+}
 
 const importSql = () => Promise.all([import("effect/sql/SqlClient"), import("effect/reactivity/Reactivity")])
 

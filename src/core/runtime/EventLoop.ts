@@ -21,6 +21,10 @@ const isFake = (timer: object): boolean => "clock" in timer
  */
 export const afterInput = (run: () => void): void => void (realImmediate() ?? inMicrotask)(run)
 
+/** Runs a function when no microtask is left, and before any input. Without ticks, as in a browser, it takes a turn. */
+export const afterMicrotasks = (run: () => void): void =>
+  inMicrotask(() => (Object(Reflect.get(globalThis, "process")).nextTick ?? inLaterTurn)(run))
+
 /** `setTimeout` as it was when this module was loaded, which is usually before a test fakes it. */
 const earlyTimeout = setTimeout
 

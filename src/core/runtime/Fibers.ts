@@ -18,11 +18,17 @@ import * as AsyncContext from "./AsyncContext.ts"
 /** Whether the fiber's spans are recorded by an installed tracer. */
 export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
   const { tracer } = fiber.cache
-  return tracer !== undefined && tracer !== Tracer.nativeTracer
+  return tracer !== undefined && tracer !== Tracer.nativeTracer && !("isSilent" in tracer)
 }
 
-/** All services of a context. */
-export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.mapUnsafe.values()
+/** A context that notes which services are read has this function, which lists them without reading them. */
+export const Lister = Context.Service<never, (context: Context.Context<never>) => ReadonlyMap<string, unknown>>(
+  "effect-ghostdb/Lister"
+)
+
+/** All services of a context, by their keys. */
+export const mapOf = (context: Context.Context<never>): ReadonlyMap<string, unknown> =>
+  Context.getOrUndefined(context, Lister)?.(context) ?? context.mapUnsafe
 
 /** `Effect.retry` and `Effect.repeat` give each attempt its own reference with this key. */
 export const attemptKey = "effect/Schedule/CurrentMetadata"
@@ -52,7 +58,7 @@ export const callerServices = (context: Context.Context<never>): Iterable<readon
     References.TracerSpanAnnotations,
     References.TracerSpanLinks
   ].map(({ key }): string => key)
-  return [...context.mapUnsafe].filter(([key]) => !incidental.includes(key) && !ownNames.has(key.replace(/#\d+$/, "")))
+  return [...mapOf(context)].filter(([key]) => !incidental.includes(key) && !ownNames.has(key.replace(/#\d+$/, "")))
 }
 
 /**
@@ -100,15 +106,16 @@ export const inherited = <A>(
 ): Local<A> => {
   const ref = reference(name, initial)
   let count = 0
-  const keysIn = (context: Context.Context<never>) =>
-    [...context.mapUnsafe.keys()].filter((key) => key.startsWith(`${name}#`))
+  const keysIn = (services: ReadonlyMap<string, unknown>) => [...services.keys()].filter((key) => key.startsWith(`${name}#`))
   const merged = new WeakMap<object, A>()
   const valueIn = (context: Context.Context<never>): A => {
     const latest = Context.get(context, ref)
     if (merge === undefined || latest === initial) return latest
     let value = merged.get(context)
     if (value === undefined) {
-      const all = [...new Set([latest, ...keysIn(context).map((key) => context.mapUnsafe.get(key))])]
+      const services = mapOf(context)
+      // Only `withValue` adds these keys.
+      const all = [...new Set([latest, ...keysIn(services).map((key) => services.get(key))])] as Array<NonNullable<A>>
       value = all.length === 1 ? latest : merge(all)
       merged.set(context, value)
     }
@@ -119,7 +126,7 @@ export const inherited = <A>(
     const value = change(before)
     if (merge === undefined) return Context.add(context, ref, value)
     // Nobody sets such a value back to `initial`, so a context with that value has none of these keys.
-    const keys = before === initial ? [] : keysIn(own).map((key) => Context.Service<never, A>(key))
+    const keys = before === initial ? [] : keysIn(mapOf(own)).map((key) => Context.Service<never, A>(key))
     // These keys are no requirements of any effect, so the context keeps its type.
     const cleared = keys.length === 0 ? context : (Context.omit(...keys)(context) as Context.Context<R>)
     const next = Context.add(Context.add(cleared, ref, value), Context.Service<never, A>(`${name}#${++count}`), value)

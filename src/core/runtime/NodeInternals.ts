@@ -14,23 +14,18 @@ export type ResourceClass = new (type: string) => Resource
 /** The part of `node:async_hooks` that is used here. */
 interface AsyncHooks {
   readonly AsyncResource: ResourceClass
-  readonly createHook: (callbacks: {
-    readonly init: (id: number, type: string, triggerId: number, resource: object) => void
-  }) => { readonly enable: () => void; readonly disable: () => void }
-  readonly executionAsyncResource: () => object
   readonly AsyncLocalStorage: new <Store>() => {
     readonly run: <A>(store: Store, f: () => A) => A
-    readonly enterWith: (store: Store | undefined) => void
     readonly getStore: () => Store | undefined
     readonly disable: () => void
   }
 }
 
-/** The module `node:async_hooks`; undefined where it does not exist. */
+/** A module of Node.js; undefined where it does not exist. */
+export const builtin = (name: string): unknown => Object(Reflect.get(globalThis, "process")).getBuiltinModule?.(name)
+
 export const asyncHooks = (): AsyncHooks | undefined => {
-  const process: unknown = Reflect.get(globalThis, "process")
-  if (!Predicate.hasProperty(process, "getBuiltinModule") || !Predicate.isFunction(process.getBuiltinModule)) return
-  const hooks: unknown = process.getBuiltinModule("node:async_hooks")
+  const hooks = builtin("node:async_hooks")
   // These are the documented classes of that module.
   return Predicate.hasProperty(hooks, "AsyncResource") ? (hooks as AsyncHooks) : undefined
 }

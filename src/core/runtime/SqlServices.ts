@@ -15,7 +15,7 @@ export const transactionIn = (context: Context.Context<never>): object | undefin
   let last = searched.get(context)
   if (last === undefined) {
     last = null
-    for (const service of Fibers.servicesOf(context)) if (isTransaction(service)) last = service
+    for (const service of Fibers.mapOf(context).values()) if (isTransaction(service)) last = service
     searched.set(context, last)
   }
   return last ?? undefined

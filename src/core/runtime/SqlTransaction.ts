@@ -6,6 +6,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as EffectInternals from "./EffectInternals.ts"
+import * as Fibers from "./Fibers.ts"
 import * as SqlServices from "./SqlServices.ts"
 
 /**
@@ -53,9 +54,9 @@ export interface Open {
 export const allIn = (context: Context.Context<never>): ReadonlyArray<Open> => {
   const innermost = of(context)
   if (innermost === undefined) return []
-  return [...context.mapUnsafe].flatMap(([key, id]) =>
+  return [...Fibers.mapOf(context)].flatMap(([key, id]) =>
     id === innermost || SqlServices.isTransaction(id)
-      ? { id, afterCommit: (effect: Effect.Effect<void>) => EffectInternals.afterCommit(key, effect) }
+      ? { id: Object(id), afterCommit: (effect: Effect.Effect<void>) => EffectInternals.afterCommit(key, effect) }
       : []
   )
 }

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as UndeclaredTables from "../../cache/audit/UndeclaredTables.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
-import type { Step } from "./Steps.ts"
+import type { Step } from "../text/Steps.ts"
 import * as Trackers from "./Trackers.ts"
 
 export type Callback = (...parts: Array<unknown>) => void

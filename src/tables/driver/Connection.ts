@@ -7,8 +7,11 @@ import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import type { InFlight } from "../connection/InFlight.ts"
 import { markerComment } from "../connection/Pool.ts"
-import * as Callers from "./Callers.ts"
+import * as Callers from "../observe/Callers.ts"
+import { type Line, Transaction } from "../observe/Recording.ts"
+import * as Waits from "../observe/Waits.ts"
 import type { Lease, Lendable, Lender } from "./Lender.ts"
+import * as Observed from "./Observed.ts"
 import { isCallerTracked, OpenTransaction } from "./OpenTransaction.ts"
 import { Order } from "./Order.ts"
 import {
@@ -20,7 +23,7 @@ import {
   withCompletionHook
 } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
-import * as Steps from "./Steps.ts"
+import * as Steps from "../text/Steps.ts"
 import { TransactionSteps } from "./TransactionSteps.ts"
 import { type BlockedCallers, mayWrite, Writes } from "./Writes.ts"
 
@@ -55,13 +58,8 @@ const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): 
   return { hasQueue: () => mayHold() && hasQueue(), hasTransaction: transactions.watchEarlier() }
 }
 
-/** The steps of a statement, which an audit learns too. The outbox's own queries have none. */
-const stepsOf = ({ parameters, text }: Statement): ReadonlyArray<Steps.Step> => {
-  if (text?.endsWith(markerComment)) return []
-  const steps = Steps.of(text)
-  if (parameters !== undefined) Callers.reporter()?.(steps, parameters)
-  return steps
-}
+/** The steps of a statement. A layer's own queries have none. */
+const stepsOf = ({ text }: Statement): ReadonlyArray<Steps.Step> => (text?.endsWith(markerComment) ? [] : Steps.of(text))
 
 const onlyRead = (writer: Writer, steps: ReadonlyArray<Steps.Step>): boolean =>
   steps.every((step) => step.control === undefined && !mayWrite(writer, step.text))
@@ -70,6 +68,7 @@ export class Connection implements Sender, Lendable {
   readonly #writer: Writer
   readonly #checkout: CheckoutContext | undefined
   readonly #steps: TransactionSteps
+  #line: Line = { transaction: undefined }
   #transaction: Writes | undefined
   /** Takes the transaction out of the pool's count. */
   #uncount: (() => void) | undefined
@@ -104,6 +103,10 @@ export class Connection implements Sender, Lendable {
 
   observe(statement: Statement): CompletionHook | undefined {
     const steps = stepsOf(statement)
+    return Observed.follow(this.#writer, this.#line, statement, steps, this.#hookFor(statement, steps))
+  }
+
+  #hookFor(statement: Statement, steps: ReadonlyArray<Steps.Step>): CompletionHook | undefined {
     const order = this.#order
     const onAnswer = this.#steps.follow(statement, steps)
     const completionHook = order.keep(
@@ -173,6 +176,7 @@ export class Connection implements Sender, Lendable {
       this.#steps.abandon()
       this.#checkout?.activity?.standstill.onProgress()
       this.#order = new Order()
+      this.#line = { transaction: undefined }
       return run()
     })
   }
@@ -272,11 +276,16 @@ export class Connection implements Sender, Lendable {
   }
 }
 
-/** The sender of a pool, each of whose statements may get another connection. */
-export const ofPool = (writer: Writer, activity: PoolActivity): Sender =>
+/**
+ * The sender of a pool, each of whose statements may get another connection. `hasWaited` says that the hook of that
+ * connection has waited for the notes already.
+ */
+export const ofPool = (writer: Writer, activity: PoolActivity, hasWaited?: () => boolean): Sender =>
   directSender((statement) => {
     const steps = stepsOf(statement)
-    return onlyRead(writer, steps) ? undefined : new Connection(writer).follow(steps, blockedCallersOf(activity))
+    const hook = onlyRead(writer, steps) ? undefined : new Connection(writer).follow(steps, blockedCallersOf(activity))
+    const once: CompletionHook | undefined = hook && ((hasFailed) => (hasWaited?.() ? undefined : hook(hasFailed)))
+    return Observed.follow(writer, { transaction: undefined }, statement, steps, once)
   })
 
 /**
@@ -291,6 +300,14 @@ export const inCallback = <A>(
 ): Promise<A> => {
   const [writes, blockedCallers] = [Writes.fromNow(writer), activity && blockedCallersOf(activity)]
   const open = new OpenTransaction(writer, standstill, isCallerTracked())
+  const recordings = Callers.recordings()
+  const line = { transaction: new Transaction(recordings) }
+  // The driver's own BEGIN and COMMIT explain the waits before and after the body.
+  let endWait = Waits.onDriver(recordings)
+  open.onBody = (isRunning) => {
+    endWait()
+    if (!isRunning) endWait = Waits.onDriver(recordings)
+  }
   const sender = directSender((statement) => {
     const steps = stepsOf(statement)
     const isRead = onlyRead(writer, steps)
@@ -300,10 +317,11 @@ export const inCallback = <A>(
       open.onStep(step.text)
       if (!isRead) writes.observe(step.text)
     }
-    return (hasFailed) => void open.onAnswer(statement, hasFailed)
+    return Observed.follow(writer, line, statement, steps, (hasFailed) => void open.onAnswer(statement, hasFailed))
   })
   const ended = begin({ ...sender, transaction: writes }, open)
   return withCompletionHook(ended, (hasFailed) => {
+    endWait()
     standstill.onProgress()
     open.end(!hasFailed)
     return writes.applied(hasFailed, blockedCallers)

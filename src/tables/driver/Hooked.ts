@@ -7,6 +7,10 @@ export interface Hooked {
   readonly proxy: object
   readonly lender: Lender
   readonly writer: Writer
+  /** Whether it has one connection, or several that its hook tells apart itself, or several that look alike. */
+  readonly connections: "one" | "known" | "unknown"
+  /** The oid of the type with which it sends a parameter. Without this, it leaves all types to the server. */
+  readonly typeOf?: (value: unknown) => number
   /** The statement that can be lost if a layer shares this driver with the application. It is absent if none can. */
   readonly atRisk?: string
   /** A layer calls this when it starts on the driver. On pg, it then listens to the errors of idle connections. */

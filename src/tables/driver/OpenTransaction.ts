@@ -8,7 +8,7 @@ import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
 import * as Later from "../../core/runtime/Later.ts"
-import * as Callers from "./Callers.ts"
+import * as Callers from "../observe/Callers.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 import { UncommittedReads } from "./UncommittedReads.ts"
@@ -23,6 +23,8 @@ export class OpenTransaction implements DriverTransactions.Open {
   isOfHelper = false
   /** True if a commit that succeeds may still lack some writes, as after an error or the rollback of a savepoint. */
   mayLoseWrites = false
+  /** Is told when the body of {@link during} begins and ends. */
+  onBody: ((isRunning: boolean) => void) | undefined
   #isCommitted = false
   readonly #ended = Deferred.makeUnsafe<boolean>()
   readonly outcome = Deferred.await(this.#ended)
@@ -94,8 +96,12 @@ export class OpenTransaction implements DriverTransactions.Open {
 
   /** Runs the body of a transaction that the driver itself begins and ends, and returns its result untouched. */
   during<A>(body: () => A): A {
-    const close = () => this.close()
+    const close = () => {
+      this.close()
+      this.onBody?.(false)
+    }
     this.open()
+    this.onBody?.(true)
     const result = body()
     // The `then` of a query of postgres.js would send it.
     if (result instanceof Promise) Promise.prototype.then.call(result, close, close)

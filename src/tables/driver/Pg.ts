@@ -2,7 +2,8 @@
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
 import { InFlight } from "../connection/InFlight.ts"
-import * as Callers from "./Callers.ts"
+import * as Callers from "../observe/Callers.ts"
+import * as Waits from "../observe/Waits.ts"
 import { Connection, ofPool, type PoolActivity } from "./Connection.ts"
 import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
@@ -11,8 +12,9 @@ import { isCallerTracked } from "./OpenTransaction.ts"
 import { backendPidsOf } from "./PgInternals.ts"
 import * as Leases from "./PgLeases.ts"
 import * as PoolClients from "./PgPoolClient.ts"
+import { PgSessions } from "./PgSessions.ts"
 import * as Query from "./PgQuery.ts"
-import { directSender, whenFree } from "./Sender.ts"
+import { whenFree } from "./Sender.ts"
 import { Standstill } from "./Standstill.ts"
 
 export interface Client extends Leases.Client, ConnectionTarget {
@@ -30,7 +32,10 @@ export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off">
     (callback: ConnectCallback): Promise<PoolClient | undefined> | undefined
   }
   readonly once?: (event: "acquire", listener: (client: PoolClient) => void) => unknown
-  readonly prependListener?: (event: "connect" | "acquire", listener: (client: PoolClient) => void) => unknown
+  readonly prependListener?: {
+    (event: "connect" | "acquire" | "remove", listener: (client: PoolClient) => void): unknown
+    (event: "release", listener: (error: unknown, client: PoolClient) => void): unknown
+  }
   readonly options?: { readonly max?: number; readonly stream?: unknown }
   readonly totalCount: number
   readonly idleCount: number
@@ -93,7 +98,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
   client.once?.("end", () => connection.onClosed())
   const own = (value: unknown) => (value === client ? proxy : value)
   const proxy: object = Facade.make(client, {
-    query: Query.hook(client, connection, false),
+    query: Query.hook(client, connection, false, () => client),
     connect: (callback?: unknown) =>
       Query.isCallback(callback)
         ? client.connect((...parts: Array<unknown>) => callback(...parts.map(own)))
@@ -104,7 +109,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
   WrappedClients.add(proxy, connection)
   // The errors of a shared client are the application's, which may rely on them to end the process.
   void usage.wrapped.then(() => client.off("error", ignore))
-  return { proxy, lender, writer, onLayer: () => void (usage.isWrapped || ignoreErrors(client)) }
+  return { proxy, lender, writer, connections: "one", onLayer: () => void (usage.isWrapped || ignoreErrors(client)) }
 }
 
 export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
@@ -138,12 +143,13 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       })
   })
 
+  const sessions = new PgSessions(writer)
   /** Hooks a client, and gives the function to call at each of its checkouts. */
   const hook = (client: PoolClient) => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
     const connection = new Connection(writer, { lender, lease, activity, onWait: listeningTo(client) })
-    const { begin, end, isOn } = PoolClients.install(client, connection)
+    const { begin, end, isOn } = PoolClients.install(client, connection, (parts) => sessions.onQuery(client, parts))
     WrappedClients.add(client, connection)
     let [release, own]: [PoolClient["release"], unknown] = [client.release, undefined]
     const onCheckout = (isTracked: boolean) => {
@@ -176,20 +182,34 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   }
   // The hook precedes the application's listeners, so that it is the `query` which they save and later restore.
   pool.prependListener?.("connect", (client) => void (usage.isWrapped && hookOf(client)))
+  let lastClient: PoolClient | undefined
+  pool.prependListener?.("acquire", (client) => {
+    if (!usage.isWrapped) return
+    hookOf(client)
+    sessions.onAcquire(client)
+    lastClient = client
+  })
+  pool.prependListener?.("release", (error, client) => void (error || sessions.onRelease(client)))
+  pool.prependListener?.("remove", (client) => sessions.onRemove(client))
   const connect = (callback?: Query.Callback) => {
-    const isTracked = isCallerTracked()
+    const [isTracked, endWait] = [isCallerTracked(), Waits.onDriver(Callers.recordings())]
     const checkOut = (client: PoolClient): PoolClient => {
+      endWait()
       hookOf(client).onCheckout(isTracked)
       return client
     }
-    if (!Query.isCallback(callback)) return pool.connect().then(checkOut)
+    const fail = (error: unknown): never => {
+      endWait()
+      throw error
+    }
+    if (!Query.isCallback(callback)) return pool.connect().then(checkOut, fail)
     const bound = Callers.bound(callback)
     return withClient(pool, (error, client, done) => {
+      endWait()
       bound(error, client, client ? checkOut(client).release : done)
     })
   }
-  const sender = ofPool(writer, activity)
-  const direct = Query.hook(pool, sender, true)
+  const direct = Query.hook(pool, ofPool(writer, activity), true, () => lastClient)
   /**
    * Runs the pool's `query` with a `connect` that the application has put on the proxy, as to set a tenant. That may
    * give any client, so the statement waits here unless its client has a hook.
@@ -202,11 +222,8 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
         use(error, client && forQuery(client), done)
       })
     const query = pool.query.bind(Object.create(proxy, { connect: { value: connectForQuery } }))
-    const once = directSender((statement) => {
-      const completionHook = sender.observe(statement)
-      return completionHook && ((hasFailed) => (hasWaited ? undefined : completionHook(hasFailed)))
-    })
-    return Query.hook({ query }, once, true)(...parts)
+    const once = ofPool(writer, activity, () => hasWaited)
+    return Query.hook({ query }, once, true, () => lastClient)(...parts)
   }
   const members: Facade.Members = {
     connect,
@@ -217,6 +234,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     proxy,
     lender,
     writer,
+    connections: "known",
     atRisk: "a transaction that is sent by pool.query",
     // The layer's polls keep connections open that the pool would have closed, so their errors are its business too.
     onLayer: () => ignoreErrors(pool)

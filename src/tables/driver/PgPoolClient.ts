@@ -26,7 +26,8 @@ export interface Hook {
   readonly end: (release: () => unknown) => unknown
 }
 
-export const install = (client: Client, sender: Sender): Hook => {
+/** `onQuery` gets the arguments of each `query`, whoever has checked the client out. */
+export const install = (client: Client, sender: Sender, onQuery: (parts: ReadonlyArray<unknown>) => void): Hook => {
   const parent: object = Object.getPrototypeOf(client)
   const ofClass = (): Method => Reflect.get(parent, "query", client)
   const [hooks, hookOfPatch] = [new WeakSet<Method>(), new WeakMap<Method, Method>()]
@@ -48,10 +49,11 @@ export const install = (client: Client, sender: Sender): Hook => {
       }
     }
     // The hook awaits a result only if pg gives a promise for these arguments.
-    const followed = Query.hook({ query: send as Query.Queryable["query"] }, sender, false)
+    const followed = Query.hook({ query: send as Query.Queryable["query"] }, sender, false, () => client)
     const query = (...parts: Array<unknown>) => {
       // A patch may call this hook in a later turn, so `isSending` alone does not show that another is in front.
       const isOutermost = !isSending && (client.query === query || !hooks.has(client.query))
+      if (isOutermost) onQuery(parts)
       return isOutermost && isOn() ? Reflect.apply(followed, client, parts) : Reflect.apply(method(), client, parts)
     }
     hooks.add(query)

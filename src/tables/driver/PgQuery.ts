@@ -1,6 +1,7 @@
 /** Hooks node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. */
 import * as Predicate from "effect/Predicate"
-import * as Callers from "./Callers.ts"
+import * as Callers from "../observe/Callers.ts"
+import * as Outputs from "../observe/Outputs.ts"
 import { type Sender, type Statement, send } from "./Sender.ts"
 
 export type Callback = Callers.Callback
@@ -15,21 +16,29 @@ export const isCallback = (value: unknown): value is Callback => typeof value ==
  * Reads the statement from the arguments of `query`, whose first is a text, a config object, or an object such as a
  * cursor. A query stream keeps its statement in its `cursor`.
  */
-const statementOf = (query: unknown, values: unknown): Statement => {
+export const statementOf = (query: unknown, values: unknown): Statement => {
   const { cursor, text, values: own } = typeof query === "string" ? { text: query } : Object(query)
   if (text === undefined && Predicate.isObject(cursor)) return statementOf(cursor, undefined)
   const parameters = Array.isArray(values) ? values : Array.isArray(own) ? own : []
   return { text: typeof text === "string" ? text : undefined, parameters }
 }
 
-/** Makes the `query` of a pool or a client, whose statements go through `sender`. */
+/** The columns of a result. `types` has the parsers, as a client and the member of that name in a query do. */
+const outputOf = (result: unknown, types: unknown) => {
+  const { fields, rows } = Object(result)
+  const parserAt = (at: number) => Object(types).getTypeParser?.(fields?.[at]?.dataTypeID, "text")
+  return Outputs.of(rows, (at) => parserAt(at) !== undefined && Outputs.isPlain(parserAt(at)))
+}
+
+/** Makes the `query` of a pool or a client, whose statements go through `sender`. `clientOf` gives any of its clients. */
 export const hook =
-  (self: Queryable, sender: Sender, isPool: boolean) =>
+  (self: Queryable, sender: Sender, isPool: boolean, clientOf: () => unknown) =>
   (...parts: Array<unknown>): unknown => {
     const [query, values] = parts
     const isText = typeof query === "string"
     if (!isText && !Predicate.isObject(query)) return self.query(...parts)
     const statement = statementOf(query, values)
+    statement.outputOf = (result) => outputOf(result, Object(query).types ?? clientOf())
     const isClientsObject = !isText && !isPool
     if (isClientsObject && Predicate.hasProperty(query, "submit")) {
       const wasHeld = sender.isLent
@@ -53,7 +62,7 @@ export const hook =
         isClientsObject && given < 0 ? { ...query } : query,
         given === 1 ? undefined : values,
         (...all: Array<unknown>) => {
-          const wait = completionHook?.(Boolean(all[0]))
+          const wait = completionHook?.(Boolean(all[0]), all[1])
           if (wait === undefined) return bound(...all)
           // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
           void wait.then(() => queueMicrotask(() => bound(...all)))

@@ -2,6 +2,9 @@
 import * as Predicate from "effect/Predicate"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
+import * as Callers from "../observe/Callers.ts"
+import * as Waits from "../observe/Waits.ts"
+import * as ParameterTypes from "../text/ParameterTypes.ts"
 import { Connection, inCallback, ofPool } from "./Connection.ts"
 import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
@@ -54,7 +57,7 @@ const hasFragment = (rows: unknown): boolean =>
 /** The source of a helper such as `sql(name)`, if its text matters to the query that it is put into. */
 const sourceOfHelper = (first: unknown, values: ReadonlyArray<unknown>): Source.Source | undefined => {
   if (hasFragment(first)) return { strings: undefined, values, isPlain: true }
-  // An audit repeats the query with the values of a list, as in `in ${sql(ids)}`.
+  // The values of a list are parameters, as in `in ${sql(ids)}`.
   if (Array.isArray(first) && !first.some(isObject)) return { strings: ["(null)"], values: first, isPlain: true }
   // The text of `sql(name)` may name a function that writes.
   return typeof first === "string" && values.length === 0 ? { strings: [first], values, isPlain: true } : undefined
@@ -110,6 +113,7 @@ const withHookedBody = (
       (...inner: Array<unknown>) => {
         // The driver rolls a savepoint back by a statement that the hook does not see.
         open.mayLoseWrites = true
+        sender.observe({ text: "savepoint nested", parameters: [] })?.(false)
         return Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender, open))
       }
     const members = { savepoint: nested("savepoint"), begin: nested("begin") }
@@ -198,9 +202,14 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
   const reserve = (...parts: Array<unknown>) => {
     const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
+    const endWait = Waits.onDriver(Callers.recordings())
     const reserved = original.then(
-      (sql) => hookReserved(sql, endCheckout),
+      (sql) => {
+        endWait()
+        return hookReserved(sql, endCheckout)
+      },
       (error: unknown) => {
+        endWait()
         endCheckout()
         throw error
       }
@@ -220,6 +229,8 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     proxy: hook(client, { sender: only ?? ofPool(writer, traffic), traffic }, members),
     lender,
     writer,
+    connections: only === undefined ? "unknown" : "one",
+    typeOf: ParameterTypes.ofPostgresJs,
     atRisk: "a COPY, or of a transaction that sql.file begins"
   }
 }

@@ -4,12 +4,10 @@
  * driver's object, and gets a prototype whose methods shadow those of its class.
  */
 import * as Predicate from "effect/Predicate"
-import * as Callers from "./Callers.ts"
 import * as Internals from "./PostgresJsInternals.ts"
 import * as Source from "./PostgresJsSource.ts"
 import type { Traffic } from "./PostgresJsTraffic.ts"
 import { type Sender, whenFree, withCompletionHook } from "./Sender.ts"
-import * as Steps from "./Steps.ts"
 
 /** The way of a query to the server. Only the queries of the pool itself have `traffic`. */
 export interface Route {
@@ -51,34 +49,23 @@ const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
   const { isStream, route, source } = state
   const { sender } = route
   const written = statementOf(source)
-  // An audit needs a template's text as it was sent, which only its result has.
-  const report = source.isPlain ? undefined : Callers.reporter()
-  const see = () =>
-    sender.observe({ text: written.text, parameters: report ? undefined : written.parameters, isStream })
+  const sentWith = source.isPlain ? undefined : (result: unknown) => Source.sentOf(result, written.parameters)
+  const see = () => sender.observe({ ...written, sentWith, isStream })
   const run = () => {
     byDriver?.()
     return new Promise((resolve, reject) => inherited(query, "then", [resolve, reject]))
   }
-  const reported = (result: Promise<unknown>) => {
-    if (report === undefined) return result
-    const tell = (value?: unknown) => {
-      const { parameters, text } = Source.sentOf(value, written.parameters) ?? written
-      report(Steps.of(text), parameters)
-    }
-    result.then(tell, () => tell())
-    return result
-  }
   if (sender.isLent) {
     state.sent = whenFree(sender, () => {
       const completionHook = see()
-      return withCompletionHook(reported(run()), completionHook)
+      return withCompletionHook(run(), completionHook)
     })
     return state.sent
   }
   const completionHook = see()
   state.sent = null
-  if (completionHook === undefined && report === undefined) byDriver?.()
-  else state.sent = withCompletionHook(reported(run()), completionHook)
+  if (completionHook === undefined) byDriver?.()
+  else state.sent = withCompletionHook(run(), completionHook)
   return state.sent
 }
 

@@ -62,8 +62,8 @@ export const ofJoin = (separator: object, items: ReadonlyArray<unknown>): Source
 }
 
 /**
- * Reads from a query's `result` the text that postgres.js sent for the template, which is available nowhere else. If
- * the statement has a different number of parameters than `parameters`, they are all reported as null.
+ * Reads from a query's `result` the text that postgres.js sent for the template, which is available nowhere else. A
+ * helper may stand for any number of parameters, and their values then count as unknown.
  */
 export const sentOf = (
   result: unknown,
@@ -71,5 +71,6 @@ export const sentOf = (
 ): { readonly text: string; readonly parameters: ReadonlyArray<unknown> } | undefined => {
   const { string, types } = Object(Object(result).statement)
   if (typeof string !== "string" || !Array.isArray(types)) return undefined
-  return { text: string, parameters: types.length === parameters.length ? parameters : types.map(() => null) }
+  const isAligned = types.length === parameters.length && !parameters.some((one) => Object(one).build !== undefined)
+  return { text: string, parameters: isAligned ? parameters : types.map(() => undefined) }
 }

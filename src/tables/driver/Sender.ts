@@ -1,14 +1,15 @@
 /** What the hook of each driver tells of its statements, and the way to send one that gives a promise. */
 import type * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
+import type { Output, Sent } from "../observe/Recording.ts"
 
 export interface Statement {
   /** The statement's text; undefined if the driver does not show it. */
   readonly text: string | undefined
-  /**
-   * The parameters, for audits. Undefined if the statement belongs to no load, or if the audit learns of it in another
-   * way.
-   */
-  readonly parameters: ReadonlyArray<unknown> | undefined
+  readonly parameters: ReadonlyArray<unknown>
+  /** Gives the text and the parameters as they were sent, for a driver that shows those only with its result. */
+  readonly sentWith?: ((result: unknown) => Pick<Sent, "text" | "parameters"> | undefined) | undefined
+  /** Gives the columns of the driver's result. */
+  outputOf?: ((result: unknown) => Output | undefined) | undefined
   /** True for a cursor or a stream, which goes on at its caller's pace. */
   readonly isStream?: boolean
 }
@@ -17,7 +18,7 @@ export interface Statement {
  * A function to call when a statement has ended. If it gives a promise, the caller gets the statement's result or error
  * only after that, when the notes of what it has committed are applied. The promise never fails.
  */
-export type CompletionHook = (hasFailed: boolean) => Promise<void> | undefined
+export type CompletionHook = (hasFailed: boolean, result?: unknown) => Promise<void> | undefined
 
 export interface Sender extends WrappedClients.Hook {
   /**
@@ -55,7 +56,7 @@ export const withCompletionHook = <A>(result: Promise<A>, completionHook: Comple
   completionHook === undefined
     ? result
     : result.then(
-        (value) => completionHook(false)?.then(() => value) ?? value,
+        (value) => completionHook(false, value)?.then(() => value) ?? value,
         (error: unknown) => {
           const fail = (): never => {
             throw error

@@ -3,7 +3,7 @@ import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import { isCallerTracked, OpenTransaction } from "./OpenTransaction.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
-import type { Step } from "./Steps.ts"
+import type { Step } from "../text/Steps.ts"
 
 export class TransactionSteps {
   /** Whether a fiber in a tracked transaction has taken the connection from its pool. */

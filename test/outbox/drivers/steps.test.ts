@@ -1,5 +1,5 @@
 import { expect, it } from "@effect/vitest"
-import * as Steps from "../../../src/tables/driver/Steps.ts"
+import * as Steps from "../../../src/tables/text/Steps.ts"
 import * as Tokens from "../../../src/tables/text/Tokens.ts"
 import * as WriteDetection from "../../../src/tables/text/WriteDetection.ts"
 

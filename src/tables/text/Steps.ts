@@ -1,6 +1,6 @@
 /** Splits the text of a query into its statements, and recognizes the statements that begin and end a transaction. */
-import { codeOf, split } from "../text/Tokens.ts"
-import { firstWordOf } from "../text/WriteDetection.ts"
+import { codeOf, split } from "./Tokens.ts"
+import { firstWordOf } from "./WriteDetection.ts"
 
 /** `prepare` ends a transaction for its connection, and leaves the commit to a later `COMMIT PREPARED`. */
 export type Control = "begin" | "commit" | "rollback" | "prepare"

@@ -1,0 +1,47 @@
+/** Gives the statements of a wrapped driver to the loads that have sent them, and to the state of its pool. */
+import type { Writer } from "../../cache/transactions/Outboxes.ts"
+import * as Callers from "../observe/Callers.ts"
+import { type Line, record } from "../observe/Recording.ts"
+import type { Source } from "../observe/Source.ts"
+import * as Waits from "../observe/Waits.ts"
+import type { Step } from "../text/Steps.ts"
+import type { Hooked } from "./Hooked.ts"
+import type { CompletionHook, Statement } from "./Sender.ts"
+
+const wrapped = new WeakMap<Writer, { readonly source: Source; readonly connections: Hooked["connections"] }>()
+
+export const add = ({ connections, writer }: Hooked, source: Source): void =>
+  void wrapped.set(writer, { source, connections })
+
+/** It is undefined unless the application has wrapped the driver. */
+export const sourceOf = (writer: Writer): Source | undefined => wrapped.get(writer)?.source
+
+/** Records a query that goes to the driver right now, and gives its completion hook in place of `hook`. */
+export const follow = (
+  writer: Writer,
+  line: Line,
+  { isStream, outputOf, parameters, sentWith }: Statement,
+  steps: ReadonlyArray<Step>,
+  hook: CompletionHook | undefined
+): CompletionHook | undefined => {
+  const known = wrapped.get(writer)
+  if (known === undefined || steps.length === 0) return hook
+  const [{ connections, source }, recordings] = [known, Callers.recordings()]
+  if (connections !== "known") source.follow(steps, parameters, connections === "one" ? writer : source)
+  const all = record(recordings, source, line, steps, parameters)
+  if (recordings.length === 0) return hook
+  if (isStream === true) {
+    for (const recording of recordings) recording.onUnseen()
+    return hook
+  }
+  const endWait = Waits.onDriver(recordings)
+  for (const recording of recordings) recording.unanswered++
+  return (hasFailed, result) => {
+    endWait()
+    for (const recording of recordings) recording.onAnswer(hasFailed)
+    const [sent] = all
+    if (sent !== undefined && steps.length === 1 && !hasFailed)
+      Object.assign(sent, sentWith?.(result), { output: outputOf?.(result) })
+    return hook?.(hasFailed)
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Tells which loads the calling code works for. A fiber has them in its context. A promise has those of the fiber that
+ * has made it, by an `AsyncLocalStorage`, which exists only once a driver has been wrapped.
+ */
+import * as Fiber from "effect/Fiber"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import { perProcess } from "../../core/model/perProcess.ts"
+import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
+import type { Recording } from "./Recording.ts"
+
+export type Callback = (...parts: Array<unknown>) => void
+
+interface Storage {
+  readonly run: <A>(loads: EnclosingLoads.Loads, f: () => A) => A
+  readonly getStore: () => EnclosingLoads.Loads | undefined
+}
+
+/** One copy of the package may wrap a driver, and another run the loads. */
+const shared = perProcess("Observe/1/callers", () => ({
+  recordings: new WeakMap<EnclosingLoads.Load, Recording>(),
+  hasDrivers: false,
+  /** It is made for the first observed load beside a wrapped driver. */
+  storage: undefined as Storage | undefined
+}))
+
+/** Says that a driver has been wrapped. */
+export const enable = (): void => {
+  shared.hasDrivers = true
+}
+
+export const hasDrivers = (): boolean => shared.hasDrivers
+
+/** Whether this is the storage of the loads, which is no part of a caller's own state. */
+export const isOwn = (storage: unknown): boolean => storage === shared.storage
+
+export const register = (load: EnclosingLoads.Load, recording: Recording): void =>
+  void shared.recordings.set(load, recording)
+
+/** Calls a function so that its promises belong to these loads. */
+export const within = <A>(loads: EnclosingLoads.Loads, f: () => A): A => {
+  if (!shared.hasDrivers) return f()
+  const hooks = shared.storage === undefined ? NodeInternals.asyncHooks() : undefined
+  shared.storage ??= hooks && new hooks.AsyncLocalStorage<EnclosingLoads.Loads>()
+  return shared.storage === undefined ? f() : shared.storage.run(loads, f)
+}
+
+export const loads = (): EnclosingLoads.Loads => {
+  const fiber = Fiber.getCurrent()
+  return fiber === undefined ? (shared.storage?.getStore() ?? EnclosingLoads.none) : EnclosingLoads.of(fiber)
+}
+
+const none: ReadonlyArray<Recording> = []
+
+/** The open recordings of some loads. */
+export const recordingsOf = (all: EnclosingLoads.Loads): ReadonlyArray<Recording> =>
+  all.length === 0 ? none : all.flatMap((load) => shared.recordings.get(load) ?? []).filter(({ isOpen }) => isOpen)
+
+export const recordings = (): ReadonlyArray<Recording> => recordingsOf(loads())
+
+/**
+ * Keeps a driver's callback in the loads of the calling code, or outside all loads. The driver calls it from a socket,
+ * or from another caller's `release`. In a process that has observed no load, it gives the callback itself.
+ */
+export const bound = (callback: Callback): Callback => {
+  if (shared.storage === undefined) return callback
+  const called = Promise.withResolvers<Array<unknown>>()
+  // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
+  void called.promise.then((parts) => queueMicrotask(() => callback(...parts)))
+  return (...parts) => called.resolve(parts)
+}

@@ -1,0 +1,200 @@
+/**
+ * Observes the statements that a load sends through an SQL client of Effect. The hook for transforming statements gives
+ * the text and the parameters, and the end of the statement's span gives its rows or its failure. A tracer tells of the
+ * waits of a transaction. Where either is replaced or changes, the waits have no excuse, which only costs hits.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as References from "effect/References"
+import type * as SqlClient from "effect/sql/SqlClient"
+import * as Statement from "effect/sql/Statement"
+import * as Tracer from "effect/Tracer"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import { perProcess } from "../../core/model/perProcess.ts"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
+import * as Pool from "../connection/Pool.ts"
+import * as ParameterTypes from "../text/ParameterTypes.ts"
+import * as Steps from "../text/Steps.ts"
+import * as Callers from "./Callers.ts"
+import * as Outputs from "./Outputs.ts"
+import { type Recording, record, Transaction } from "./Recording.ts"
+import { openTransaction, Source } from "./Source.ts"
+import * as Waits from "./Waits.ts"
+
+type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+type Compiled = readonly [text: string, parameters: ReadonlyArray<unknown>]
+
+const { compilers, instruments, sources } = perProcess("Observe/1/effect", () => ({
+  /** By the key of each client's transactions, which its proxies and its form without transforms share. */
+  sources: new WeakMap<object, Source>(),
+  compilers: new WeakSet<object>(),
+  /** The tracers and transformers of this module, each with the one that it wraps. */
+  instruments: new WeakMap<object, object | undefined>()
+}))
+
+/**
+ * Follows the state of a client's connections from now on, and says whether that works. A transformer would see only
+ * the statements of loads, and one for the whole program could displace the user's. So its compiler gets a hook. The
+ * client does not tell which connection a statement gets.
+ */
+const watch = (statement: object, source: Source): boolean => {
+  const compiler = EffectInternals.compilerOf(statement)
+  if (compiler === undefined || compilers.has(compiler)) return compiler !== undefined
+  const { compile } = compiler
+  compilers.add(compiler)
+  compiler.compile = function (this: unknown, ...parts) {
+    const compiled: Compiled = Reflect.apply(compile, this, parts)
+    const steps = Steps.of(compiled[0])
+    for (const { control } of steps) {
+      if (control === "begin") source.change(source, openTransaction)
+      else if (control !== undefined) source.undo(source, openTransaction)
+    }
+    source.follow(steps, compiled[1], source)
+    return compiled
+  }
+  return true
+}
+
+/** The transactions by their connections, each with the client's service for its outermost level. */
+const transactions = new WeakMap<object, { readonly level: object; readonly transaction: Transaction }>()
+
+/** The contexts in which the loads have begun. */
+const starts = new WeakMap<Recording, Context.Context<never>>()
+
+const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: ReadonlyArray<Recording>) => {
+  const levelIn = (context = Context.empty()) => Context.getOrUndefined(context, sql.transactionService)
+  const level = levelIn(fiber.context)
+  if (level === undefined) return undefined
+  const [connection, depth] = level
+  const ownersAmong = (all: ReadonlyArray<Recording>): ReadonlyArray<Recording> =>
+    all.flatMap((one) => (levelIn(starts.get(one)) === undefined ? one : ownersAmong(one.outer)))
+  let known = transactions.get(connection)
+  const isKnown = depth === 0 ? known?.level === level : known?.transaction.owners.some(({ isOpen }) => isOpen)
+  if (known === undefined || isKnown !== true) {
+    known = { level, transaction: new Transaction(ownersAmong(recordings)) }
+    transactions.set(connection, known)
+  }
+  known.transaction.hasSavepoint ||= depth > 0
+  return known.transaction
+}
+
+/** Calls `onEnd` when a span ends. */
+const after = (span: Tracer.Span, onEnd: (exit: Exit.Exit<unknown, unknown>) => void): void => {
+  const { end } = span
+  span.end = (time, exit) => {
+    onEnd(exit)
+    end.call(span, time, exit)
+  }
+}
+
+const onCompiled = (
+  [text, parameters]: Compiled,
+  sql: SqlClient.SqlClient,
+  source: Source,
+  fiber: AnyFiber,
+  span: Tracer.Span,
+  recordings: ReadonlyArray<Recording>
+): void => {
+  const line = { transaction: transactionOf(sql, fiber, recordings) }
+  const [sent, other] = record(recordings, source, line, Steps.of(text), parameters)
+  // Such a span has ended already, as where tracing is off.
+  if (span.status._tag !== "Started") return
+  const endWait = Waits.excuse(fiber)
+  for (const recording of recordings) recording.unanswered++
+  after(span, (exit) => {
+    endWait()
+    const method = String(span.attributes.get("effect.sql.method"))
+    for (const recording of recordings) {
+      // The span of a stream also covers whatever its consumer waits for.
+      if (!/^execute(?!Stream)/.test(method)) recording.onUnseen()
+      recording.onAnswer(Exit.isFailure(exit))
+    }
+    const hasOwnParsers = Object(sql).config?.types !== undefined
+    if (sent !== undefined && other === undefined && Exit.isSuccess(exit) && method !== "executeBatch")
+      sent.output = Outputs.of(exit.value, () => !hasOwnParsers)
+  })
+}
+
+const observed: Statement.Transformer = (statement, constructor, fiber, span) => {
+  const recordings = Callers.recordingsOf(EnclosingLoads.of(fiber))
+  // A client passes itself. A statement without one is not seen.
+  const sql = constructor as SqlClient.SqlClient
+  if (recordings.length === 0 || sql.transactionService === undefined) return Effect.succeed(statement)
+  if (sql.onDialectOrElse({ pg: () => false, orElse: () => true })) {
+    for (const recording of recordings) recording.refuse("elsewhere")
+    return Effect.succeed(statement)
+  }
+  const source = sources.getOrInsertComputed(
+    sql.transactionService,
+    () => new Source(Pool.ofClient(sql), "poolStats" in sql ? ParameterTypes.ofEffectSql : () => 0, false)
+  )
+  if (!watch(statement, source)) for (const recording of recordings) recording.onUnseen()
+  const compile = (withoutTransform?: boolean) => {
+    const compiled = statement.compile(withoutTransform)
+    onCompiled(compiled, sql, source, fiber, span, recordings)
+    return compiled
+  }
+  return Effect.succeed(Object.create(statement, { compile: { value: compile } }))
+}
+
+/** A transformer of the user's runs first. */
+const transformerAround =
+  (outer: Statement.Transformer): Statement.Transformer =>
+  (given, ...rest) =>
+    Effect.flatMap(outer(given, ...rest), (statement) => observed(statement, ...rest))
+
+/** For the span of each transaction, the function that ends its wait for a connection. */
+const beginning = new WeakMap<object, () => void>()
+
+/** No transformer sees the wait for a transaction's connection, or its `BEGIN` and `COMMIT`. */
+const onSpan = (span: Tracer.Span, fiber: AnyFiber): void => {
+  if (span.name === "sql.transaction") {
+    const endWait = Waits.excuse(fiber)
+    beginning.set(span, endWait)
+    after(span, endWait)
+  } else if (span.kind === "client" && /^(?:BEGIN|COMMIT|ROLLBACK|SAVEPOINT|RELEASE)\b/.test(span.name)) {
+    const endEarlier = span.parent._tag === "Some" ? beginning.get(span.parent.value) : undefined
+    if (endEarlier === undefined) return
+    after(span, Waits.excuse(fiber))
+    endEarlier()
+  }
+}
+
+const tracerAround = (outer: Tracer.Tracer): Tracer.Tracer => ({
+  ...(outer === Tracer.nativeTracer && { isSilent: true }),
+  ...(outer.context && { context: outer.context.bind(outer) }),
+  span: (options) => {
+    const [span, fiber] = [outer.span(options), Fiber.getCurrent()]
+    if (fiber !== undefined) onSpan(span, fiber)
+    return span
+  }
+})
+
+const wrappers = new WeakMap<object, object>()
+
+const wrapped = <A extends object>(outer: A, wrap: (outer: A) => A): A => {
+  if (outer === observed || instruments.has(outer)) return outer
+  // Each wrapper has the type of what it wraps.
+  const made = wrappers.getOrInsertComputed(outer, () => wrap(outer)) as A
+  instruments.set(made, outer)
+  return made
+}
+
+/** The user's own transformer, if this is one or wraps one. */
+export const usersOf = (transformer: unknown): unknown =>
+  transformer === observed ? undefined : (instruments.get(Object(transformer)) ?? transformer)
+
+export const onStart = (recording: Recording, context: Context.Context<never>): void =>
+  void starts.set(recording, context)
+
+/** A context in which the statements are observed. Where tracing is off, nobody else hears of their spans. */
+export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> => {
+  const [outer, isTraced] = [Context.get(context, Statement.CurrentTransformer), Context.get(context, References.TracerEnabled)]
+  const tracer = wrapped(isTraced ? Context.get(context, Tracer.Tracer) : Tracer.nativeTracer, tracerAround)
+  const transformer = outer === undefined ? observed : wrapped(outer, transformerAround)
+  const traced = isTraced ? context : Context.add(context, References.TracerEnabled, true)
+  return Context.add(Context.add(traced, Tracer.Tracer, tracer), Statement.CurrentTransformer, transformer)
+}

@@ -1,0 +1,52 @@
+/** Runs the effect of a load so that its statements are recorded. No statement is changed, held back or failed. */
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import * as Callers from "./Callers.ts"
+import * as EffectSql from "./EffectSql.ts"
+import type { Recording } from "./Recording.ts"
+import * as Time from "./Time.ts"
+import * as Waits from "./Waits.ts"
+
+/** A context in which the statements, the clock and the waits of a load are all observed. */
+export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> =>
+  Waits.supervised(Time.instrumented(EffectSql.instrumented(context)))
+
+/**
+ * Runs an effect for `load` in a fiber of its own, since only a new fiber takes on a supervisor and a store of an
+ * `AsyncLocalStorage`. `contextOf` gives its context, and must add the instruments.
+ */
+export const inOwnFiber = <A, E, R>(
+  load: EnclosingLoads.Load,
+  recording: Recording,
+  effect: Effect.Effect<A, E, R>,
+  contextOf: (context: Context.Context<R>) => Context.Context<R>
+): Effect.Effect<A, E, R> => {
+  let child: Fiber.Fiber<A, E> | undefined
+  const joined = Effect.contextWith((context: Context.Context<R>) => {
+    Callers.register(load, recording)
+    EffectSql.onStart(recording, context)
+    child = Callers.within([load], () => Effect.runForkWith(contextOf(context))(effect))
+    return Fiber.join(child)
+  })
+  return Effect.onExit(joined, () =>
+    child === undefined || child.pollUnsafe() !== undefined
+      ? Effect.sync(() => recording.close())
+      : Effect.map(Fiber.interrupt(child), () => recording.close())
+  )
+}
+
+/** Records only the statements of an effect that runs as `load`. */
+export const statements = <A, E, R>(
+  load: EnclosingLoads.Load,
+  recording: Recording,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => {
+  if (Callers.hasDrivers()) return inOwnFiber(load, recording, effect, EffectSql.instrumented)
+  Callers.register(load, recording)
+  return Effect.ensuring(
+    Effect.updateContext(effect, EffectSql.instrumented<R>),
+    Effect.sync(() => recording.close())
+  )
+}

@@ -1,0 +1,28 @@
+/** Keeps the columns of a result as they have arrived, since the load may go on to change its rows. */
+import type { Output } from "./Recording.ts"
+
+/** A larger result is not kept. Its values would mostly be too many to name rows by. */
+const mostRows = 1000
+
+/** Whether a driver's parser leaves a whole number and a text as they are. */
+export const isPlain = (parse: unknown): boolean => {
+  try {
+    return typeof parse !== "function" || String(parse("7")) === "7"
+  } catch {
+    return false
+  }
+}
+
+/** `isTrusted` says whether the column at a position has the values that the server has sent. */
+export const of = (rows: unknown, isTrusted: (at: number) => boolean): Output | undefined => {
+  if (!Array.isArray(rows) || rows.length > mostRows) return undefined
+  const [first = []] = rows
+  if (typeof first !== "object" || first === null) return undefined
+  // An object lists a name such as "1" first, and has one member for two columns of one name.
+  if (!Array.isArray(first) && /^\d+$/.test(Object.keys(first)[0] ?? "")) return undefined
+  const kept = Array.from(rows, (row) => Object.values(row))
+  return (at, width) =>
+    (kept.length === 0 || kept[0]?.length === width || (width === undefined && Array.isArray(first))) && isTrusted(at)
+      ? kept.map((row) => row[at])
+      : undefined
+}

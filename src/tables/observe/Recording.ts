@@ -1,0 +1,130 @@
+/** What one run of a load has been seen to do: the statements that it has sent, and whatever casts doubt on its result. */
+import * as Refusal from "../Refusal.ts"
+import * as Settings from "../text/Settings.ts"
+import type { Step } from "../text/Steps.ts"
+import type { Source } from "./Source.ts"
+
+/** The values of a result's column, if the result has `width` columns and no parser may have changed them. */
+export type Output = (at: number, width?: number) => ReadonlyArray<unknown> | undefined
+
+export interface Sent {
+  readonly source: Source
+  text: string
+  parameters: ReadonlyArray<unknown>
+  /** The local settings of its transaction. */
+  readonly settings: ReadonlyArray<readonly [name: string, value: string]>
+  /** The source's `version` by then. */
+  readonly since: number
+  output: Output | undefined
+}
+
+/** A transaction on one connection. */
+export class Transaction {
+  /** The loads that have begun it. To any other, its rows may be uncommitted or old. */
+  readonly owners: ReadonlyArray<Recording>
+  settings: Sent["settings"] = []
+  /** A local setting whose value is unknown, or that the rollback of a savepoint may undo. */
+  doubt: string | undefined
+  hasSavepoint = false
+
+  constructor(owners: ReadonlyArray<Recording>) {
+    this.owners = owners
+  }
+
+  follow(change: Settings.Change): void {
+    if (change._tag === "Savepoint") this.hasSavepoint = true
+    else if (change._tag === "Set" && change.value !== undefined && change.name !== Settings.unknownName && !this.hasSavepoint)
+      this.settings = [...this.settings, [change.name, change.value]]
+    else this.doubt ??= change.name ?? Settings.unknownName
+  }
+}
+
+/** A parameter as it is now. A load may go on to change a list or a date. */
+const copyOf = (value: unknown): unknown => {
+  if (value instanceof Date) return new Date(value)
+  return Array.isArray(value) ? value.map(copyOf) : value
+}
+
+export class Recording {
+  /** Those of the loads that this one is a part of. */
+  readonly outer: ReadonlyArray<Recording>
+  statements: Array<Sent> = []
+  refusal: Refusal.Refusal | undefined
+  isOpen = true
+  /** How many of its statements have no answer yet. */
+  unanswered = 0
+  hasUnseenWait = false
+  readsClock = false
+  /** True if it has run in a transaction of an outer load, whose settings are not those of its other callers. */
+  isInOuterTransaction = false
+
+  constructor(outer: ReadonlyArray<Recording>) {
+    this.outer = outer
+  }
+
+  refuse(reason: Refusal.Reason, subject?: string): void {
+    if (this.isOpen) this.refusal ??= Refusal.make(reason, subject)
+  }
+
+  /** Records a statement that reads or writes. */
+  add(sent: Sent, transaction: Transaction | undefined): void {
+    this.statements.push(sent)
+    if (transaction === undefined) return
+    if (this.#isInside(transaction.owners)) this.isInOuterTransaction = true
+    else if (!transaction.owners.includes(this)) this.refuse("transaction")
+    if (transaction.doubt !== undefined) this.refuse("session", transaction.doubt)
+  }
+
+  onAnswer(hasFailed: boolean): void {
+    this.unanswered--
+    if (hasFailed) this.refuse("failed_statement")
+  }
+
+  onUnseen(): void {
+    this.hasUnseenWait ||= this.isOpen
+  }
+
+  close(): void {
+    if (this.unanswered > 0) this.refuse("failed_statement")
+    this.isOpen = false
+  }
+
+  #isInside(others: ReadonlyArray<Recording>): boolean {
+    return this.outer.some((outer) => others.includes(outer) || outer.#isInside(others))
+  }
+}
+
+/** One connection, as far as its statements are known to share it. */
+export interface Line {
+  transaction: Transaction | undefined
+}
+
+/** Follows the steps of a query on a line, and records them for these loads. It gives those that read or write. */
+export const record = (
+  recordings: ReadonlyArray<Recording>,
+  source: Source,
+  line: Line,
+  steps: ReadonlyArray<Step>,
+  given: ReadonlyArray<unknown>
+): ReadonlyArray<Sent> => {
+  const all: Array<Sent> = []
+  for (const step of steps) {
+    if (step.control !== undefined) {
+      line.transaction = step.control === "begin" ? (line.transaction ?? new Transaction(recordings)) : undefined
+      continue
+    }
+    if (recordings.length === 0) continue
+    const [{ transaction }, { changes, isAll }] = [line, Settings.of(step.text, given)]
+    for (const change of changes) {
+      if (transaction !== undefined) transaction.follow(change)
+      // Even a local setting may last, since the statements of one text or batch are a transaction.
+      else if (change._tag !== "Savepoint") for (const recording of recordings) recording.refuse("session", change.name)
+    }
+    if (isAll) continue
+    const [parameters, settings] = [given.map(copyOf), transaction?.settings ?? []]
+    const sent: Sent = { source, text: step.text, parameters, settings, since: source.version, output: undefined }
+    for (const recording of recordings) recording.add(sent, transaction)
+    all.push(sent)
+  }
+  return all
+}

@@ -1,0 +1,119 @@
+/**
+ * A client or a pool of the application, with what its statements have done to its connections. A hit takes no
+ * connection, so while one of them differs from the others, no result of the whole pool is right for every caller.
+ */
+import * as Effect from "effect/Effect"
+import { perProcess } from "../../core/model/perProcess.ts"
+import type { Pool } from "../connection/Pool.ts"
+import * as Settings from "../text/Settings.ts"
+import type { Step } from "../text/Steps.ts"
+
+/** A layer that keeps results. */
+export interface Watcher {
+  /** Whether a statement calls a function that may change a setting of its session. */
+  readonly callsSetter: (text: string) => boolean
+  /** Says that a connection has changed its state. `isCustom` holds for a setting such as `app.user`. */
+  readonly onChange: (source: Source, isCustom: boolean) => void
+}
+
+export const watchers = perProcess("Observe/1/watchers", () => new Set<Watcher>())
+
+/** The name of the change by which a transaction is left open in the pool. */
+export const openTransaction = "an open transaction"
+
+/** PostgreSQL's own settings have no dot. The others change only the results of `current_setting`. */
+const isCustom = (name: string) => name.includes(".")
+
+const outlastResetAll = ["role", "session_authorization", Settings.unknownName, openTransaction]
+
+/** With more names of temporary tables, or of settings on one connection, the pool counts as changed for good. */
+const mostNames = 1000
+
+export class Source {
+  /** The oid of the type with which the driver sends a parameter, or 0. */
+  readonly typeOf: (value: unknown) => number
+  /** Whether it is a wrapped driver, which a program may wrap only in its tests. */
+  readonly isDriver: boolean
+  /** How many changes have been undone. */
+  version = 0
+  readonly #pool: Pool
+  /** What differs on each connection. This object stands for one that is unknown, on which nothing is undone. */
+  readonly #changes = new Map<object, Set<string>>()
+  /** The settings that the pool has made on a connection before it first lent that. */
+  readonly #initial = new WeakMap<object, Set<string>>()
+  /** The last change that was undone, of a custom setting and of any other. */
+  readonly #undone = new Map<boolean, { readonly name: string; readonly version: number }>()
+  readonly #temporary = new Set<string>()
+
+  constructor(pool: Pool, typeOf: (value: unknown) => number, isDriver: boolean) {
+    this.#pool = pool
+    this.typeOf = typeOf
+    this.isDriver = isDriver
+  }
+
+  /** Runs a query that is not observed, outside any transaction, and gives the column `answer` of its row. */
+  readonly run = (text: string, parameters: ReadonlyArray<string>): Effect.Effect<string, unknown> =>
+    this.#pool.pipe(
+      Effect.flatMap(({ run }) => run<{ readonly answer: string }>(text, parameters)),
+      Effect.map(([row]) => String(row?.answer)),
+      Effect.scoped
+    )
+
+  /** A change that may concern a statement from the version `since`. Custom settings count only if it `readsSettings`. */
+  changeFor(text: string, since: number, readsSettings: boolean): string | undefined {
+    const matters = (name: string) => readsSettings || !isCustom(name)
+    for (const names of this.#changes.values()) for (const name of names) if (matters(name)) return name
+    for (const { name, version } of this.#undone.values()) if (version > since && matters(name)) return name
+    if (this.#temporary.size === 0) return undefined
+    const name = text.toLowerCase().match(/[^\s"(),.;]+/g)?.find((word) => this.#temporary.has(word))
+    return name && `the temporary table ${name}`
+  }
+
+  /** Follows the statements of a connection. Those of the pool's own set-up are the same on each. */
+  follow(steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>, connection: object, isSetUp = false): void {
+    for (const step of steps) {
+      if (step.control !== undefined) continue
+      for (const change of Settings.of(step.text, parameters).changes) {
+        if (isSetUp && change._tag === "Set") this.#initial.getOrInsert(connection, new Set()).add(change.name)
+        if (isSetUp) continue
+        if (change._tag === "Temporary") this.#addTemporary(change.name)
+        else if (change._tag === "Reset") this.#reset(connection, change.name)
+        else if (change._tag === "Set" && !change.isLocal) this.change(connection, change.name)
+      }
+      if (isSetUp) continue
+      for (const { callsSetter } of watchers) if (callsSetter(step.text)) this.change(connection, Settings.unknownName)
+    }
+  }
+
+  change(connection: object, name: string): void {
+    const names = this.#changes.getOrInsert(connection, new Set())
+    names.add(names.size < mostNames ? name : Settings.unknownName)
+    for (const { onChange } of watchers) onChange(this, isCustom(name))
+  }
+
+  undo(connection: object, name: string): void {
+    const names = this.#changes.get(connection)
+    if (names?.delete(name) !== true) return
+    this.#undone.set(isCustom(name), { name, version: ++this.version })
+    if (names.size === 0) this.#changes.delete(connection)
+  }
+
+  onClosed(connection: object): void {
+    for (const name of this.#changes.get(connection) ?? []) this.undo(connection, name)
+  }
+
+  #reset(connection: object, name: string | undefined): void {
+    if (connection === this) return
+    const initial = this.#initial.get(connection)
+    const isReset = (other: string) => (name === undefined ? !outlastResetAll.includes(other) : other === name)
+    for (const other of this.#changes.get(connection) ?? []) if (isReset(other)) this.undo(connection, other)
+    for (const other of initial ?? []) if (name === undefined || other === name) this.change(connection, other)
+  }
+
+  #addTemporary(name: string): void {
+    if (this.#temporary.has(name)) return
+    if (this.#temporary.size === mostNames) this.change(this, "temporary tables")
+    else this.#temporary.add(name)
+    for (const { onChange } of watchers) onChange(this, false)
+  }
+}

@@ -1,0 +1,34 @@
+/** Notes that a load reads Effect's clock, and excuses its sleeps. Logs and spans use the `Unsafe` methods, which do not count. */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Waits from "./Waits.ts"
+
+const noted = <A>(read: Effect.Effect<A>): Effect.Effect<A> =>
+  Effect.withFiber((fiber) => {
+    const recording = Waits.recordingOf(fiber)
+    if (recording !== undefined) recording.readsClock = true
+    return read
+  })
+
+/** The clock of the loads, under both itself and the clock that it wraps. */
+const clocks = new WeakMap<Clock.Clock, Clock.Clock>()
+
+/** It inherits all other members, such as those of a test's clock. */
+const around = (clock: Clock.Clock): Clock.Clock => {
+  const members: Clock.Clock = {
+    currentTimeMillis: noted(Effect.suspend(() => clock.currentTimeMillis)),
+    currentTimeNanos: noted(Effect.suspend(() => clock.currentTimeNanos)),
+    monotonicTimeNanos: Effect.suspend(() => clock.monotonicTimeNanos),
+    currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe(),
+    currentTimeNanosUnsafe: () => clock.currentTimeNanosUnsafe(),
+    monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
+    sleep: (duration) => Waits.excused(clock.sleep(duration), true)
+  }
+  const own: Clock.Clock = Object.create(clock, Object.getOwnPropertyDescriptors(members))
+  clocks.set(own, own)
+  return own
+}
+
+export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> =>
+  Context.add(context, Clock.Clock, clocks.getOrInsertComputed(Context.get(context, Clock.Clock), around))

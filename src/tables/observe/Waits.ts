@@ -1,0 +1,171 @@
+/**
+ * Finds the waits of a load that nothing explains. **Whatever a load learns from outside, it waits for.** So its
+ * statements are all of its sources if each wait of its fibers is for one of these:
+ *
+ * - Another of its fibers.
+ * - Something that is **excused**: a statement of Effect's SQL client, another query, or a sleep.
+ * - A promise that has had a statement on a wrapped driver under way all the time, apart from ticks and microtasks.
+ *
+ * Suppose that one promise asks a wrapped pool, and then a bare one. After the first answer, the ticks run out while no
+ * statement is under way and the promise still waits, which gives it away. Only a faster one beside a seen one escapes.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Supervisor from "effect/Supervisor"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import { perProcess } from "../../core/model/perProcess.ts"
+import * as EventLoop from "../../core/runtime/EventLoop.ts"
+import * as Callers from "./Callers.ts"
+import type { Recording } from "./Recording.ts"
+
+type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+/** How often a library may go from its microtasks to a tick and back before it sends its next statement. */
+const mostTicks = 8
+
+/** The waits of one load. */
+export class Waits {
+  readonly recording: Recording
+  readonly fibers = new Set<AnyFiber>()
+  /** Is told of each fiber that starts. */
+  onFiber: ((fiber: AnyFiber) => void) | undefined
+  /** How often a statement or the like has begun or ended. */
+  events = 0
+  /** Whether the last of those was in the present turn of the event loop. */
+  isActive = false
+  #pending = 0
+  #promises = 0
+  #ticksLeft = 0
+
+  constructor(recording: Recording) {
+    this.recording = recording
+  }
+
+  /** Counts the begin (1) or the end (-1) of something that explains a promise. */
+  count(by: 1 | -1): void {
+    this.#pending += by
+    this.events++
+    this.isActive = true
+    if (this.#promises > 0) this.#lookAfterTicks()
+  }
+
+  onPromise(by: 1 | -1): void {
+    this.#promises += by
+    if (by > 0) this.#lookAfterTicks()
+  }
+
+  #lookAfterTicks(): void {
+    if (this.#ticksLeft === 0) EventLoop.afterMicrotasks(this.#tick)
+    this.#ticksLeft = mostTicks
+  }
+
+  readonly #tick = (): void => {
+    if (--this.#ticksLeft > 0 && this.#promises > 0) return EventLoop.afterMicrotasks(this.#tick)
+    this.#ticksLeft = 0
+    this.isActive = false
+    if (this.#promises > 0 && this.#pending === 0) this.recording.onUnseen()
+  }
+}
+
+/** A fiber of a load. */
+interface Runner {
+  readonly waits: Waits
+  /** How many excuses it has. One that was forked under an excuse keeps that for good. */
+  excuses: number
+  /** The load's `events` when it last woke. */
+  events: number
+  awaitsPromise: boolean
+}
+
+const { byRecording, runners } = perProcess("Observe/1/waits", () => ({
+  byRecording: new WeakMap<Recording, Waits>(),
+  runners: new WeakMap<object, Runner>()
+}))
+
+/** Begins to watch the waits of a load. Its fibers must have the {@link supervised} context. */
+export const watch = (recording: Recording): Waits => byRecording.getOrInsert(recording, new Waits(recording))
+
+const areOwn = (awaited: object, waits: Waits): boolean =>
+  (Array.isArray(awaited) || awaited instanceof Set ? [...awaited] : [awaited]).every(
+    (fiber) => runners.get(fiber)?.waits === waits
+  )
+
+const supervisor: Supervisor.Supervisor = {
+  onStart: (fiber, parent) => {
+    const starter = runners.get(parent ?? Fiber.getCurrent() ?? fiber)
+    const [recording] = parent === undefined ? Callers.recordingsOf(EnclosingLoads.of(fiber)) : []
+    const waits = recording === undefined ? starter?.waits : byRecording.get(recording)
+    if (waits?.recording.isOpen !== true) return
+    const excuses = starter?.waits === waits ? starter.excuses : 0
+    runners.set(fiber, { waits, excuses, events: waits.events, awaitsPromise: false })
+    waits.fibers.add(fiber)
+    waits.onFiber?.(fiber)
+  },
+  onEnd: (fiber) => void runners.get(fiber)?.waits.fibers.delete(fiber),
+  onBlock: (fiber, awaited) => {
+    const runner = runners.get(fiber)
+    if (runner === undefined || runner.excuses > 0 || !runner.waits.recording.isOpen) return
+    if (awaited === undefined) {
+      runner.awaitsPromise = true
+      runner.waits.onPromise(1)
+    } else if (!areOwn(awaited, runner.waits)) runner.waits.recording.onUnseen()
+  },
+  onUnblock: (fiber) => {
+    const runner = runners.get(fiber)
+    if (runner === undefined) return
+    const { awaitsPromise, events, waits } = runner
+    runner.awaitsPromise = false
+    runner.events = waits.events
+    if (!awaitsPromise) return
+    waits.onPromise(-1)
+    if (events === waits.events || !waits.isActive) waits.recording.onUnseen()
+  }
+}
+
+const combined = new WeakMap<object, Supervisor.Supervisor>()
+
+export const supervised = <R>(context: Context.Context<R>): Context.Context<R> => {
+  const outer = Context.get(context, Supervisor.Supervisor)
+  const all = outer ? combined.getOrInsertComputed(outer, () => Supervisor.combine(outer, supervisor)) : supervisor
+  return all === outer ? context : Context.add(context, Supervisor.Supervisor, all)
+}
+
+/** The recording of the load whose fiber this is, unless the fiber only does something excused. */
+export const recordingOf = (fiber: AnyFiber): Recording | undefined => {
+  const runner = runners.get(fiber)
+  return runner?.excuses === 0 ? runner.waits.recording : undefined
+}
+
+/** Excuses a fiber's waits until the result is called. A sleep `isIdle`, since it explains no promise around it. */
+export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
+  const runner = runners.get(fiber)
+  let isOver = false
+  const count = (by: 1 | -1) => {
+    if (runner === undefined) return
+    runner.excuses += by
+    if (!isIdle) runner.waits.count(by)
+    runner.events = runner.waits.events
+  }
+  count(1)
+  return () => {
+    if (!isOver) count(-1)
+    isOver = true
+  }
+}
+
+/** Runs an effect whose waits are excused. */
+export const excused = <A, E, R>(effect: Effect.Effect<A, E, R>, isIdle = false): Effect.Effect<A, E, R> => {
+  const begin = Effect.withFiber((fiber) => Effect.succeed(excuse(fiber, isIdle)))
+  return Effect.acquireUseRelease(begin, () => effect, Effect.sync)
+}
+
+/** Says that a wrapped driver works for these loads, until the result is called. */
+export const onDriver = (recordings: ReadonlyArray<Recording>): (() => void) => {
+  let all = recordings.flatMap((recording) => byRecording.get(recording) ?? [])
+  for (const waits of all) waits.count(1)
+  return () => {
+    for (const waits of all) waits.count(-1)
+    all = []
+  }
+}
