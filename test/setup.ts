@@ -3,6 +3,10 @@ import { setImmediate } from "node:timers/promises"
 import { afterEach, chai } from "@effect/vitest"
 import { Option } from "effect"
 import * as FastCheck from "fast-check"
+import * as Patience from "../src/pgcache/log/Patience.ts"
+
+// On a busy machine, any connection of `PgCache` could pass for silent.
+Patience.limits.silence = Infinity
 
 // Properties try the same values in every run: one that fails, fails again. Remove it to try others.
 FastCheck.configureGlobal({ seed: 1 })

@@ -1,4 +1,5 @@
 /** A layer's memory stays within `maxBytes`, whatever is read and written. */
+
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { assert, describe, it, layer } from "@effect/vitest"
@@ -6,6 +7,7 @@ import { Effect, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { History } from "../../src/pgcache/memory/History.ts"
 import * as Snapshot from "../../src/pgcache/memory/Snapshot.ts"
+import * as TableTags from "../../src/tables/declare/TableTags.ts"
 import { isInstalled } from "../support/postgres.ts"
 import type { AnySchema } from "../support/schemas.ts"
 import { inLayer, ofUser } from "./queries.ts"
@@ -107,4 +109,19 @@ it("a history that has forgotten a change accepts nothing from before it", () =>
   ])
   for (let ticket = 3; ticket < 20; ticket++) history.add(`tag ${ticket}`, [ticket - 1], at(ticket))
   assert.deepStrictEqual([accepts(1, "first"), accepts(19, "first")].flat(), [false, false, true, true])
+})
+
+it("a job on one table makes the history forget nothing of another", () => {
+  const at = (ticket: number) => ({ ticket, snapshot: Snapshot.parse(`${ticket}:${ticket}:`) })
+  const row = (table: string, id: number) => `${TableTags.ofTable(undefined, table)}/id=${id}`
+  const history = new History(5000)
+  history.restart(at(1))
+  history.add(row("items", 1), [1], at(2))
+  for (let ticket = 3; ticket < 200; ticket++) history.add(row("events", ticket), [ticket - 1], at(ticket))
+  const accepted = [row("items", 1), row("items", 2), row("quiet", 1), row("events", 1)].map((tag) => [
+    history.isUnchangedSince(1, [tag]),
+    history.isSeenBy(at(1).snapshot, [tag])
+  ])
+  assert.deepStrictEqual(accepted.flat(), [false, false, true, true, true, true, false, false])
+  assert.isAtMost(history.bytes, 5000)
 })

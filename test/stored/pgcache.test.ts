@@ -5,9 +5,11 @@ import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Service from "../../src/core/backend/Service.ts"
 import { isolated, run, serverLayer, value } from "../outbox/support.ts"
-import { findName, start, users } from "../pgcache/support.ts"
+import { findName, names, start, users } from "../pgcache/support.ts"
 import { inOwnProcess } from "../support/inOwnProcess.ts"
 import { isInstalled } from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
+import { until } from "../support/until.ts"
 import { type Entry, fixture } from "./places.ts"
 import { filledIn, logFactsSql, logWordsOf } from "./words.ts"
 
@@ -46,9 +48,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       "a shared entry with the query's version is a hit, unless the release's triggers have noted a write since",
       () =>
         Effect.gen(function* () {
-          const names = yield* restore("0.12.0-1e84336-effect4/pgcache-versioned.json", 1)
+          const read = yield* restore("0.12.0-1e84336-effect4/pgcache-versioned.json", 1)
           yield* run("update users set name = 'new' where id = 2")
-          assert.deepStrictEqual(yield* names, ["stored", "new"])
+          assert.deepStrictEqual(yield* read, ["stored", "new"])
         }).pipe(isolated())
     )
 
@@ -58,6 +60,45 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
         Effect.gen(function* () {
           assert.deepStrictEqual(yield* Effect.flatten(restore(`${release}/pgcache.json`)), ["row", "row"])
         }).pipe(isolated())
+    )
+
+    it.effect(
+      "the release's functions serve a process, which sees DDL from its commit and asks for the migration",
+      () =>
+        Effect.gen(function* () {
+          const [{ nameOf, loads }, { layer: logger, lines }] = [names(), recorder()]
+          yield* run("insert into users values (1, 'row', 'a')", recordedSql)
+          const read = (yield* Effect.provide(start(PgCache.layer([users])), logger))(nameOf(1))
+          yield* until(
+            Effect.map(
+              Effect.suspend(() => Effect.as(read, loads.length)),
+              (before) => before === loads.length
+            )
+          )
+          yield* run("alter table users alter name type text using upper(name)")
+          assert.strictEqual(yield* read, "ROW")
+          assert.match(lines.map(({ text }) => text).join(), /run the SQL of PgCache.migration/)
+        }).pipe(isolated())
+    )
+
+    it.effect("the migration's function gives the release's processes the answers that their own gave", () =>
+      Effect.gen(function* () {
+        yield* run(recordedSql)
+        const seen = yield* value("txid_current_snapshot()")
+        yield* run("insert into users values (1, 'row', 'a')")
+        const answers = Effect.forEach(
+          ["null, null", `array['users'::regclass]::oid[], array['${users.name}']`],
+          (tables) =>
+            Effect.map(value(`ghostdb_log.ghostdb_log_confirm('${seen}', ${tables})`), (text) => {
+              // They read "unused" only beside stamps. It and the snapshot move with each transaction.
+              const { snapshot, unused, ...rest } = JSON.parse(text)
+              return { ...rest, kinds: [typeof snapshot, rest.stamps && typeof unused] }
+            })
+        )
+        const before = yield* answers
+        assert.lengthOf(before[0].notes, 1)
+        assert.deepStrictEqual(yield* Effect.andThen(run(PgCache.migration([users])), answers), before)
+      }).pipe(isolated())
     )
 
     it.effect("the migration keeps the log's notes, and its triggers write those that are on record", () =>

@@ -1,8 +1,8 @@
 import { Effect } from "effect"
-import { limits } from "../../src/pgcache/read/Habits.ts"
+import * as Patience from "../../src/pgcache/log/Patience.ts"
+import * as Habits from "../../src/pgcache/read/Habits.ts"
 
-/** Changes the limits of `PgCache`'s shared loads until the scope closes. */
-export const withLimits = (changed: Partial<typeof limits>) =>
+const changing = <Limits extends object>(limits: Limits, changed: Partial<Limits>) =>
   Effect.acquireRelease(
     Effect.sync(() => {
       const usual = { ...limits }
@@ -11,3 +11,9 @@ export const withLimits = (changed: Partial<typeof limits>) =>
     }),
     (usual) => Effect.sync(() => Object.assign(limits, usual))
   )
+
+/** Changes the limits of `PgCache`'s shared loads until the scope closes. */
+export const withLimits = (changed: Partial<typeof Habits.limits>) => changing(Habits.limits, changed)
+
+/** Lets a connection of its layers count as silent after so many milliseconds, until the scope closes. */
+export const withSilence = (silence: number) => changing(Patience.limits, { silence })

@@ -176,6 +176,9 @@ const innermost = Context.Service<never, Context.Key<never, object>>("effect/sql
 export const transactionKey = (context: Context.Context<never>): Context.Key<never, object> | undefined =>
   Context.getOrUndefined(context, innermost)
 
+/** The id that the server has given a reserved connection of `@effect/sql-pg`. Without it, no statement is prepared. */
+export const processIdOf = (reserved: object): unknown => Object(Reflect.get(reserved, "connection")).processId
+
 const importSql = () => Promise.all([import("effect/sql/SqlClient"), import("effect/reactivity/Reactivity")])
 
 let sqlModules: Awaited<ReturnType<typeof importSql>> | undefined

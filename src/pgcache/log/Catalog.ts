@@ -2,14 +2,21 @@
 
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import * as Sha256 from "../../core/model/Sha256.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
 import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
-import type { Answer } from "./Queries.ts"
+import type { Declarations } from "./Declarations.ts"
+import type { Answer, Inspected, Stamped } from "./Queries.ts"
 
 export class Catalog {
-  private readonly inspected: Pick<Answer, "epoch" | "stamps" | "working">
+  readonly inspected: Omit<Inspected, "notes">
+  /**
+   * The tokens that were made before a query found its stamps unchanged. Where one comes again, no DDL has touched the
+   * tables since. A pooler has a token for each of its backends.
+   */
+  readonly tokens = new Lru<string, true>(1000)
   /** The declarations for which a write may leave no note. */
   readonly broken: ReadonlyArray<Rule>
   /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
@@ -19,9 +26,9 @@ export class Catalog {
   /** For each such table, by its name in tags: a hash of the epoch, its declarations and their stamps. */
   readonly #epochs = new Map<string | undefined, string>()
 
-  constructor(rules: ReadonlyArray<Rule>, inspected: Pick<Answer, "epoch" | "stamps" | "working">) {
+  constructor(declarations: Declarations, { notes: _, ...inspected }: Inspected) {
     this.inspected = inspected
-    const { epoch, stamps, working = {} } = inspected
+    const [{ rules }, { epoch, stamps, working }] = [declarations, inspected]
     const tagOf = ({ schema, table }: Rule) => TableTags.ofTable(schema, table)
     this.broken = rules.filter(({ name }) => !Object.hasOwn(working, name))
     for (const rule of rules) {
@@ -32,21 +39,20 @@ export class Catalog {
         if (working[rule.name]?.includes(column)) columns.add(ColumnKinds.nameOf(column, kind))
         else this.inexact.push({ rule, column })
       }
-      const declarations = rules.flatMap((other, at) =>
+      const stamped = rules.flatMap((other, at) =>
         tagOf(other) === tagOf(rule) ? `${other.name} ${stamps?.[at]}` : []
       )
-      this.#epochs.set(
-        TableTagPrefix.tableOf(tagOf(rule)),
-        Sha256.hex([epoch, ...declarations.sort()].join()).slice(0, 16)
-      )
+      const hash = Sha256.hex([epoch, ...stamped.sort()].join()).slice(0, 16)
+      for (const table of declarations.tablesOf(rule.name)) this.#epochs.set(TableTagPrefix.tableOf(table), hash)
     }
   }
 
-  /** Whether an answer is of the same epoch. One without stamps says nothing of the catalog. */
-  holdsFor({ epoch, stamps }: Answer): boolean {
-    return (
-      epoch === this.inspected.epoch && (stamps?.every((stamp, at) => stamp === this.inspected.stamps?.[at]) ?? true)
-    )
+  isOfEpoch({ epoch }: Answer): boolean {
+    return epoch === this.inspected.epoch
+  }
+
+  holdsFor(answer: Stamped): boolean {
+    return this.isOfEpoch(answer) && String(answer.stamps) === String(this.inspected.stamps)
   }
 
   /** The columns that can narrow a table, or undefined if its writes may leave no note. */

@@ -1,70 +1,100 @@
 /** Follows the log: each confirmation brings memory up to its snapshot, by rules 3 and 4. */
 import * as Effect from "effect/Effect"
+import { hasCode } from "../../tables/connection/Pool.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import type * as Session from "../../tables/connection/Session.ts"
-import type { Rule } from "../../tables/declare/Rule.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
 import type { Position } from "../memory/History.ts"
 import type { Memory } from "../memory/Memory.ts"
 import * as Snapshot from "../memory/Snapshot.ts"
 import { Catalog } from "./Catalog.ts"
-import type { Answer, Note, Queries } from "./Queries.ts"
+import type { Declarations } from "./Declarations.ts"
+import type { Answer, Inspected, Note, Queries, Stamped } from "./Queries.ts"
+
+/** Whether a note may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
+const isOfNote = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
 
 export class Follower {
   private readonly queries: Queries
-  private readonly rules: ReadonlyArray<Rule>
+  private readonly declarations: Declarations
   private readonly memory: Memory
   private readonly stampInterval: number
   /** The last confirmation that was applied. Memory is right as of its snapshot. */
   position: Position | undefined
   catalog: Catalog | undefined
+  /** Whether confirmations can have tokens. Otherwise each has the stamps. */
+  mayWatch = true
   /** The transactions that were open when the epoch began, and still are. Any of them may have written without a note. */
   #suspects: ReadonlyArray<number> = []
   /** When the last confirmation with stamps was sent, by the monotonic clock. */
   #stampedAt = -Infinity
-  /** The tags of the tables, by the names of their declarations. */
-  readonly #tables: ReadonlyMap<string, string>
 
-  /** `stampInterval` is for how many milliseconds the catalog's stamps are trusted. */
-  constructor(queries: Queries, rules: ReadonlyArray<Rule>, memory: Memory, stampInterval: number) {
+  /** The stamps also cover the triggers' functions, which no token does. So they expire, after `stampInterval` milliseconds. */
+  constructor(queries: Queries, declarations: Declarations, memory: Memory, stampInterval: number) {
     this.queries = queries
-    this.rules = rules
+    this.declarations = declarations
     this.memory = memory
     this.stampInterval = stampInterval
-    this.#tables = new Map(rules.map(({ name, schema, table }) => [name, TableTags.ofTable(schema, table)]))
   }
 
   /** Sends a confirmation and applies its answer. A failure changes nothing, so the next one covers the gap (rule 8). */
   advance(ticket: number): Session.Query<Answer> {
-    const [catalog, seen, now] = [this.catalog, this.position?.snapshot.text, RealTime.now()]
-    const answered =
-      catalog === undefined
-        ? this.queries.inspect(seen)
-        : Effect.flatMap(this.queries.confirm(seen, now - this.#stampedAt >= this.stampInterval), (answer) =>
-            catalog.holdsFor(answer) ? Effect.succeed(answer) : this.queries.inspect(seen)
-          )
+    const answered = Effect.catch(this.#ask(this.position?.snapshot.text), (error) => {
+      // The stamps may have changed before an inspection failed, or the function for tokens may be gone.
+      this.#stampedAt = -Infinity
+      // Such a note would fail each later confirmation too. Without a snapshot there are no notes, and all is dropped.
+      return isOfNote(error) ? this.#stamping(this.queries.inspect(undefined)) : Effect.fail(error)
+    })
     return Effect.map(answered, (answer) => {
-      if (answer.stamps !== null) this.#stampedAt = now
       this.#apply(answer, { ticket, snapshot: Snapshot.parse(answer.snapshot) })
       return answer
     })
   }
 
-  #apply(answer: Answer, position: Position): void {
-    const { notes, unused, working } = answer
+  #ask(seen: string | undefined): Session.Query<Answer | Inspected> {
+    const { catalog, queries } = this
+    if (catalog === undefined || seen === undefined) return this.#stamping(queries.inspect(seen))
+    if (!this.mayWatch || RealTime.now() - this.#stampedAt >= this.stampInterval) return this.#compare(catalog, seen)
+    return Effect.flatMap(queries.confirm(seen, catalog.inspected.members), (answer) => {
+      if (!catalog.isOfEpoch(answer)) return this.#stamping(queries.inspect(seen))
+      // A new token may be younger than its answer's snapshot, so the stamps need a query of their own.
+      return catalog.tokens.use(answer.token) ? Effect.succeed(answer) : this.#compare(catalog, seen, answer.token)
+    })
+  }
+
+  /** Confirms with the stamps, and inspects the triggers if those have changed. Otherwise they vouch for the token. */
+  #compare(catalog: Catalog, seen: string, token?: string): Session.Query<Answer | Inspected> {
+    return Effect.flatMap(this.#stamping(this.queries.stamp(seen)), (answer) => {
+      if (!catalog.holdsFor(answer)) return this.#stamping(this.queries.inspect(seen))
+      if (token !== undefined) catalog.tokens.set(token, true)
+      return Effect.succeed(answer)
+    })
+  }
+
+  #stamping<A extends Stamped>(query: Session.Query<A>): Session.Query<A> {
+    const sentAt = RealTime.now()
+    return Effect.map(query, (answer) => {
+      this.#stampedAt = sentAt
+      this.mayWatch = answer.mayWatch
+      return answer
+    })
+  }
+
+  #apply(answer: Answer | Inspected, position: Position): void {
+    const { notes } = answer
     const { snapshot } = position
-    const isNewEpoch = working !== undefined
+    const isNewEpoch = "working" in answer
     const open = this.#suspects.filter((xid) => !Snapshot.sees(snapshot, xid))
     if (isNewEpoch || open.length < this.#suspects.length || notes === null) this.memory.dropAll(position)
     else if (notes.length > 0) for (const [tag, xids] of this.#tagsOf(notes)) this.memory.expire(tag, xids, position)
     this.#suspects = open
     this.position = position
     if (!isNewEpoch) return
-    this.catalog = new Catalog(this.rules, answer)
+    this.catalog = new Catalog(this.declarations, answer)
     // A snapshot lists only the open transactions below its `xmax`.
     this.#suspects = [
       ...snapshot.open,
-      ...Array.from({ length: unused - snapshot.xmax }, (_, at) => snapshot.xmax + at)
+      ...Array.from({ length: answer.unused - snapshot.xmax }, (_, at) => snapshot.xmax + at)
     ]
   }
 
@@ -72,10 +102,8 @@ export class Follower {
   #tagsOf(notes: ReadonlyArray<Note>): ReadonlyMap<string, ReadonlyArray<number>> {
     const changed = new Map<string, Array<number>>()
     for (const [rule, xid, data] of notes) {
-      const table = this.#tables.get(rule)
-      if (table === undefined) continue
-      for (const row of Array.isArray(data) ? data : [data]) {
-        for (const text of TableTags.expired(table, row, [])) {
+      for (const table of this.declarations.tablesOf(rule)) {
+        for (const text of (Array.isArray(data) ? data : [data]).flatMap((row) => TableTags.expired(table, row, []))) {
           const tag = text.toWellFormed()
           const xids = changed.get(tag)
           if (xids === undefined) changed.set(tag, [xid])

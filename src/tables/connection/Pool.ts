@@ -1,10 +1,12 @@
 /** Where the outbox gets connections for its own queries: from an SQL client of Effect, or from a driver. */
+
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type * as SqlClient from "effect/sql/SqlClient"
 import type * as SqlError from "effect/sql/SqlError"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 
 /**
  * A query of the outbox has failed on the layer's `driver`. The `cause` is the driver's own error.
@@ -43,6 +45,10 @@ export interface Connection {
    * table.
    */
   readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
+  /** Runs a statement that the connection keeps prepared. `processId` is what the server has called it at its start. */
+  readonly prepared?: { readonly processId: unknown; readonly run: Connection["run"] } | undefined
+  /** Whether the pool has other connections, so that this one may stay reserved for a moment between two queries. */
+  readonly mayBeHeld?: boolean | undefined
   /** Whether `run` takes several statements in a text without parameters. It then gives the rows of the last. */
   readonly supportsMultiStatement?: boolean | undefined
   /**
@@ -80,16 +86,18 @@ interface Sized {
 export const hasOneConnection = (sql: SqlClient.SqlClient & Sized): Effect.Effect<boolean> =>
   sql.poolStats === undefined ? Effect.succeed(false) : Effect.map(sql.poolStats, ({ max }) => max === 1)
 
-/** Whether an SQL client is that of `PgClient.makeClient`, which has one connection and no pool to replace it. */
-const lacksPool = (sql: SqlClient.SqlClient & Sized): Effect.Effect<boolean> =>
-  sql.config?.maxConnections === undefined ? hasOneConnection(sql) : Effect.succeed(false)
-
 /**
  * The connections of an SQL client. `@effect/sql-pg` closes a connection whose interrupted query gets no answer. So an
  * abandoned query is interrupted, unless the client could not replace its connection.
  */
-export const ofClient = (sql: SqlClient.SqlClient): Pool =>
-  Effect.zipWith(lacksPool(sql), sql.reserve, (isIrreplaceable, connection) => ({
+export const ofClient = (sql: SqlClient.SqlClient & Sized): Pool =>
+  Effect.zipWith(hasOneConnection(sql), sql.reserve, (isOnly, connection) => ({
     run: (text, parameters = []) => connection.executeUnprepared(text + markerComment, [...parameters], undefined),
-    abandon: () => (isIrreplaceable ? "leave" : "interrupt")
+    prepared: {
+      processId: EffectInternals.processIdOf(connection),
+      run: (text, parameters = []) => connection.execute(text + markerComment, parameters, undefined)
+    },
+    mayBeHeld: sql.poolStats !== undefined && !isOnly,
+    // The client of `PgClient.makeClient` has no pool.
+    abandon: () => (isOnly && sql.config?.maxConnections === undefined ? "leave" : "interrupt")
   }))

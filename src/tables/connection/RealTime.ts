@@ -9,6 +9,7 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Clocks from "../../core/runtime/Clocks.ts"
+import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
 const clock = Clocks.real()
@@ -20,12 +21,19 @@ export const sleep = (millis: number): Effect.Effect<void> =>
   Effect.provideService(Effect.sleep(millis), Clock.Clock, clock)
 
 /**
+ * Sets a timer for an answer that is overdue. It first lets the process read what has arrived while that was busy, so it
+ * may fire just after it was cleared.
+ */
+export const after = (millis: number, onTime: () => void): ReturnType<typeof setTimeout> =>
+  setTimeout(EventLoop.afterInput, millis, onTime)
+
+/**
  * Waits for a fiber's result for at most so many milliseconds, and leaves the fiber running. Each query of a writer
  * passes here, and Effect's own timeout would fork further fibers for it.
  */
 export const joinWithin = <A, E>(fiber: Fiber.Fiber<A, E>, millis: number): Effect.Effect<Option.Option<A>, E> =>
   Effect.callback<Option.Option<A>, E>((resume) => {
-    const timer = setTimeout(() => resume(Effect.succeedNone), millis)
+    const timer = after(millis, () => resume(Effect.succeedNone))
     fiber.addObserver((exit) => {
       clearTimeout(timer)
       resume(Exit.map(exit, Option.some))

@@ -133,7 +133,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
         withClient(pool, (error, client) => {
           leasing--
           if (client === undefined) reject(error)
-          else resolve(Leases.ofOwn(client, usage.isWrapped))
+          else resolve(Leases.ofOwn(client, usage.isWrapped, pool.options?.max ?? 1))
         })
       })
   })

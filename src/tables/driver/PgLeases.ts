@@ -1,4 +1,5 @@
 /** Runs the outbox's own queries on a client of node-postgres. */
+import * as Sha256 from "../../core/model/Sha256.ts"
 import { inline } from "../connection/Tokens.ts"
 import { type Lease, outsideTransactionOnly } from "./Lender.ts"
 
@@ -14,6 +15,7 @@ export interface Client {
   /** Older versions lack this. It gives "I" if the connection was in no transaction after its last query. */
   readonly getTransactionStatus?: () => string | null
   readonly pipeline?: boolean
+  readonly processID?: unknown
   readonly end: (...parts: Array<unknown>) => unknown
 }
 
@@ -30,25 +32,28 @@ const leaseOf = (
   send: Send,
   release: (isBroken: boolean) => void,
   isHarmless = (_: unknown) => false
-): Lease => {
+): Lease & { readonly queryBy: (send: Send) => Lease["query"] } => {
   let isBroken = false
   const onError = () => {
     isBroken = true
   }
   client.on("error", onError)
-  const query: Lease["query"] = async (text, parameters) => {
-    try {
-      return [await send(text, [...parameters])].flat().at(-1)?.rows ?? []
-    } catch (error) {
-      // Only the server's refusal of a statement leaves the connection fit for use. Errors of the class 57P end the
-      // session.
-      const { code, severity } = Object(error)
-      isBroken ||= severity === undefined ? !isHarmless(error) : severity === "FATAL" || /^57P/.test(code)
-      throw error
+  const queryBy =
+    (by: Send): Lease["query"] =>
+    async (text, parameters) => {
+      try {
+        return [await by(text, [...parameters])].flat().at(-1)?.rows ?? []
+      } catch (error) {
+        // Only the server's refusal of a statement leaves the connection fit for use. Errors of the class 57P end the
+        // session.
+        const { code, severity } = Object(error)
+        isBroken ||= severity === undefined ? !isHarmless(error) : severity === "FATAL" || /^57P/.test(code)
+        throw error
+      }
     }
-  }
   return {
-    query,
+    query: queryBy(send),
+    queryBy,
     release: () => {
       release(isBroken)
       client.off("error", onError)
@@ -56,17 +61,33 @@ const leaseOf = (
   }
 }
 
+/** The names of the prepared statements, by their texts. A layer has one. */
+const names = new Map<string, string>()
+
+const nameOf = (text: string) => names.getOrInsertComputed(text, () => `ghostdb_${Sha256.hex(text).slice(0, 16)}`)
+
 /**
- * Leases a client that the outbox has checked out itself. It closes the connection if that stops responding, or may be
- * left in the outbox's transaction.
+ * Leases a client that the outbox has checked out itself, from a pool of this size. It closes the connection if that stops
+ * responding, or may be left in the outbox's transaction.
  */
-export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) => void }, isShared: boolean): Lease => {
-  const own = leaseOf(
+export const ofOwn = (
+  client: Client & { readonly release: (isBroken: boolean) => void },
+  isShared: boolean,
+  size: number
+): Lease => {
+  const { query, queryBy, release } = leaseOf(
     client,
     (text, values) => client.query(text, values),
     (isBroken) => client.release(isBroken)
   )
-  const lease = { ...own, abandon: () => client.end(ignore) }
+  const prepared = queryBy((text, values) => client.query({ name: nameOf(text), text }, values))
+  const lease: Lease = {
+    query,
+    prepared: isShared ? undefined : { processId: client.processID, query: prepared },
+    mayBeHeld: !isShared && size > 1,
+    abandon: () => client.end(ignore),
+    release
+  }
   // The pool may hand out a client that was released with an open transaction, so `outsideTransactionOnly` checks
   // unless pg reports the client as idle.
   return client.getTransactionStatus?.() === "I" ? lease : outsideTransactionOnly(lease, isShared)

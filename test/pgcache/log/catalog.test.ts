@@ -1,8 +1,10 @@
-/** A change that fires no trigger is noticed within a second, by the catalog's stamps. */
+/** A change of a declared table that fires no trigger counts from its commit, by the tokens and the catalog's stamps. */
 import { assert } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Exit } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { bare, createItems, log, passSecond, suite, world } from "./world.ts"
+import * as PgBouncer from "../../support/pgBouncer.ts"
+import { Server } from "../support.ts"
+import { bare, createItems, items, log, migrate, passSecond, pool, sessionOn, suite, world } from "./world.ts"
 
 const partitioned = `create table @ (id int, grp int, n int default 0) partition by list (id);
   create table @_one partition of @ for values in (1); create table @_two partition of @ for values in (2);
@@ -16,8 +18,7 @@ const ofTables = {
   "a trigger that is disabled and enabled again": `alter table @ disable trigger "ghostdb_log_update_#"; ${write};
     alter table @ enable trigger "ghostdb_log_update_#"`,
   "a dropped trigger": `drop trigger "ghostdb_log_update_#" on @; ${write}`,
-  "a replaced function": `create or replace function ghostdb_log."ghostdb_log_note_#"() returns trigger
-    language plpgsql as 'begin return null; end'; ${write}`,
+  "a table that is made anew": "drop table @; create table @ as select 1 as id, 1 as grp, 5 as n",
   "a rewritten column": "alter table @ alter n type int using n + 5",
   "a replaced column": "alter table @ drop n, add n int default 5",
   "two columns that swap their names": "alter table @ rename n to m; alter table @ rename id to n",
@@ -30,13 +31,14 @@ const ofPartitions = {
   "a detached partition": "alter table @ detach partition @_two",
   "a dropped partition": "drop table @_two",
   "a truncated partition": "truncate @_two",
+  "a partition's disabled triggers": "alter table @_two disable trigger all; update @_two set n = 9",
   "an attached partition": `create table @_new (like @); insert into @_new values (3, 1, 4);
     alter table @ attach partition @_new for values in (3)`,
   "a partition that is detached, written and attached again": `alter table @ detach partition @_two;
     alter table @_two disable trigger all; update @_two set n = 9; alter table @ attach partition @_two for values in (2)`
 }
 
-/** Gives each change a table and a process, so that one wait serves them all. Gives the changes that were missed. */
+/** Gives each change a table and a process. Gives the changes that the next read has missed. */
 const missed = (create: string, changes: Readonly<Record<string, string>>) =>
   Effect.gen(function* () {
     const { process, sql } = yield* bare
@@ -46,16 +48,10 @@ const missed = (create: string, changes: Readonly<Record<string, string>>) =>
     })
     yield* sql(cases.map(({ table }) => create.replaceAll("@", table.table)).join(";"))
     yield* sql(PgCache.migration(cases.map(({ table }) => table)))
-    const started = yield* Effect.forEach(cases, (each) =>
-      Effect.map(
-        Effect.tap(process({ table: each.table }), ({ warm }) => warm(1)),
-        (one) => ({ ...each, one })
+    const failed = yield* Effect.filter(cases, ({ change, table }) =>
+      Effect.flatMap(process({ table }), (one) =>
+        Effect.andThen(Effect.andThen(one.warm(1), sql(change)), Effect.map(Effect.exit(one.check(1)), Exit.isFailure))
       )
-    )
-    yield* Effect.forEach(cases, ({ change }) => sql(change))
-    yield* passSecond
-    const failed = yield* Effect.filter(started, ({ one }) =>
-      Effect.map(Effect.exit(one.check(1)), ({ _tag }) => _tag === "Failure")
     )
     return failed.map(({ name }) => name)
   })
@@ -65,14 +61,59 @@ suite("the catalog's stamps", (test) => {
     assert.deepStrictEqual(yield* missed(createItems("@"), ofTables), [])
   })
 
-  test("show a changed policy, which may hide rows", function* () {
+  for (const isPooled of [false, true]) {
+    test(
+      `show a changed policy or right, which may hide rows${isPooled ? ", also behind PgBouncer" : ""}`,
+      function* () {
+        const { process, role, sql } = yield* world
+        const [user, { port }] = [
+          yield* role("reader"),
+          isPooled ? yield* PgBouncer.before(yield* Server) : yield* Server
+        ]
+        const one = yield* process({ port })
+        for (const change of [
+          "alter table items enable row level security",
+          "create policy own on items using (true)",
+          "alter policy own on items using (grp = 2)",
+          `grant select on items to ${user}; grant select (n) on items to public`,
+          `revoke select on items from ${user}`,
+          "revoke select (n) on items from public"
+        ]) {
+          yield* Effect.andThen(one.warm(1), sql(change))
+          assert.isFalse(yield* one.isHit(1), change)
+        }
+      },
+      !isPooled || PgBouncer.isInstalled
+    )
+  }
+
+  test("show a replaced trigger function within a second", function* () {
     const { process, sql } = yield* world
-    yield* sql("alter table items enable row level security; create policy own on items using (true)")
     const one = yield* process()
-    yield* one.warm(1)
-    yield* sql("alter policy own on items using (grp = 2)")
-    yield* passSecond
-    assert.isFalse(yield* one.isHit(1))
+    const replace = `create or replace function ghostdb_log."ghostdb_log_note_${items.name}"() returns trigger
+      language plpgsql as 'begin return null; end'`
+    yield* Effect.all([one.warm(1), sql(replace), sql.bump(1), passSecond, one.check(1)])
+  })
+
+  test("come with each confirmation while the function for tokens is missing, and one warning says so", function* () {
+    const w = yield* world
+    const [one, rewrite] = [yield* w.process(), w.sql("alter table items alter n type int using n + 1")]
+    yield* Effect.all([w.sql(`drop function ${log}_watch`), one.warm(1), rewrite, one.warm(1), migrate(w), one.warm(1)])
+    yield* Effect.andThen(rewrite, one.warm(1))
+    assert.lengthOf(one.warnings(), 1)
+    assert.match(one.warnings().join(), /reads the catalog.*run the SQL of PgCache.migration/)
+  })
+
+  test("show a change although the session has lost its prepared statements", function* () {
+    const { database, port, process, sql } = yield* world
+    const driver = yield* pool(port, database, { max: 1 })
+    const one = yield* process({ driver })
+    for (const reset of ["deallocate all", "discard all"]) {
+      yield* Effect.all([one.warm(1), one.check(1), sessionOn(driver)(reset)])
+      assert.isTrue(yield* one.isHit(1))
+      yield* Effect.andThen(sql("alter table items alter n type int using n + 1"), one.check(1))
+    }
+    assert.deepStrictEqual(one.warnings(), [])
   })
 
   test("show each change of its partitions", function* () {
@@ -85,7 +126,7 @@ suite("the catalog's stamps", (test) => {
     const swap =
       "alter table items rename to aside; alter table other rename to items; alter table aside rename to other"
     yield* sql("create table other as select id, grp, 5 as n from items")
-    yield* Effect.all([one.read(2), sql(swap), one.read(1), sql(swap), passSecond, one.check(1)])
+    yield* Effect.all([one.read(2), sql(swap), one.read(1), sql(swap), one.check(1)])
   })
 
   test("show a log whose schema was renamed and got its name back", function* () {

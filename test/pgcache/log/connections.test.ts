@@ -5,9 +5,9 @@ import { Effect, Schema } from "effect"
 import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as PgBouncer from "../../support/pgBouncer.ts"
-import { until } from "../../support/until.ts"
+import { poll, until } from "../../support/until.ts"
 import { connect, run, Server, start } from "../support.ts"
-import { attach, items, log, lower, passSecond, suite, type World, world } from "./world.ts"
+import { attach, items, log, lower, passSecond, pool, sessionOn, suite, type World, world } from "./world.ts"
 
 const sumOf = PgCache.query(
   "sum",
@@ -70,6 +70,31 @@ suite("a layer", (test) => {
     const { sent } = one.line.state
     yield* passSecond
     assert.deepStrictEqual([one.line.state.sent, yield* one.isHit(1), yield* next], [sent, true, before])
+  })
+
+  test("prepares its confirmation on a direct connection of Effect SQL or pg", function* () {
+    const w = yield* world
+    const [{ on }, driver] = [yield* client(w), yield* pool(w.port, w.database, { max: 1 })]
+    const [onClient, onDriver] = [yield* on(start(PgCache.layer([items]))), yield* w.process({ driver })]
+    const prepared = "select from pg_prepared_statements where statement ~ '_confirm' and not from_sql"
+    const isPrepared = (rows: ReadonlyArray<unknown>) => rows.length === 1
+    yield* poll(
+      Effect.andThen(
+        on(onClient(sumOf(1))),
+        on(Effect.flatMap(SqlClient.SqlClient, (sql) => sql.unsafe(prepared).unprepared))
+      ),
+      isPrepared
+    )
+    yield* poll(Effect.andThen(onDriver.read(1), sessionOn(driver)(prepared)), isPrepared)
+  })
+
+  test("gives its connection back while reads go on, and when they end", function* () {
+    const w = yield* world
+    const driver = yield* pool(w.port, w.database)
+    const [one, released] = [yield* w.process({ driver }), { times: 0 }]
+    driver.on("release", () => released.times++)
+    while (released.times < 5) yield* one.read(1)
+    yield* until(() => driver.idleCount === driver.totalCount)
   })
 
   test(

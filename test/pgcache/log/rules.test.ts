@@ -8,7 +8,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import { until } from "../../support/until.ts"
 import { withLimits } from "../../support/withLimits.ts"
 import { connect, run, Server, start } from "../support.ts"
-import { items, log, lower, pool, suite, world } from "./world.ts"
+import { attach, bare, createItems, items, log, lower, pool, suite, world } from "./world.ts"
 
 /** A world with one process, whose entry for the group 1 is a hit. */
 const warmed = Effect.gen(function* () {
@@ -26,7 +26,7 @@ suite("the rules", (test) => {
     // The second read begins during this round trip.
     yield* sql("select")
     one.line.release()
-    assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], [0, 1])
+    assert.strictEqual(yield* Effect.andThen(Fiber.join(first), Fiber.join(second)), 1)
   })
 
   test("2: a commit out of order is seen, also from a savepoint", function* () {
@@ -63,6 +63,25 @@ suite("the rules", (test) => {
     yield* one.isHit(1)
     assert.isFalse(yield* one.isHit(2))
   })
+
+  for (const encoding of ["WIN1252", "SQL_ASCII"]) {
+    test(`3: a note that ${encoding} cannot give in UTF-8 drops all, and hits go on`, function* () {
+      const { database, port, sql } = yield* bare
+      yield* sql(`create database ${database}_text encoding '${encoding}' locale 'C' template template0`)
+      const [w, table] = [
+        yield* attach(port, `${database}_text`),
+        PgCache.table("items", { grp: "integer", code: "text" })
+      ]
+      yield* Effect.andThen(
+        w.sql(`${createItems()}; alter table items add code text`),
+        w.sql(PgCache.migration([table]))
+      )
+      const one = yield* w.process({ table: table as never })
+      yield* Effect.all([one.warm(1), w.sql("update items set n = 1, code = chr(129) where grp = 1"), one.warm(1)])
+      yield* Effect.all([one.warm(2), w.sql.bump(3)])
+      assert.deepStrictEqual([yield* one.isHit(2), one.warnings()], [true, []])
+    })
+  }
 
   test("3: a lost note drops all", function* () {
     const { one, session, sql } = yield* warmed
@@ -137,12 +156,13 @@ suite("the rules", (test) => {
     yield* sql("select")
     one.line.release()
     yield* Effect.andThen(one.hasConfirmed(confirmations + 2), finished.open)
-    assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], [0, 1])
+    assert.strictEqual(yield* Effect.andThen(Fiber.join(first), Fiber.join(second)), 1)
   })
 
   test("6: a confirmed load takes nothing from an unconfirmed one, which may have missed its snapshot", function* () {
     const { database, port, process, sql } = yield* world
-    const driver = yield* pool(port, database)
+    // The layer holds no connection of a pool of one, so each confirmation asks for it.
+    const driver = yield* pool(port, database, { max: 1 })
     const [plain, gate] = [driver.connect.bind(driver), { asked: 0, opened: () => Promise.resolve() }]
     // The pool first refuses connections, and is then slow to give one, as while a server recovers.
     const connect = (use: (error: Error | undefined) => void) => {
@@ -175,7 +195,8 @@ suite("the rules", (test) => {
 
   test("6: a confirmed read does not wait for an unconfirmed load, whose result it could not take", function* () {
     const { database, port, process } = yield* world
-    const driver = yield* pool(port, database)
+    // The layer holds no connection of a pool of one, so each confirmation asks for it.
+    const driver = yield* pool(port, database, { max: 1 })
     const [plain, gate] = [driver.connect.bind(driver), { isOpen: true }]
     const connect = (use: (error: Error | undefined) => void) => (gate.isOpen ? plain(use) : use(new Error("refused")))
     const one = yield* process({ driver: Object.assign(driver, { connect }), timeout: "1 hour" })

@@ -77,6 +77,8 @@ export const lower = (lowered: Partial<typeof limits>) =>
 
 interface ProcessOptions extends PgCache.LayerOptions {
   readonly table?: typeof items
+  /** The layer's declarations, if it has more than that of its query. */
+  readonly tables?: ReadonlyArray<typeof items>
   readonly isShared?: boolean
   readonly port?: number
   readonly user?: string
@@ -88,11 +90,18 @@ export const attach = (port: number, database: string) =>
   Effect.gen(function* () {
     const sql = sessionOn(yield* pool(port, database, { max: 1 }))
 
-    const process = ({ isShared, port: ownPort = port, table = items, user, ...options }: ProcessOptions = {}) =>
+    const process = ({
+      isShared,
+      port: ownPort = port,
+      table = items,
+      tables = [table],
+      user,
+      ...options
+    }: ProcessOptions = {}) =>
       Effect.gen(function* () {
         const [line, { layer: logger, lines }] = [yield* Line.to(ownPort), recorder()]
         const driver = options.driver ?? (yield* pool(line.port, database, { user: user ?? "postgres" }))
-        const made = (isShared ? PgCache.layerShared : PgCache.layer)([table], { ...options, driver, release: "1" })
+        const made = (isShared ? PgCache.layerShared : PgCache.layer)(tables, { ...options, driver, release: "1" })
         const provide = yield* Effect.provide(start(made), logger)
         const inside = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(provide(effect), logger)
         const name = [table.schema ?? "public", table.table].map(pg.escapeIdentifier).join(".")
@@ -157,8 +166,9 @@ export const attach = (port: number, database: string) =>
       /** Puts statements into the function that confirms, between its read of the notes and its end. */
       inConfirmations: (statements: string) =>
         Effect.flatMap(sql.value(`pg_get_functiondef('${log}_confirm'::regproc)`), (source: string) => {
-          assert.include(source, "loss :=")
-          return sql(source.replace("loss :=", `${statements}; loss :=`))
+          const end = "\n    if tables is null then"
+          assert.include(source, end)
+          return sql(source.replace(end, `${statements};${end}`))
         })
     }
   })
@@ -182,7 +192,7 @@ export const bare = Effect.flatMap(Server, bareOn)
 /** A new database in which `items` is migrated. */
 export const world = Effect.tap(bare, migrate)
 
-/** The catalog's stamps are trusted for a second. */
+/** What no token covers, such as a trigger's function, is trusted for a second. */
 export const passSecond = Effect.sleep("1010 millis")
 
 export type Body = () => Generator<Effect.Effect<unknown, unknown, unknown>, void, never>

@@ -1,6 +1,7 @@
 /** The migration can run at each start, on a busy database and beside others, and the removal undoes it. */
 import { assert, expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
+import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { until } from "../../support/until.ts"
@@ -154,6 +155,33 @@ suite("the log's migration", (test) => {
     }
     yield* Effect.all([w.sql(PgCache.removal(items)), w.sql.bump(1), Effect.forEach(rest, (one) => one.warm(1))])
     yield* Effect.andThen(passSecond, first.check(1))
+  })
+
+  test("lets one program declare a table twice, and an ignored column then spares its readers", function* () {
+    const w = yield* world
+    const sparing = PgCache.table("items", { grp: "integer" }, { ignoredColumns: ["id"] })
+    const other = PgCache.table("items", { grp: "integer" }, { ignoredColumns: [] })
+    const tables = [items, sparing, other]
+    yield* w.sql(PgCache.migration(tables))
+    const [first, second, ...rest] = yield* Effect.forEach([sparing, sparing, items, other], (table) =>
+      w.process({ table, tables, isShared: table === sparing })
+    )
+    const [all, sums] = [
+      [first!, ...rest],
+      [first!.read(1), GhostDB.awaitIdle]
+    ]
+    yield* Effect.all([...sums, ...all.map((one) => one.warm(1)), w.sql("update items set id = 99 where grp = 1")])
+    assert.deepStrictEqual(yield* Effect.forEach([...all, second!], (one) => one.isHit(1)), [true, false, false, true])
+    yield* Effect.andThen(
+      w.sql.bump(1),
+      Effect.forEach([...all, second!], (one) => one.check(1))
+    )
+  })
+
+  test("keeps vacuums from locking the table of the long notes", function* () {
+    const { sql } = yield* world
+    const options = `select reloptions from pg_class where oid = (select reltoastrelid from pg_class where oid = '${log}'::regclass)`
+    assert.deepStrictEqual(yield* sql.value(options), ["vacuum_truncate=false"])
   })
 
   test("needs only the table's owner, and refuses one whose triggers could not use the log", function* () {

@@ -91,6 +91,8 @@ export class History {
   /** The transactions whose triggers could not write a note. */
   readonly losses: Array<Span> = []
   readonly probes: Array<Probe> = []
+  /** When a connection has soon counted as silent. */
+  readonly impatience: Array<Span> = []
   /** What a caller has noticed by itself, such as a defect. */
   readonly surprises: Array<string> = []
   readonly pace = new Pace()

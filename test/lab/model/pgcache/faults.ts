@@ -1,6 +1,7 @@
 /** Faults that a test plants in the package, to show that the judges notice them. */
 import { Effect } from "effect"
 import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
+import { Patience } from "../../../../src/pgcache/log/Patience.ts"
 import { History } from "../../../../src/pgcache/memory/History.ts"
 import { Memory } from "../../../../src/pgcache/memory/Memory.ts"
 import { Flight } from "../../../../src/pgcache/read/Flight.ts"
@@ -130,6 +131,13 @@ export const faults = {
   "callers wait for a load that is too old for them": {
     rule: "a wait in vain",
     planted: replacing(Flight.prototype, "claim", () => () => [])
+  },
+  "no connection counts as silent": {
+    rule: "a wait in vain",
+    planted: Effect.andThen(
+      replacing(Patience.prototype, "forReads", () => () => 600_000),
+      replacing(Patience.prototype, "attempts", () => (send) => send())
+    )
   },
   "no shared entry is accepted": {
     rule: "an unused shared entry",

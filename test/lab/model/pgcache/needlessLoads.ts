@@ -38,7 +38,7 @@ const judgeOf = (by: Process, history: History) => {
     Math.min(read.from, latestOf(hits.filter(({ ended }) => ended < read.from))?.from ?? 0)
 
   /** An outage lasts until the next hit, and until the reads that began before that hit have ended. */
-  const outages = by.cuts.map(({ began, ended }): Span => {
+  const outages = [...by.cuts, ...history.impatience].map(({ began, ended }): Span => {
     const hit = earliest(own.filter((read) => read.from > ended && isHit(read)).map((read) => read.ended))
     return { began, ended: own.reduce((last, read) => (read.from < hit ? Math.max(last, read.ended) : last), hit) }
   })

@@ -292,6 +292,7 @@ export const make = (
   ]
 
   return {
+    patiently,
     /** Makes a random request. */
     request: Effect.suspend(() => {
       const namespace = chance(0.15) ? "tenant" : ""

@@ -1,0 +1,39 @@
+/**
+ * Says which tags the notes of a layer's declarations expire. A table's declarations share its tags. But if they ignore
+ * different columns, one's notes would end the entries that another has spared. So each that ignores any then has a second
+ * set of tags, which its readers record, and which only its own notes expire.
+ */
+import type { Rows } from "../../tables/declare/DeclaredTable.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as TableTags from "../../tables/declare/TableTags.ts"
+
+export class Declarations {
+  readonly rules: ReadonlyArray<Rule>
+  /** By a declaration's name: the tag of its whole table, and its own tag for that, if it has one. */
+  readonly #tables = new Map<string, ReadonlyArray<string>>()
+
+  constructor(rules: ReadonlyArray<Rule>) {
+    this.rules = rules
+    for (const [table, ofTable] of Map.groupBy(rules, ({ schema, table }) => TableTags.ofTable(schema, table))) {
+      const differ = new Set(ofTable.map(({ ignoredColumns }) => JSON.stringify(ignoredColumns))).size > 1
+      for (const { ignoredColumns, name } of ofTable) {
+        const hasOwn = differ && ignoredColumns !== undefined
+        // A table's name is encoded in its tag, so none has an at sign.
+        this.#tables.set(name, hasOwn ? [table, `${table}@${encodeURIComponent(name)}`] : [table])
+      }
+    }
+  }
+
+  /** The tags of the whole table, under each of which a declaration's notes expire rows. Another program's has none. */
+  tablesOf(name: string): ReadonlyArray<string> {
+    return this.#tables.get(name) ?? []
+  }
+
+  /** Some rows, with the tags that their readers record. */
+  recorded<Given extends Pick<Rows, "declaration" | "tagsFor">>(rows: Given): Given {
+    const [shared = "", own] = this.#tables.get(rows.declaration) ?? []
+    if (own === undefined) return rows
+    const tagsFor: Rows["tagsFor"] = (columns) => rows.tagsFor(columns).map((tag) => own + tag.slice(shared.length))
+    return { ...rows, tagsFor }
+  }
+}

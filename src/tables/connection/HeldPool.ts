@@ -1,0 +1,70 @@
+/**
+ * A pool that keeps one connection for a moment, for the next query. Reserving a connection costs more than a prepared
+ * query does. It is given back soon, so that the pool can replace it, or lend it to somebody else.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Scope from "effect/Scope"
+import type { Connection, Pool } from "./Pool.ts"
+
+/** A reservation serves the queries that begin within so many milliseconds. */
+const longestHold = 10
+
+interface Reservation {
+  readonly connection: Connection
+  readonly scope: Scope.Closeable
+  /** True once it takes no further query. */
+  isOver: boolean
+}
+
+/** The pool holds nothing once the scope has closed. `run` runs an effect that belongs to no caller. */
+export const make = Effect.fnUntraced(function* (
+  pool: Pool,
+  run: (work: Effect.Effect<void>) => unknown
+): Effect.fn.Return<Pool, never, Scope.Scope> {
+  let idle: Reservation | undefined
+  let isClosed = false
+  const take = () => {
+    const taken = idle
+    idle = undefined
+    return taken
+  }
+  const release = ({ scope }: Reservation) => Scope.close(scope, Exit.void)
+
+  const reserve = Effect.suspend(() => {
+    const scope = Scope.makeUnsafe()
+    const reserved = Effect.onError(Scope.provide(pool, scope), (cause) => Scope.close(scope, Exit.failCause(cause)))
+    return Effect.map(reserved, (given) => {
+      const abandon = () => {
+        reservation.isOver = true
+        return given.abandon()
+      }
+      const reservation: Reservation = { connection: { ...given, abandon }, scope, isOver: given.mayBeHeld !== true }
+      const end = () => {
+        reservation.isOver = true
+        if (idle !== reservation) return
+        idle = undefined
+        run(release(reservation))
+      }
+      if (!reservation.isOver) setTimeout(end, longestHold)
+      return reservation
+    })
+  })
+
+  const putBack = (reservation: Reservation, exit: Exit.Exit<unknown, unknown>) => {
+    if (reservation.isOver || isClosed || idle !== undefined || Exit.isFailure(exit)) return release(reservation)
+    idle = reservation
+    return Effect.void
+  }
+
+  yield* Effect.addFinalizer(() => {
+    isClosed = true
+    const last = take()
+    return last === undefined ? Effect.void : release(last)
+  })
+  const acquire = Effect.suspend(() => {
+    const held = take()
+    return held === undefined ? reserve : Effect.succeed(held)
+  })
+  return Effect.map(Effect.acquireRelease(acquire, putBack), ({ connection }) => connection)
+})
