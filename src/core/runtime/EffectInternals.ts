@@ -160,6 +160,9 @@ export const compilerOf = (statement: object): { compile: (...parts: never) => u
   return Predicate.isFunction(compiler?.compile) ? compiler : undefined
 }
 
+/** The id that the server has given a reserved connection of `@effect/sql-pg`. Without it, no statement is prepared. */
+export const processIdOf = (reserved: object): unknown => Object(Reflect.get(reserved, "connection")).processId
+
 const importSql = () => Promise.all([import("effect/sql/SqlClient"), import("effect/reactivity/Reactivity")])
 
 let sqlModules: Awaited<ReturnType<typeof importSql>> | undefined
