@@ -21,6 +21,8 @@ export interface IndexedTags {
   /** An estimate of their memory. It counts each tag in full, since the other values that have it may leave. */
   readonly bytes: number
   isWritten(): boolean
+  /** The key of a tag that was written. */
+  written(): string | undefined
   /** Must be called once, when the value leaves memory. */
   release(): void
 }
@@ -45,6 +47,7 @@ export class TagIndex {
         checkedAt = this.#writes
         return false
       },
+      written: () => tags.find(({ isWritten }) => isWritten)?.key,
       release: () => {
         for (const tag of tags) if (--tag.users === 0 && !tag.isWritten) this.#tags.delete(tag.key)
       }

@@ -6,9 +6,12 @@
  * **claim** on the flights that may serve it. Whenever a flight ends, all callers of the key wake up, and each takes a
  * result, looks into memory again, or goes on waiting. `Habits.ts` has the times. These are the races:
  *
- * - **The leader leaves.** A leads, B claims, and A times out. If B has A's services, they are still open, and the load
- *   goes on for B. Otherwise it could fail on a closed service, or return a fallback. So it is interrupted before A's
- *   services close, and B begins another. A flight also ends when its last caller leaves.
+ * - **The leader leaves.** A leads, B claims, and A times out. If B has each service that the load has read, those are
+ *   still open, and the load goes on for B. Otherwise it could fail on a closed service, or return a fallback. So it is
+ *   interrupted, then or when it reads such a service, and B begins another. A flight also ends when its last caller leaves.
+ * - **The load reads a new service.** A leads, and B claims, since nothing has shown that the query reads the user. It
+ *   does, and so both get other slots. If those differ, B starts anew under its own.
+ * - **The load is refused**, as for a write. Each caller then runs its own, and later ones do not wait in the first place.
  * - **A write overtakes the load.** A leads, B claims, a write commits, and C's confirmation brings its note. A and B
  *   began before that, and take the result. C cannot, so it begins a second load beside the first, which D shares.
  * - **The load hangs.** A leads, and B and C claim. When the flight is overdue, B begins a second, which C claims too.
@@ -20,6 +23,7 @@
  * - **The load waits for its own caller**, as when two keys read each other. That caller begins another load at once.
  */
 import type * as Cause from "effect/Cause"
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -28,6 +32,7 @@ import * as Resolvers from "../../cache/context/Resolvers.ts"
 import type { MissReason } from "../../cache/stats/Reasons.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
+import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import type { Call } from "./Call.ts"
@@ -51,7 +56,7 @@ interface Key {
 
 /** What the others know of a caller. */
 interface Waiting {
-  readonly call: { readonly since: number; isBacked(): boolean }
+  readonly call: { readonly since: number; readonly context: Context.Context<never>; isBacked(): boolean }
   readonly surroundings: Surroundings
   readonly claims: ReadonlyMap<Flight, Tags>
   wake(): void
@@ -110,13 +115,14 @@ export class Caller<A, E, R> implements Waiting {
   readonly call: Call<A, E, R>
   readonly surroundings: Surroundings
   readonly claims = new Map<Flight, Tags>()
+  readonly #slot: string
   readonly #key: Key
   readonly #find: Find
   readonly #beganAt = RealTime.now()
   #reason: MissReason
   /** How many of the flights that it has claimed have failed. */
   #failures = 0
-  /** True if it could not take a second failure. It then waits for no further flight. */
+  /** True if it could not take a refused result or a second failure. It then waits for no further flight. */
   #hasWaitedInVain = false
   /** The key's `ends` when this caller last looked at its claims. */
   #seenEnds: number
@@ -134,6 +140,7 @@ export class Caller<A, E, R> implements Waiting {
     this.surroundings = new Surroundings(call.fiber.context)
     this.#reason = reason
     this.#find = find
+    this.#slot = call.slot
     this.#key = keysOf(context).getOrInsertComputed(call.slot, () => {
       const expected = memory.find(call.slot)?.tags.keys ?? []
       return { running: [], callers: new Set(), expected, ends: 0, isWaking: false }
@@ -146,7 +153,7 @@ export class Caller<A, E, R> implements Waiting {
   decide(): Effect.Effect<A, E, R> {
     const { call, claims } = this
     const { expected, running } = this.#key
-    if (running.length === 0 || call.isAhead || this.#hasWaitedInVain) return this.#lead()
+    if (running.length === 0 || call.isAhead || this.#hasWaitedInVain || habitsOf(call).isRefused) return this.#lead()
     const [now, frame, deadline] = [
       RealTime.now(),
       Frames.innermost.of(call.fiber),
@@ -205,10 +212,11 @@ export class Caller<A, E, R> implements Waiting {
       if (!flight.hasEnded) continue
       claims.delete(flight)
       const { outcome } = flight
-      if (outcome === undefined) continue
+      this.#hasWaitedInVain ||= flight.load?.isPrivate === true
+      if (outcome === undefined || outcome.slot !== call.slot) continue
       if ("failure" in outcome.result) {
         if (!this.mayTakeFailure()) continue
-        this.#hasWaitedInVain = !this.surroundings.equals(flight.surroundings)
+        this.#hasWaitedInVain = !this.surroundings.hasSameStores(flight.surroundings)
         if (this.#hasWaitedInVain) continue
       }
       if (flight.serves(call, tags)) return this.#take(outcome)
@@ -217,7 +225,8 @@ export class Caller<A, E, R> implements Waiting {
     if (this.#own !== undefined) return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
     return this.#find(call, (_, reason) => {
       this.#reason = reason
-      return this.decide()
+      if (call.slot === this.#slot || this.#hasWaitedInVain) return this.decide()
+      return Effect.andThen(this.leave(), share(call, reason, this.#find))
     })
   }
 
@@ -229,7 +238,7 @@ export class Caller<A, E, R> implements Waiting {
   #take({ isUnguarded, result, tags }: Outcome): Effect.Effect<A, E, R> {
     const { call } = this
     const taken = (answer: Effect.Effect<A, E>) => {
-      for (const load of call.outer) load.inherit(tags, isUnguarded)
+      for (const load of call.outer) load.inherit(tags, isUnguarded, "failure" in result ? undefined : result)
       if (this.#own === undefined) call.missed(this.#reason, "Shared")
       return answer
     }
@@ -285,7 +294,10 @@ export class Caller<A, E, R> implements Waiting {
     if (own.fiber === undefined || this.#isAsking) return false
     this.#isAsking = true
     const backs = ({ call, claims, surroundings }: Waiting) =>
-      claims.has(own) && this.surroundings.areHeldBy(surroundings) && call.isBacked()
+      claims.has(own) &&
+      this.surroundings.storesAreHeldBy(surroundings) &&
+      own.load?.spy?.differenceTo(call.context) === undefined &&
+      call.isBacked()
     const isBacked = this.#key.callers.values().some(backs)
     this.#isAsking = false
     return isBacked
@@ -303,14 +315,15 @@ export class Caller<A, E, R> implements Waiting {
   /** Ends the flights that have run only for this caller. It waits for the end of its own, before its services close. */
   leave(): Effect.Effect<void> {
     const [{ call, claims }, key, own] = [this, this.#key, this.#own]
-    key.callers.delete(this)
-    if (key.callers.size === 0) keysOf(call.cache.context).delete(call.slot)
+    if (!key.callers.delete(this)) return Effect.void
+    if (key.callers.size === 0) keysOf(call.cache.context).delete(this.#slot)
     for (const flight of claims.keys()) departed.get(flight)?.checkBacking()
     if (own === undefined || own.hasEnded) return Effect.void
     // The loads around the call may make a value of its timeout.
     if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load.tags, own.load.isUnguarded)
     this.#hasLeft = true
     departed.set(own, this)
+    own.onRead = () => EventLoop.inMicrotask(() => this.checkBacking())
     this.checkBacking()
     return this.#hasDropped && own.fiber !== undefined ? Effect.asVoid(Fiber.await(own.fiber)) : Effect.void
   }

@@ -1,8 +1,7 @@
 /**
  * What a load gets from its first caller: the services of its context, and the stores of its `AsyncLocalStorage`. Once
- * that caller has left, any of them may close, and nothing shows whether the load uses it. If it does, it may catch the
- * failure and give a fallback, which looks like any other result. Even plain data may stand for something that closes, as
- * a folder's name does, so only identity counts.
+ * that caller has left, any of them may close. A load that uses one may then catch the failure and give a fallback, which
+ * looks like any other result. `Spy.ts` shows which services it uses. Nothing shows that for stores, so all of them count.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -10,13 +9,15 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Callers from "../../tables/observe/Callers.ts"
 
 /** Effect's own bookkeeping, which a caller has anew for each attempt or layer. */
 const harmless: ReadonlySet<unknown> = new Set([Fibers.attemptKey, Layer.CurrentMemoMap.key])
 
 export class Surroundings {
   readonly #context: Context.Context<never>
-  readonly #stores = AsyncContext.stores()
+  readonly #listStores = AsyncContext.stores()
+  #listed: ReadonlyMap<unknown, unknown> | undefined
   #held: ReadonlyMap<unknown, unknown> | undefined
 
   /** It must be made in the caller's fiber. */
@@ -24,20 +25,23 @@ export class Surroundings {
     this.#context = context
   }
 
+  get #stores(): ReadonlyMap<unknown, unknown> {
+    this.#listed ??= new Map([...this.#listStores()].filter(([storage]) => !Callers.isOwn(storage)))
+    return this.#listed
+  }
+
   get #all(): ReadonlyMap<unknown, unknown> {
-    this.#held ??= new Map(
-      [...Fibers.callerServices(this.#context), ...this.#stores()].filter(([key]) => !harmless.has(key))
-    )
+    this.#held ??= new Map([...Fibers.callerServices(this.#context), ...this.#stores].filter(([key]) => !harmless.has(key)))
     return this.#held
   }
 
-  /** Whether another caller has all these too. They are then open for as long as that one waits. */
-  areHeldBy(other: Surroundings): boolean {
-    return this.#all.entries().every(([key, value]) => other.#has(key, value))
+  /** Whether another caller has all these stores too. They are then open for as long as that one waits. */
+  storesAreHeldBy(other: Surroundings): boolean {
+    return this.#stores.entries().every(([storage, store]) => Object.is(other.#stores.get(storage), store))
   }
 
-  equals(other: Surroundings): boolean {
-    return this.#all.size === other.#all.size && this.areHeldBy(other)
+  hasSameStores(other: Surroundings): boolean {
+    return this.storesAreHeldBy(other) && other.storesAreHeldBy(this)
   }
 
   /** Whether these lack something that all of the others have. */

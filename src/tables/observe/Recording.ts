@@ -54,6 +54,8 @@ export class Recording {
   /** How many of its statements have no answer yet. */
   unanswered = 0
   hasUnseenWait = false
+  /** Whether such a wait was for a promise or a callback, as that for a pool without a hook is. */
+  hasUnseenPromise = false
   readsClock = false
   /** True if it has run in a transaction of an outer load, whose settings are not those of its other callers. */
   isInOuterTransaction = false
@@ -70,8 +72,7 @@ export class Recording {
   add(sent: Sent, transaction: Transaction | undefined): void {
     this.statements.push(sent)
     if (transaction === undefined) return
-    if (this.#isInside(transaction.owners)) this.isInOuterTransaction = true
-    else if (!transaction.owners.includes(this)) this.refuse("transaction")
+    if (!this.#isUnder(transaction.owners)) this.refuse("transaction")
     if (transaction.doubt !== undefined) this.refuse("session", transaction.doubt)
   }
 
@@ -80,8 +81,9 @@ export class Recording {
     if (hasFailed) this.refuse("failed_statement")
   }
 
-  onUnseen(): void {
+  onUnseen(isPromise = false): void {
     this.hasUnseenWait ||= this.isOpen
+    this.hasUnseenPromise ||= this.isOpen && isPromise
   }
 
   close(): void {
@@ -89,8 +91,12 @@ export class Recording {
     this.isOpen = false
   }
 
-  #isInside(others: ReadonlyArray<Recording>): boolean {
-    return this.outer.some((outer) => others.includes(outer) || outer.#isInside(others))
+  /** Whether it is one of a transaction's owners, or inside one. It marks the loads in between. */
+  #isUnder(owners: ReadonlyArray<Recording>): boolean {
+    if (owners.includes(this)) return true
+    const isInside = this.outer.some((outer) => outer.#isUnder(owners))
+    this.isInOuterTransaction ||= isInside
+    return isInside
   }
 }
 

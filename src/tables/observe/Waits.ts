@@ -64,7 +64,7 @@ export class Waits {
     if (--this.#ticksLeft > 0 && this.#promises > 0) return EventLoop.afterMicrotasks(this.#tick)
     this.#ticksLeft = 0
     this.isActive = false
-    if (this.#promises > 0 && this.#pending === 0) this.recording.onUnseen()
+    if (this.#promises > 0 && this.#pending === 0) this.recording.onUnseen(true)
   }
 }
 
@@ -119,7 +119,7 @@ const supervisor: Supervisor.Supervisor = {
     runner.events = waits.events
     if (!awaitsPromise) return
     waits.onPromise(-1)
-    if (events === waits.events || !waits.isActive) waits.recording.onUnseen()
+    if (events === waits.events || !waits.isActive) waits.recording.onUnseen(true)
   }
 }
 
@@ -132,8 +132,8 @@ export const supervised = <R>(context: Context.Context<R>): Context.Context<R> =
 }
 
 /** The recording of the load whose fiber this is, unless the fiber only does something excused. */
-export const recordingOf = (fiber: AnyFiber): Recording | undefined => {
-  const runner = runners.get(fiber)
+export const recordingOf = (fiber: AnyFiber | undefined): Recording | undefined => {
+  const runner = fiber && runners.get(fiber)
   return runner?.excuses === 0 ? runner.waits.recording : undefined
 }
 

@@ -1,0 +1,76 @@
+/** Copies the arguments and results that no schema describes, so that nobody can change what another gets. */
+import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
+import * as Copies from "../../cache/codec/Copies.ts"
+import { maxDepth } from "../../core/model/JsonLosses.ts"
+import * as Kinds from "./Kinds.ts"
+
+type Copy = (part: unknown) => unknown
+
+const isObject = (value: unknown): value is object => typeof value === "object" && value !== null
+
+/** The rows of postgres.js are an array with these further members. */
+const ofResult = ["count", "state", "command", "columns", "statement"]
+
+const ofList = (list: ReadonlyArray<unknown>, copy: Copy): object | undefined => {
+  if (list.constructor === Array) return list.map((item) => copy(item))
+  if (!ofResult.every((name) => name in list)) return undefined
+  const made: Array<unknown> = Reflect.construct(list.constructor, [])
+  for (const item of list) made.push(copy(item))
+  for (const name of ofResult) Reflect.set(made, name, Reflect.get(list, name))
+  return made
+}
+
+/** An object of the same kind, with `copy` applied to its members. It is undefined if the object may hide some state. */
+const withParts = (whole: object, copy: Copy): object | undefined => {
+  if (Array.isArray(whole)) return ofList(whole, copy)
+  if (Kinds.isPlain(whole) || Kinds.isOfDataClass(whole)) {
+    const made: Record<string, unknown> = { ...whole }
+    for (const name in made) made[name] = copy(made[name])
+    const prototype = Object.getPrototypeOf(whole)
+    return prototype === Object.prototype ? made : Object.setPrototypeOf(made, prototype)
+  }
+  if (whole.constructor === URL) return new URL(String(whole))
+  if (Result.isResult(whole)) return Result.mapBoth(whole, { onFailure: copy, onSuccess: copy })
+  const isImmutable = whole === Option.none() || Redacted.isRedacted(whole) || Kinds.textOfImmutable(whole) !== undefined
+  return isImmutable ? whole : Copies.withParts(whole, copy)
+}
+
+/** A caller's own form of what {@link ofLoaded} has given. */
+export const handOut: Copy = (value) => (isObject(value) ? withParts(value, handOut) : value)
+
+/** Whether a copy would lack some members. */
+const hidesMembers = (value: object): boolean =>
+  Kinds.isProxy(value) ||
+  (Array.isArray(value)
+    ? value.constructor === Array && value.length < 1000 && Object.keys(value).length > value.length
+    : Kinds.isPlain(value) && Reflect.ownKeys(value).length > Object.keys(value).length)
+
+/** A copy of a load's result, or else the words for the part that cannot be copied. */
+export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
+  let [unfit, depth] = [undefined as string | undefined, 0]
+  const copy: Copy = (value) => {
+    // An excerpt would keep its whole string alive.
+    if (typeof value === "string") return value.length < 13 ? value : ` ${value}`.slice(1)
+    if (typeof value === "function") unfit ??= "a function"
+    if (!isObject(value) || unfit !== undefined) return value
+    if (++depth > maxDepth) unfit = "a cycle"
+    const made = hidesMembers(value) ? undefined : withParts(value, copy)
+    depth--
+    if (made === undefined) unfit ??= `an instance of ${value.constructor?.name || "a class"}`
+    return made
+  }
+  const made = Result.try({ try: () => copy(whole), catch: () => "a getter that throws" })
+  return unfit === undefined ? made : Result.fail(unfit)
+}
+
+/** A copy of the data in an argument. What is frozen, has methods or is an instance stays itself, and so do cycles. */
+export const ofArgument = (value: unknown, ancestors: ReadonlyArray<object> = []): unknown => {
+  if (!isObject(value) || ancestors.includes(value) || ancestors.length > maxDepth || hidesMembers(value)) return value
+  const members = Object.values(Kinds.isPlain(value) ? value : {})
+  if (members.some((member) => typeof member === "function")) return value
+  if (Object.isFrozen(value) && members.length > 0 && !members.some(isObject)) return value
+  const inner = [...ancestors, value]
+  return withParts(value, (part) => ofArgument(part, inner)) ?? value
+}

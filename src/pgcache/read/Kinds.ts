@@ -1,0 +1,38 @@
+/** Tells the objects that are nothing but their members from those that may hide some state. */
+import * as BigDecimal from "effect/BigDecimal"
+import * as Data from "effect/Data"
+import * as DateTime from "effect/DateTime"
+import * as Duration from "effect/Duration"
+import * as Schema from "effect/Schema"
+import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
+
+/** A proxy may answer for members that it does not list. Only Node.js and its like can tell one. */
+export const isProxy: (value: object) => boolean = Object(NodeInternals.builtin("node:util")).types?.isProxy ?? (() => false)
+
+export const isPlain = (value: object): boolean => {
+  const prototype = Object.getPrototypeOf(value)
+  return prototype === Object.prototype || prototype === null
+}
+
+const hasPrivateMembers = (constructor: unknown): boolean =>
+  typeof constructor === "function" &&
+  (/\.#\w/.test(Function.prototype.toString.call(constructor)) || hasPrivateMembers(Object.getPrototypeOf(constructor)))
+
+const dataClasses = new WeakMap<object, boolean>()
+
+/** Whether it is of a `Schema.Class` or a `Data.Class` without private members. */
+export const isOfDataClass = (value: object): boolean =>
+  dataClasses.getOrInsertComputed(
+    Object.getPrototypeOf(value),
+    ({ constructor }) =>
+      (value instanceof Data.Class || Schema.isSchema(constructor)) && !(value instanceof Error) && !hasPrivateMembers(constructor)
+  )
+
+/** The text of a value that cannot change, such as a `DateTime`. It is undefined for any other object. */
+export const textOfImmutable = (value: object): string | undefined => {
+  if (DateTime.isDateTime(value)) return String(value)
+  if (Duration.isDuration(value)) return `Duration(${Duration.toNanos(value)} ${Duration.toMillis(value)})`
+  if (BigDecimal.isBigDecimal(value)) return `BigDecimal(${value.value} ${value.scale})`
+  const tag = String(Reflect.get(value, Symbol.toStringTag))
+  return tag.startsWith("Temporal.") ? `${tag}(${value})` : undefined
+}

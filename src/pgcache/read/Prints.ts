@@ -1,0 +1,99 @@
+/**
+ * Texts for the arguments and services that no schema describes. Values that a function can tell apart get different
+ * texts: data counts by its whole content and order, and anything else by its identity.
+ */
+import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
+import * as Sha256 from "../../core/model/Sha256.ts"
+import * as Kinds from "./Kinds.ts"
+
+/** Gives the text of a function, a symbol or an instance. */
+export type Identify = (value: WeakKey) => string
+
+/** Deeper data counts by its identity. */
+const maxDepth = 100
+
+const ofMembers = (value: object, print: (part: unknown) => string): string => {
+  let text = "{"
+  for (const key of Reflect.ownKeys(value)) text += `${print(key)}:${print(Reflect.get(value, key))},`
+  return `${text}}`
+}
+
+const ofData = (value: object, print: (part: unknown) => string): string | undefined => {
+  if (Kinds.isProxy(value)) return undefined
+  if (Kinds.isPlain(value)) return ofMembers(value, print)
+  if (Array.isArray(value)) return `[${Array.from(value, (item) => print(item))}]`
+  const { constructor } = value
+  if (constructor === Date || constructor === RegExp || constructor === URL || constructor === URLSearchParams)
+    return `${constructor.name}(${print(value instanceof Date ? value.getTime() : String(value))})`
+  if (constructor === Map || constructor === Set) return constructor.name + print([...Object(value)])
+  if (value instanceof Uint8Array) return `${constructor.name}(${value.toBase64()})`
+  if (Option.isOption(value)) return Option.isSome(value) ? `Some(${print(value.value)})` : "None"
+  if (Redacted.isRedacted(value)) return `Redacted(${Sha256.hex(print(Redacted.value(value)))})`
+  return Kinds.isOfDataClass(value) ? print(constructor) + ofMembers(value, print) : Kinds.textOfImmutable(value)
+}
+
+const ofPrimitive = (value: unknown): string => {
+  if (typeof value === "string") return JSON.stringify(value)
+  if (typeof value === "symbol") return `Symbol(${JSON.stringify(Symbol.keyFor(value))})`
+  return typeof value === "bigint" ? `${value}n` : Object.is(value, -0) ? "-0" : String(value)
+}
+
+const hasIdentity = (value: unknown): value is WeakKey =>
+  typeof value === "object"
+    ? value !== null
+    : typeof value === "function" || (typeof value === "symbol" && Symbol.keyFor(value) === undefined)
+
+export const of = (whole: unknown, identify: Identify): string => {
+  if (!hasIdentity(whole)) return ofPrimitive(whole)
+  const ancestors: Array<WeakKey> = []
+  const print = (value: unknown): string => {
+    if (!hasIdentity(value)) return ofPrimitive(value)
+    if (ancestors.includes(value)) return `^${ancestors.indexOf(value)}`
+    if (typeof value !== "object" || ancestors.length === maxDepth) return identify(value)
+    ancestors.push(value)
+    try {
+      return ofData(value, print) ?? identify(value)
+    } catch {
+      // A getter has thrown.
+      return identify(value)
+    } finally {
+      ancestors.pop()
+    }
+  }
+  return print(whole)
+}
+
+const numbers = new WeakMap<WeakKey, string>()
+let count = 0
+
+/** No other text has this character outside a string. */
+const identityMark = "\u0001"
+
+const byNumber = (value: WeakKey): string => numbers.getOrInsertComputed(value, () => `${identityMark}${++count}`)
+
+/** Whether a text stands for anything but data. JSON escapes the mark in strings. */
+export const isOfIdentity = (text: string): boolean => text.includes(identityMark)
+
+/** The texts of the services that have no data, which are the same on each hit. */
+const fixed = new WeakMap<WeakKey, string>()
+
+const hasOnlyMethods = (value: object): boolean =>
+  Reflect.ownKeys(value).length > 0 &&
+  Reflect.ownKeys(value).every((key) => typeof Object.getOwnPropertyDescriptor(value, key)?.value === "function")
+
+export const ofService = (value: unknown): string => {
+  if (!hasIdentity(value)) return ofPrimitive(value)
+  const known = fixed.get(value)
+  if (known !== undefined) return known
+  const text = of(value, byNumber)
+  if (text.startsWith(identityMark) ? text === numbers.get(value) : hasOnlyMethods(Object(value))) fixed.set(value, text)
+  return text
+}
+
+/** A caller may change an instance between two calls, so its public members count too. */
+export const ofArgument = (whole: unknown): string =>
+  of(whole, (value) => {
+    const members = typeof value === "object" ? Object.entries(value).filter(([name]) => !name.startsWith("_")) : []
+    return byNumber(value) + of(members, byNumber)
+  })

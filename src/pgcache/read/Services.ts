@@ -1,0 +1,67 @@
+/**
+ * The services that are part of a query's keys: all that any of its loads has read from its caller's context. The first
+ * value of each is the **usual** one, and adds nothing to a key. So a service that all callers have in common, such as
+ * an SQL client, costs a hit one look-up, and learning of a service leaves the earlier entries valid.
+ */
+import * as Context from "effect/Context"
+import * as Statement from "effect/sql/Statement"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as EffectSql from "../../tables/observe/EffectSql.ts"
+import * as Prints from "./Prints.ts"
+
+/** Stands for the whole context, if a load may have read any service unseen. */
+export const all = "*"
+
+/** The keys by which Effect and this package log, trace, schedule and keep time. No result depends on them. */
+const plumbing = new RegExp(
+  `^(?:effect-ghostdb/|~@?effect/|effect/(?:${[
+    "(?:Scheduler|Tracer|References|Logger|Metric|ErrorReporter|reactivity/Reactivity)(?:/.*)?",
+    "Supervisor|Scope|Clock|Random|Console|Layer/CurrentMemoMap|Schedule/CurrentMetadata",
+    "sql/(?:CurrentTransactionService|SpanPropagationEnabled|Statement/SpanNameGenerator|SqlClient/(?:Begin)?Transaction.*)"
+  ].join("|")})$)`
+)
+
+export const isPlumbing = (name: string): boolean => plumbing.test(name)
+
+/** A look-up uses nothing of a key but its name. */
+export const keyOf = (key: string) => ({ key }) as Context.Key<never, unknown>
+
+export const valueOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): unknown => {
+  const value = Context.getOrUndefined(context, key)
+  return value !== undefined && key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
+}
+
+/** The text of a caller's service. A load around that caller reads the service by this. */
+export const printOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
+  const value = valueOf(context, key)
+  if (key.key !== all) return Prints.ofService(value)
+  const names = [...Fibers.mapOf(context).keys()].filter((name) => !isPlumbing(name)).sort()
+  return names.map((name) => `${JSON.stringify(name)}=${printOf(context, keyOf(name))}`).join()
+}
+
+/** With more, as if a program makes a key for each request, the whole context counts. */
+const most = 100
+
+export class Services {
+  readonly known: Array<{ readonly key: Context.Key<never, unknown>; readonly usual: string }> = []
+
+  /** Adds the services that a load with this context has read. */
+  learn(names: Iterable<string>, context: Context.Context<never>): void {
+    for (const given of names) {
+      const isKnown = (name: string) => this.known.some(({ key }) => key.key === name)
+      const name = this.known.length < most || isKnown(given) ? given : all
+      if (!isKnown(name)) this.known.push({ key: keyOf(name), usual: printOf(context, keyOf(name)) })
+    }
+  }
+
+  /** What the keys of a caller begin with in memory. No other part of a key can pass for it. */
+  prefixOf(context: Context.Context<never>): string {
+    let text = ""
+    for (let at = 0; at < this.known.length; at++) {
+      const one = this.known[at]
+      const print = one && printOf(context, one.key)
+      if (print !== one?.usual) text += `${at}=${print};`
+    }
+    return text === "" ? text : `%@${text.length}:${text}`
+  }
+}

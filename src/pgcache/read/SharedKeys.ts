@@ -1,0 +1,90 @@
+/**
+ * What stands for a caller's services on the servers of `layerShared`, where an identity means nothing. Data counts by its
+ * content, and a database's client by its role and its database. Any other service must be the layer's own, or have been
+ * built together with it, since one that a request provides could be any user's. Otherwise the result stays in the process.
+ */
+import * as Context from "effect/Context"
+import * as Layer from "effect/Layer"
+import * as Predicate from "effect/Predicate"
+import * as Redacted from "effect/Redacted"
+import * as Schema from "effect/Schema"
+import * as Sha256 from "../../core/model/Sha256.ts"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
+import * as Kinds from "./Kinds.ts"
+import * as Prints from "./Prints.ts"
+import * as Services from "./Services.ts"
+
+/** Hashes, since services hold personal data. */
+export interface SharedKey {
+  /** What the key ends with. It covers only data, so that a process finds an entry before it knows of a client. */
+  readonly suffix: string
+  /** What the entry must have. */
+  readonly digest: string
+}
+
+const has = (value: unknown, ...names: ReadonlyArray<string>) => names.every((name) => Predicate.hasProperty(value, name))
+
+/** The options of an SQL client or a driver, also under Drizzle. */
+const optionsOf = (value: unknown): Readonly<Record<string, unknown>> | undefined => {
+  const client = Object(Object(value).$client ?? value)
+  if (has(client, "withTransaction", "reserve", "unsafe")) return { ...client.config }
+  if (has(client, "query", "connect", "totalCount") || has(client, "unsafe", "begin")) return client.options
+  return has(client, "query", "connect") ? client.connectionParameters : undefined
+}
+
+const deciding = ["host", "user", "username", "database", "options", "startupOptions", "startupParameters", "connection"]
+
+const ofClient = (value: unknown): string | undefined => {
+  const options = optionsOf(value)
+  if (options === undefined) return undefined
+  const url = URL.parse(String(Redacted.isRedacted(options.url) ? Redacted.value(options.url) : options.connectionString))
+  const parts = [url?.hostname, url?.username, url?.pathname, url?.search, ...deciding.map((name) => options[name])]
+  return JSON.stringify(parts, (name, part) => (name === "application_name" ? undefined : part))
+}
+
+const isDataClass = (value: WeakKey): value is () => void =>
+  typeof value === "function" && (Schema.isSchema(value) || Kinds.isOfDataClass(Object.create(value.prototype ?? {})))
+
+export class SharedKeys {
+  /** The context in which the layer was built. */
+  readonly #own: Context.Context<never>
+  /** The services that are known to be the same for all callers. */
+  readonly #common = new WeakSet<object>()
+
+  constructor(own: Context.Context<never>) {
+    this.#own = own
+  }
+
+  /** The key for these services of a caller, or else the name of one that no other process could compare. */
+  of(names: ReadonlyArray<string>, context: Context.Context<never>): SharedKey | string {
+    const [data, all]: [Array<string>, Array<string>] = [[], []]
+    for (const name of [...names].sort()) {
+      if (name === Services.all) return name
+      const value = Services.valueOf(context, Services.keyOf(name))
+      if (value === undefined) continue
+      let [hasClient, isOpaque] = [false, false]
+      const identify: Prints.Identify = (part) => {
+        if (isDataClass(part)) return part.name
+        const client = ofClient(part)
+        hasClient ||= client !== undefined
+        isOpaque ||= client === undefined
+        // Two processes may have built one service for two tenants.
+        return client ?? Prints.of(part === value ? Object.entries(part) : [], () => "")
+      }
+      const text = JSON.stringify([name, Prints.of(value, identify)])
+      if (isOpaque && !this.#isCommon(name, Object(value))) return name
+      all.push(text)
+      if (!isOpaque && !hasClient) data.push(text)
+    }
+    return { suffix: data.length === 0 ? "" : `@${Sha256.hex(data.join())}`, digest: Sha256.hex(all.join()) }
+  }
+
+  #isCommon(name: string, value: object): boolean {
+    if (this.#common.has(value)) return true
+    const valueIn = (context: Context.Context<never>) => Context.getOrUndefined(context, Services.keyOf(name))
+    const built = new Set(EffectInternals.builtBy(Context.getOrUndefined(this.#own, Layer.CurrentMemoMap)).map(valueIn))
+    built.delete(undefined)
+    if (valueIn(this.#own) === value || (built.size === 1 && built.has(value))) this.#common.add(value)
+    return this.#common.has(value)
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * The application's clients and pools from which a layer has results. All entries go when a connection of one changes
+ * its state, or when one no longer leads to the layer's server, as after a switchover that the layer has missed.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as ReadGroups from "../../core/backend/ReadGroups.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import { type Source, type Watcher, watchers } from "../../tables/observe/Source.ts"
+import type { Log } from "../log/Log.ts"
+import type { Memory } from "../memory/Memory.ts"
+
+/** How often the sources are checked while the layer is read, in milliseconds. Tests change this. */
+export const limits = { interval: 1000 }
+
+interface Use {
+  readonly source: WeakRef<Source>
+  readsSettings: boolean
+  isAsking: boolean
+}
+
+export class Sources implements Watcher {
+  /** How often the entries were dropped for a source. */
+  drops = 0
+  readonly #log: Log
+  readonly #memory: Memory
+  /** A program may make a pool for each tenant, and give it up. */
+  #bySource = new WeakMap<Source, Use>()
+  readonly #uses = new Set<Use>()
+  #confirmations = 0
+
+  constructor(log: Log, memory: Memory) {
+    this.#log = log
+    this.#memory = memory
+  }
+
+  readonly callsSetter = (text: string): boolean => this.#log.deriver.callsSetter(text)
+
+  readonly onChange = (source: Source, isCustom: boolean): void => {
+    const use = this.#bySource.get(source)
+    if (use !== undefined && (use.readsSettings || !isCustom)) this.#dropAll()
+  }
+
+  /** Says that a result of this source is about to be stored. */
+  use(source: Source, readsSettings: boolean): void {
+    const use = this.#bySource.getOrInsertComputed(source, () => ({ source: new WeakRef(source), readsSettings, isAsking: false }))
+    use.readsSettings ||= readsSettings
+    this.#uses.add(use)
+  }
+
+  /** Asks each source for its server, unless nobody has read since the last time. No read waits for that. */
+  check(): void {
+    const { confirmations, deriver } = this.#log
+    if (confirmations.count === this.#confirmations) return
+    this.#confirmations = confirmations.count
+    for (const use of this.#uses) {
+      const source = use.source.deref()
+      if (source === undefined) this.#uses.delete(use)
+      if (source === undefined || use.isAsking) continue
+      use.isAsking = true
+      Effect.runFork(deriver.isOnServer(source)).addObserver((exit) => {
+        use.isAsking = false
+        if (exit._tag === "Success" && exit.value === false && this.#uses.has(use)) this.#dropAll()
+      })
+    }
+  }
+
+  #dropAll(): void {
+    const { position } = this.#log.follower
+    this.drops++
+    this.#bySource = new WeakMap()
+    this.#uses.clear()
+    // With a new ticket, no running load is stored either.
+    if (position !== undefined) this.#memory.dropAll({ ...position, ticket: ReadGroups.tick() })
+  }
+}
+
+export const make = (log: Log, memory: Memory): Effect.Effect<Sources, never, Scope.Scope> => {
+  const sources = new Sources(log, memory)
+  const start = Effect.sync(() => {
+    const timer = AsyncContext.outside(() => setInterval(() => sources.check(), limits.interval))
+    // Some runtimes give a number.
+    timer.unref?.()
+    watchers.add(sources)
+    return timer
+  })
+  const stop = (timer: ReturnType<typeof setInterval>) =>
+    Effect.sync(() => {
+      clearInterval(timer)
+      watchers.delete(sources)
+    })
+  return Effect.as(Effect.acquireRelease(start, stop), sources)
+}

@@ -1,0 +1,215 @@
+/**
+ * Notes which services a load reads from its caller's context. Effect has no hook for that, but a context keeps its
+ * services in a `Map`, and a load gets one that asks the caller's context, and tells of each question.
+ *
+ * `Effect.provide` and the like copy that map, and the copy tells nothing. So from the first copy on, each context that a
+ * fiber of the load takes on gets such a map too. If a copy does not go to a fiber at once, anything may be read from
+ * it, and the whole context counts as read.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Logger from "effect/Logger"
+import * as Option from "effect/Option"
+import * as Random from "effect/Random"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import * as Probes from "../../core/runtime/Probes.ts"
+import * as Observe from "../../tables/observe/Observe.ts"
+import { Recording } from "../../tables/observe/Recording.ts"
+import * as Waits from "../../tables/observe/Waits.ts"
+import * as Services from "./Services.ts"
+
+type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+/** Above 0 while code runs whose reads have no part in a result. */
+let muted = 0
+
+const quietly = <A>(f: () => A): A => {
+  muted++
+  try {
+    return f()
+  } finally {
+    muted--
+  }
+}
+
+type Loggers = ReadonlySet<Logger.Logger<unknown, unknown>>
+
+const quietLoggers = new WeakMap<Loggers, Loggers>()
+
+/** A logger may read a request's id from the fiber. */
+const quiet = (loggers: Loggers): Loggers =>
+  quietLoggers.getOrInsertComputed(loggers, () => {
+    const made: Loggers = new Set(Array.from(loggers, (logger) => Logger.make((options) => quietly(() => logger.log(options)))))
+    quietLoggers.set(made, made)
+    return made
+  })
+
+/** The keys of the names that loads have asked for. Plumbing has none. */
+const keys = new Lru<string, Context.Key<never, unknown> | null>(10_000)
+
+const keyUnlessPlumbing = (name: string) => {
+  const known = keys.get(name)
+  if (known !== undefined) return known
+  const key = Services.isPlumbing(name) ? null : Services.keyOf(name)
+  keys.set(name, key)
+  return key
+}
+
+/** Stands in for the services of a context. Its size keeps Effect from copying it for speed. */
+class Window extends Map<string, unknown> {
+  readonly #spy: Spy
+  readonly #context: Context.Context<never>
+
+  constructor(spy: Spy, context: Context.Context<never>) {
+    super()
+    this.#spy = spy
+    this.#context = context
+  }
+
+  override get size(): number {
+    return Infinity
+  }
+
+  override has(name: string): boolean {
+    return quietly(() => Option.isSome(Context.getOption(this.#context, Services.keyOf(name))))
+  }
+
+  override get(name: string): unknown {
+    if (name === Fibers.Lister.key) return this.#spy.list
+    const value = Context.getOrUndefined(this.#context, Services.keyOf(name))
+    if (muted === 0) this.#spy.onGet(name, value, this.#context)
+    // That is the type of this reference.
+    return value !== undefined && name === Logger.CurrentLoggers.key ? quiet(value as Loggers) : value
+  }
+
+  #copied(): ReadonlyMap<string, unknown> {
+    if (muted === 0) this.#spy.onCopy()
+    return Fibers.mapOf(this.#context)
+  }
+
+  override keys() {
+    return this.#copied().keys()
+  }
+
+  override values() {
+    return this.#copied().values()
+  }
+
+  override entries() {
+    return this.#copied().entries()
+  }
+
+  override [Symbol.iterator]() {
+    return this.entries()
+  }
+
+  override forEach(f: (value: unknown, name: string, map: Map<string, unknown>) => void): void {
+    this.#copied().forEach((value, name) => f(value, name, this))
+  }
+}
+
+export class Spy {
+  /** The services that the load has read, each with its text at that time. */
+  readonly read = new Map<string, string>()
+  readsRandom = false
+  /** Is told of each further service. */
+  onRead: (() => void) | undefined
+  readonly #caller: Context.Context<never>
+  readonly #waits: Waits.Waits
+  /** The step in which the services were last copied, until a fiber has taken that copy on. */
+  #copy: { readonly fiber: AnyFiber | undefined; readonly step: number | undefined } | undefined
+
+  constructor(caller: Context.Context<never>, waits: Waits.Waits) {
+    this.#caller = caller
+    this.#waits = waits
+  }
+
+  /** `Context.omit` copies a context without leaving the copy in it, where later ones would be made from it unseen. */
+  readonly list = (context: Context.Context<never>): ReadonlyMap<string, unknown> =>
+    quietly(() => Context.omit()(context).mapUnsafe)
+
+  /** The same services, whose reads are noted. */
+  around<R>(context: Context.Context<R>): Context.Context<R> {
+    return Context.makeUnsafe(new Window(this, context), { maxDepth: 1000 })
+  }
+
+  /** `from` is the caller's context, or a copy in which the load may have replaced that service. */
+  onGet(name: string, value: unknown, from: Context.Context<never>): void {
+    const { recording } = this.#waits
+    if (!recording.isOpen) return
+    const key = keyUnlessPlumbing(name)
+    if (name === Random.Random.key) this.readsRandom ||= Waits.recordingOf(Fiber.getCurrent()) === recording
+    if (key === null || this.read.has(name)) return
+    const callers = from === this.#caller ? value : quietly(() => Context.getOrUndefined(this.#caller, key))
+    if (callers === undefined || Object.is(callers, value)) this.#note(key)
+  }
+
+  onCopy(): void {
+    if (!this.#waits.recording.isOpen) return
+    if (this.#copy !== undefined && !this.#isCopying()) this.readAll()
+    const fiber = Fiber.getCurrent()
+    this.#copy = { fiber, step: fiber?.currentOpCount }
+    if (this.#waits.onFiber !== undefined) return
+    for (const one of this.#waits.fibers) this.#follow(one)
+    this.#waits.onFiber = (one) => {
+      this.#follow(one)
+      one.setContext(one.context)
+    }
+  }
+
+  readAll(): void {
+    if (!this.read.has(Services.all)) this.#note(Services.keyOf(Services.all))
+  }
+
+  /** Says that the load has ended, and gives the name of a service whose data has changed since it was read. */
+  end(): string | undefined {
+    if (this.#copy !== undefined) this.readAll()
+    this.onRead = undefined
+    return this.differenceTo(this.#caller)
+  }
+
+  /** The name of a service that the load has read, and that is another in this context. */
+  differenceTo(context: Context.Context<never>): string | undefined {
+    for (const [name, print] of this.read) if (Services.printOf(context, Services.keyOf(name)) !== print) return name
+    return undefined
+  }
+
+  #note(key: Context.Key<never, unknown>): void {
+    this.read.set(key.key, Services.printOf(this.#caller, key))
+    this.onRead?.()
+  }
+
+  #isCopying(): boolean {
+    const fiber = Fiber.getCurrent()
+    return fiber !== undefined && this.#copy?.fiber === fiber && this.#copy.step === fiber.currentOpCount
+  }
+
+  #follow(fiber: AnyFiber): void {
+    const { setContext } = fiber
+    fiber.setContext = (context) => {
+      const isSeen = !this.#waits.recording.isOpen || Context.getOrUndefined(context, Fibers.Lister) === this.list
+      if (!isSeen && this.#isCopying()) this.#copy = undefined
+      setContext.call(fiber, isSeen ? context : Observe.instrumented(this.around(context)))
+    }
+  }
+}
+
+/** Whether this version of Effect asks a context's map for each service, also after many reads and in a fork. */
+export const works: () => boolean = Probes.once(() => {
+  const [often, once, never, added] = ["a", "b", "c", "d"].map((name) => Context.Service<never, number>(name))
+  if (!often || !once || !never || !added) return false
+  const caller = Context.make(often, 1).pipe(Context.add(once, 2), Context.add(never, 3))
+  const spy = new Spy(caller, Waits.watch(new Recording([])))
+  const forked = Effect.flatMap(Effect.forkChild(once, { startImmediately: true }), Fiber.join)
+  const reads = Effect.provideService(Effect.andThen(Effect.replicateEffect(often, 50), forked), added, 4)
+  const exit = Effect.runForkWith(spy.around(caller))(reads).pollUnsafe()
+  return exit?._tag === "Success" && exit.value === 2 && [...spy.read.keys()].join() === "a,b"
+})
+
+export const missing: Probes.Missing = {
+  owner: "Effect",
+  member: "the map in which a context looks each service up",
+  consequence: "all services of a caller are part of the keys of PgCache, which costs hits"
+}

@@ -1,0 +1,100 @@
+/** What a layer has counted for each name of a query, so that a user can see why it does not hit. No hit passes here. */
+import type * as Effect from "effect/Effect"
+import type { NotStoredReason } from "../../cache/stats/Reasons.ts"
+import * as StoreStats from "../../cache/stats/StoreStats.ts"
+import { tableOf } from "../../cache/tags/TableTagPrefix.ts"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { warnOnce } from "../../core/backend/WarningLog.ts"
+import { shown } from "../../core/model/shown.ts"
+import type * as Refusal from "../../tables/Refusal.ts"
+
+/**
+ * The numbers of one query.
+ *
+ * @stability unstable
+ * @category models
+ * @since 0.13.0
+ */
+export interface QueryStats {
+  /** Its name. Beyond 500 names, the rest count as `"other"`. */
+  readonly query: string
+  readonly hits: number
+  readonly loads: number
+  /** The loads whose results were not stored, by their reasons. */
+  readonly notStored: { readonly [Reason in NotStoredReason | Refusal.Reason]?: number }
+  /** The tables on which a result has depended as a whole, so that any write to them has ended it. */
+  readonly wholeTables: ReadonlyArray<string>
+  /** The table whose writes have caused the most loads, if any has. */
+  readonly endedBy: string | undefined
+}
+
+/** A tag spells a table as `schema:table`, with both parts escaped. */
+const nameOf = (table: string) => table.split(":").map(decodeURIComponent).join(".")
+
+/** A first load may wait for a library to start, and so these causes are reported only from the second time on. */
+const mayPass: ReadonlyArray<Refusal.Reason> = ["unseen", "unplanned", "mutated"]
+
+/** These are normal, or are reported for another query. */
+const silent: ReadonlyArray<Refusal.Reason> = ["no_statement", "inner", "changed"]
+
+export class Tally {
+  readonly #recorder: StoreStats.Recorder
+  readonly #notStored: { [Reason in NotStoredReason | Refusal.Reason]?: number } = {}
+  readonly #whole = new Set<string>()
+  readonly #ends = new Map<string, number>()
+  readonly #warned = new Set<Refusal.Reason>()
+  hasShownStatement = false
+
+  constructor(recorder: StoreStats.Recorder) {
+    this.#recorder = recorder
+  }
+
+  get hits(): number {
+    return this.#recorder.numbers.hits
+  }
+
+  get stats(): QueryStats {
+    const [{ numbers, store }, [most]] = [this.#recorder, [...this.#ends].sort(([, one], [, other]) => other - one)]
+    return {
+      query: store,
+      hits: numbers.hits,
+      loads: numbers.loads,
+      notStored: { ...this.#notStored },
+      wholeTables: Array.from(this.#whole, nameOf).sort(),
+      endedBy: most && nameOf(most[0])
+    }
+  }
+
+  onNotStored(reason: NotStoredReason | Refusal.Reason): void {
+    this.#notStored[reason] = (this.#notStored[reason] ?? 0) + 1
+  }
+
+  onLoaded(tags: ReadonlyArray<string>): void {
+    for (const tag of tags) {
+      const table = tag.includes("/") ? undefined : tableOf(tag)
+      if (table !== undefined) this.#whole.add(table)
+    }
+  }
+
+  /** Counts a load whose entry has ended with this tag. */
+  onEnded(tag: string | undefined): void {
+    const table = tableOf(tag)
+    if (table !== undefined) this.#ends.set(table, (this.#ends.get(table) ?? 0) + 1)
+  }
+
+  /** The warning for a refusal that has been counted, unless this query has had one for that reason. */
+  warning(context: ClientContext, query: string, { message, reason }: Refusal.Refusal): Effect.Effect<void> | undefined {
+    if (silent.includes(reason) || this.#warned.has(reason)) return undefined
+    if (mayPass.includes(reason) && (this.#notStored[reason] ?? 0) < 2) return undefined
+    this.#warned.add(reason)
+    return warnOnce(context, `GhostDB PgCache: a result of the query ${shown(query)} is not cached, because ${message}`)
+  }
+}
+
+const tallies = new WeakMap<StoreStats.Recorder, Tally>()
+
+export const of = (recorder: StoreStats.Recorder): Tally =>
+  tallies.getOrInsertComputed(recorder, () => new Tally(recorder))
+
+export const all = (context: ClientContext): ReadonlyArray<QueryStats> =>
+  StoreStats.all(context).map(({ store }) => of(StoreStats.of(context, { text: store, isChosen: true })).stats)

@@ -1,0 +1,129 @@
+/**
+ * Observes a load, and then decides whether its result may be stored. **A function that depends only on its key and on
+ * its statements' results gives the same value for as long as those statements' rows are unchanged.** So the services
+ * that it has read join its key, the rows of its statements join its tags, and anything else is a refusal.
+ *
+ * A load that is not stored hands its statements and doubts on to the loads around it, which may have a `ttl` or `reads`
+ * that it lacks, or own the transaction that it has run in.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { warnOnce } from "../../core/backend/WarningLog.ts"
+import { shown } from "../../core/model/shown.ts"
+import * as EventLoop from "../../core/runtime/EventLoop.ts"
+import type { Derived } from "../../tables/derive/Derive.ts"
+import * as Callers from "../../tables/observe/Callers.ts"
+import * as Observe from "../../tables/observe/Observe.ts"
+import { Recording } from "../../tables/observe/Recording.ts"
+import * as Waits from "../../tables/observe/Waits.ts"
+import * as Refusal from "../../tables/Refusal.ts"
+import * as WriteDetection from "../../tables/text/WriteDetection.ts"
+import type { Call } from "./Call.ts"
+import type { Load } from "./Load.ts"
+import * as Spies from "./Spy.ts"
+
+/** Prisma joins the calls of one tick into one statement, whoever has made them. */
+const ownTick = Effect.callback<void>((resume) => EventLoop.afterInput(() => resume(Effect.void)))
+
+const noFunctions: ReadonlySet<string> = new Set()
+
+const unwrapped =
+  "GhostDB PgCache: a query has shown no statement, so only its reads say when it ends; wrap the application's pool in PgCache.driver, which protects you from a wrong reads, a load from a replica, and a transaction's uncommitted rows"
+
+const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording: Recording): void => {
+  load.isPartial = recording.statements.length > 0 || recording.readsClock
+  for (const other of outer) {
+    if (other.recording?.isOpen !== true) continue
+    for (const sent of recording.statements) other.recording.statements.push(sent)
+    for (const table of load.tables) other.tables.add(table)
+    other.recording.readsClock ||= recording.readsClock
+    other.recording.hasUnseenWait ||= recording.hasUnseenWait && !query.hasReads
+    if (other.spy !== undefined) other.spy.readsRandom ||= load.spy?.readsRandom === true && !query.hasReads
+  }
+}
+
+/** What speaks against a result unless its query's options say otherwise. */
+const doubtOf = <A, E, R>({ query }: Call<A, E, R>, { spy }: Load, recording: Recording): Refusal.Refusal | undefined => {
+  if (recording.readsClock && !query.hasTtl) return Refusal.make("time", "Effect's clock")
+  if (query.hasReads) return undefined
+  return recording.hasUnseenWait ? Refusal.make("unseen") : spy?.readsRandom ? Refusal.make("random") : undefined
+}
+
+/** Takes on the rows that the statements have read. */
+const adopt = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, derived: Derived): Effect.Effect<void> => {
+  const [{ cache, query }, { definitions, ignored, readsSettings, refusal, rows }] = [call, derived]
+  const time = derived.time ?? (ignored && `the ignored column ${ignored}`)
+  cache.auditor?.onDerived(load, derived)
+  for (const some of rows) load.follow(some)
+  for (const tag of definitions) load.tags.add(tag)
+  for (const { since, source, text } of recording.statements) {
+    const change = source.changeFor(text, since, readsSettings)
+    if (change !== undefined) load.refuse(Refusal.make("session", change))
+  }
+  const isExcused = refusal?.reason === "unmigrated" && query.hasReads
+  if (refusal !== undefined && !isExcused) load.refuse(refusal)
+  load.isTimed ||= time !== undefined
+  if (time !== undefined && !query.hasTtl) {
+    load.keepPrivate(Refusal.make("time", time))
+    handOn(call, load, recording)
+  } else if (load.tags.size === 0) load.keepPrivate(Refusal.make("no_statement"))
+  if (!load.isPrivate) for (const { source } of recording.statements) cache.sources?.use(source, readsSettings)
+  return isExcused ? warnOnce(cache.context, `GhostDB PgCache: only reads say when a query ends, because ${refusal.message}`) : Effect.void
+}
+
+/** Judges what is known as soon as the function has ended, and says whether its rows are worth deriving. */
+const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, hasFailed: boolean): boolean => {
+  const [{ query }, { refusal, statements }] = [call, recording]
+  const changed = load.spy?.end()
+  query.services.learn(load.spy?.read.keys() ?? [], call.context)
+  call.refresh()
+  if (changed !== undefined) load.refuse(Refusal.make("mutated", `the service ${shown(changed)}`))
+  if (!query.hasArgs && !call.hasSameArguments()) load.refuse(Refusal.make("mutated", "an argument"))
+  // Callers may share a failure, which would otherwise reach a database in trouble once for each of them.
+  if (hasFailed && refusal?.reason === "failed_statement") load.isUnguarded = true
+  else if (refusal !== undefined) load.refuse(refusal)
+  const isDerived = !hasFailed && load.position !== undefined
+  if (!isDerived && statements.some(({ text }) => WriteDetection.mayWrite(text, noFunctions))) load.refuse(Refusal.make("writes"))
+  const doubt = doubtOf(call, load, recording)
+  if (doubt !== undefined) load.keepPrivate(doubt)
+  if (recording.isInOuterTransaction || (load.position === undefined && !query.hasReads)) load.keepPrivate(undefined)
+  load.isTimed ||= recording.readsClock
+  call.tally.hasShownStatement ||= statements.length > 0
+  return isDerived && !load.isPrivate
+}
+
+/** Runs the effect of a load, while that counts as running. Only if it `mayStore` are its rows derived. */
+export const observed = <A, E, R>(
+  call: Call<A, E, R>,
+  load: Load,
+  mayStore: boolean,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => {
+  const { cache, outer, query } = call
+  if (cache.log === undefined || (!mayStore && outer.length === 0 && cache.auditor === undefined)) return effect
+  const recording = new Recording(outer.flatMap((other) => other.recording ?? []))
+  const [waits, derive] = [Waits.watch(recording), cache.log.deriver.begin()]
+  load.recording = recording
+  const run = Observe.inOwnFiber(load, recording, effect, (context) => {
+    const spy = new Spies.Spy(context, waits)
+    load.spy = spy
+    spy.onRead = () => load.onRead?.()
+    if (!Spies.works()) spy.readAll()
+    return Observe.instrumented(Spies.works() ? spy.around(context) : context)
+  })
+  const begun = Callers.hasDrivers() && !query.hasReads ? Effect.andThen(ownTick, run) : run
+  return Effect.flatMap(Effect.exit(begun), (exit) => {
+    if (!judge(call, load, recording, Exit.isFailure(exit)) || !mayStore) {
+      handOn(call, load, recording)
+      return exit
+    }
+    if (recording.statements.length > 0)
+      return Effect.flatMap(derive(recording.statements), (derived) => Effect.andThen(adopt(call, load, recording, derived), exit))
+    if (load.tags.size === 0) {
+      load.keepPrivate(Refusal.make("no_statement"))
+      handOn(call, load, recording)
+    }
+    const isUnwrapped = recording.hasUnseenPromise && !load.hasInner && !call.tally.hasShownStatement
+    return isUnwrapped ? Effect.andThen(warnOnce(cache.context, unwrapped, query.name), exit) : exit
+  })
+}
