@@ -34,6 +34,9 @@ export interface Values {
  */
 export type Kind = keyof Values
 
+/** The kinds that a type tells by itself. */
+export type Plain = Exclude<Kind, "secret">
+
 /** For each kind, a condition on a row of `pg_type`. */
 const types: { readonly [Name in Kind]: string } = {
   integer: "oid = any ('{int2, int4, int8}'::regtype[])",
@@ -63,7 +66,7 @@ const uuid = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i
  * The text that a trigger writes for a value, or undefined if the value is not in its canonical spelling. PostgreSQL
  * also finds the row 7 by `"007"`, and a uuid without its dashes, but the trigger would write another text.
  */
-const textOf = (kind: Exclude<Kind, "secret">, value: unknown): string | undefined => {
+export const textOf = (kind: Plain, value: unknown): string | undefined => {
   if (kind === "integer" && (typeof value === "bigint" || Number.isSafeInteger(value))) return String(value)
   if (typeof value !== "string") return undefined
   if (kind === "integer") return integer.test(value) ? value : undefined
@@ -95,3 +98,14 @@ export const hasKind = (table: string, column: string, kind: string): string => 
         union select (select typbasetype from pg_type where oid = type) from base
       ) select from base where (select case ${kind} ${cases.join(" ")} end from pg_type where oid = type))`
 }
+
+/** An expression for the {@link Plain} kind of the type with this oid, which is null for any other type. */
+export const ofType = (oid: string): string =>
+  `(select case ${(["integer", "uuid", "text"] as const).map((kind) => `when ${types[kind]} then '${kind}'`).join(" ")} end
+    from pg_type as kind_of where kind_of.oid = ${oid})`
+
+/** The same for a row of `pg_attribute`. It looks through domains, and is null if different texts may be equal. */
+export const ofAttribute = `(with recursive base (type) as (
+      select atttypid where (select collisdeterministic from pg_collation where oid = attcollation) is not false
+      union select (select typbasetype from pg_type where oid = type) from base
+    ) select min(${ofType("type")}) from base)`

@@ -35,6 +35,9 @@ export const ofTable = (schema: string | undefined, table: string): string =>
 export const keysOfAllReaders = ({ schema, table }: Rule): ReadonlyArray<string> =>
   ofAllReaders(ofTable(schema, table)).map(ReservedKeys.tag)
 
+/** The tag that each narrowed reader of a table has. */
+export const ofUnknownRows = (table: string): string => `${table}/`
+
 const ofColumn = (table: string, column: string) => `${table}/${encodeURIComponent(column)}`
 
 /** What a tag has in place of a value that is null. */
@@ -50,7 +53,7 @@ export const mayBeTruncated = (value: string): boolean => value.length >= maxVal
  * share the first two strings, so those are hashed only once.
  */
 export const recorder = (table: string, name: string) => {
-  const [ofRows, column] = [`${table}/`, ofColumn(table, name)]
+  const [ofRows, column] = [ofUnknownRows(table), ofColumn(table, name)]
   return (values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
     const tags = [ofRows, column]
     for (const value of values) tags.push(ofValue(column, value))

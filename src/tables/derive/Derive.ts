@@ -1,8 +1,33 @@
-/** Turns the statements of a load into the rows that they have read, or into a refusal. */
-import type * as Effect from "effect/Effect"
-import type { Rows } from "../declare/DeclaredTable.ts"
-import type { Refusal } from "../Refusal.ts"
-import type { Statement } from "./Statement.ts"
+/**
+ * Turns the statements of a load into the rows that they have read, or into a refusal.
+ *
+ * **For each scan of a statement, it names a whole table, or the rows where a column has given values. A change whose
+ * old and new rows are all outside these cannot change the result.** A function that depends only on its key and its
+ * statements' results then sends the same statements, and returns the same value. `../README.md` has the rules.
+ */
+import * as Effect from "effect/Effect"
+import * as Semaphore from "effect/Semaphore"
+import { Lru } from "../../core/runtime/Lru.ts"
+import { Catalog } from "../catalog/Catalog.ts"
+import * as Reach from "../catalog/Reach.ts"
+import * as Relations from "../catalog/Relations.ts"
+import * as Stamp from "../catalog/Stamp.ts"
+import * as RealTime from "../connection/RealTime.ts"
+import type * as Session from "../connection/Session.ts"
+import { noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
+import type { Narrowing } from "../plan/Narrowing.ts"
+import type { Column, Scan } from "../plan/Nodes.ts"
+import * as Refusal from "../Refusal.ts"
+import * as PresentTime from "../text/PresentTime.ts"
+import * as Shape from "../text/Shape.ts"
+import { Listed } from "./Listed.ts"
+import * as Plan from "./Plan.ts"
+import * as PlanFunction from "./PlanFunction.ts"
+import { limits, outdated, Planner } from "./Planner.ts"
+import * as Probe from "./Probe.ts"
+import { Requests } from "./Requests.ts"
+import type { Source, Statement } from "./Statement.ts"
+import * as Values from "./Values.ts"
 
 export type { Settings, Source, Statement } from "./Statement.ts"
 
@@ -20,7 +45,17 @@ export interface Derived {
   /** An ignored column that it reads, as `table.column`. */
   readonly ignored: string | undefined
   /** Why its result must not be stored. The reason is `unmigrated` only if there is no other. */
-  readonly refusal: Refusal | undefined
+  readonly refusal: Refusal.Refusal | undefined
+}
+
+export interface Options {
+  readonly tables: ReadonlyArray<Table>
+  /** The columns that a table's triggers note, by its quoted name, as `Rows.tagsFor` takes them. */
+  readonly columnsOf: (table: string) => ReadonlySet<string> | undefined
+  /** Runs a query on the layer's own pool, and gives the column `answer` of its only row. */
+  readonly ask: (text: string, ...parameters: ReadonlyArray<string>) => Session.Query<string>
+  /** The quoted name under which the migration has installed `PlanFunction.ts`. */
+  readonly planFunction: string
 }
 
 export interface Deriver {
@@ -28,6 +63,169 @@ export interface Deriver {
   readonly begin: () => (statements: ReadonlyArray<Statement>) => Effect.Effect<Derived>
   /** Whether a statement calls a function that may change a setting of its session. */
   readonly callsSetter: (text: string) => boolean
-  /** Whether a source leads to the layer's database. It is undefined if there is no answer. */
-  readonly isOnServer: (source: Statement["source"]) => Effect.Effect<boolean | undefined>
+  /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
+  readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
+  /** Compares the stamp, and reads the catalog if that has changed. A load that begins before the first call is refused. */
+  readonly refresh: Session.Query<void>
+  /** Plans each statement again, since `columnsOf` has changed. */
+  readonly forgetPlans: () => void
+  /** The tags of `definitions` that have become outdated since the last call. */
+  readonly takeOutdated: () => ReadonlyArray<string>
+  /** Whether such a tag, which may come from another process, is up to date. */
+  readonly isCurrent: (tag: string) => boolean
+}
+
+const changed = Plan.refused(Refusal.make("changed"))
+
+/** The room for what is remembered of statements' texts, in characters. */
+const roomForTexts = 1_000_000
+
+const byText = <A>() => new Lru<string, A>(Infinity, roomForTexts, (text) => text.length + 200)
+
+const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string) => A): A => {
+  const known = cache.use(text)
+  if (known !== undefined) return known
+  const made = make(text)
+  cache.set(text, made)
+  return made
+}
+
+export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver => {
+  const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction)]
+  const [shapes, setters] = [byText<Shape.Shape>(), byText<boolean>()]
+  let planner: Planner | undefined
+  let outdatedTags: Array<string> = []
+
+  const readCatalog = Effect.gen(function* () {
+    if (planner !== undefined && planner.catalog.answer.stamp === (yield* ask(`select ${Stamp.stamp} as answer`))) return
+    const names = JSON.stringify(tables.map(({ all }) => all.table))
+    const catalog = new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction))))
+    for (const tag of planner?.catalog.tags ?? []) if (!catalog.tags.has(tag)) outdatedTags.push(tag)
+    planner = new Planner(catalog, listed, requests)
+    setters.clear()
+  })
+  // An older answer must not replace a newer one.
+  const oneAtATime = Semaphore.makeUnsafe(1).withPermit
+
+  const planOf = Effect.fnUntraced(function* (statement: Statement, shape: Shape.Shape, deadline: number) {
+    for (let attempt = 0; attempt < 2 && planner !== undefined; attempt++) {
+      const used = planner
+      const plan = yield* used.planOf(statement, shape, deadline)
+      if (plan !== outdated) return { plan, catalog: used.catalog }
+      const update = oneAtATime(Effect.suspend(() => (planner === used ? readCatalog : Effect.void)))
+      yield* requests.ask(statement.source, Effect.ignore(update), deadline)
+    }
+    return { plan: changed, catalog: undefined }
+  })
+
+  const probe = (plan: Plan.Plan, { settings, source }: Statement, { query, read }: Probe.Probe, deadline: number) => {
+    const call = { settings: [...settings, ...Probe.settings], queries: [query] }
+    const answer = Effect.match(PlanFunction.call(planFunction, source, call), {
+      onSuccess: ([text = ""]) => read(text),
+      onFailure: ({ code }) => {
+        if (code.startsWith("42")) plan.mayProbe = false
+        return undefined
+      }
+    })
+    return requests.ask(source, answer, deadline)
+  }
+
+  /** The rows of each scan. A scan whose values are uncertain counts as a whole, and so do those that probe it. */
+  const rowsOf = (plan: Plan.Plan, narrowing: Narrowing, known: Values.Known, probed?: (column: Column) => Values.Texts) => {
+    const narrowed = new Map<Scan, ReadonlyArray<Rows>>()
+    for (const [scan, terms] of narrowing) {
+      const rows = terms.flatMap((term) => {
+        const lists = [known(term), ...Probe.probedBy(term).map((from) => narrowed.get(from.scan) && probed?.(from))]
+        if (!lists.every((texts) => texts !== undefined)) return [undefined]
+        const texts = lists.flat()
+        return texts.length === 0 ? [] : [listed.whereOf(term.column)?.(texts)]
+      })
+      if (rows.every((some) => some !== undefined)) narrowed.set(scan, rows)
+    }
+    // A scan that can match no row still reads its table, whose triggers must work.
+    return [...plan.scans].flatMap(([scan, all]) => {
+      const rows = narrowed.get(scan) ?? [all]
+      return rows.length > 0 ? rows : [noneOf(all)]
+    })
+  }
+
+  const derive = Effect.fnUntraced(function* (
+    statements: ReadonlyArray<Statement>,
+    first: Catalog | undefined,
+    beganAt: number
+  ): Effect.fn.Return<Derived> {
+    const [deadline, endedAt] = [RealTime.now() + limits.wait, Date.now()]
+    const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Set<string>()]
+    const refusals: Array<Refusal.Refusal | undefined> = []
+    let [time, ignored]: Array<string | undefined> = []
+    for (const statement of statements) {
+      const shape = remembered(shapes, statement.text, Shape.of)
+      const { catalog, plan } = yield* planOf(statement, shape, deadline)
+      refusals.push(plan.refusal)
+      time ??= plan.time
+      if (PresentTime.isPresent(statement.parameters, beganAt, endedAt)) time ??= "a parameter that is the present time"
+      ignored ??= plan.ignored
+      for (const name of plan.unlisted) unlisted.add(name)
+      for (const word of plan.definitions) {
+        const tag = catalog?.tagOf(word)
+        if (tag !== undefined) definitions.add(tag)
+        // The statement may have run with the definition from before.
+        if (tag !== first?.tagOf(word)) refusals.push(changed.refusal)
+      }
+
+      const known = Values.make(statement, shape, plan.columns)
+      const [withResult, withoutResult] = plan.narrowings
+      const lacksOutput = [...withResult.values()]
+        .flat()
+        .some((term) => term.values.some(({ _tag }) => _tag === "Output") && known(term) === undefined)
+      const narrowing = lacksOutput ? withoutResult : withResult
+      const query = plan.mayProbe && plan.refusal === undefined ? Probe.make(narrowing, known) : undefined
+      const probed = query && (yield* probe(plan, statement, query, deadline))
+      for (const some of [...rowsOf(plan, narrowing, known, probed), ...plan.hidden]) rows.add(some)
+    }
+    const found = refusals.filter((refusal) => refusal !== undefined)
+    return {
+      rows: [...rows],
+      whole: [...new Set(tables.filter(({ all }) => rows.has(all)).map(({ all }) => all.table))],
+      unlisted: [...unlisted],
+      definitions: [...definitions],
+      time,
+      ignored,
+      refusal:
+        found.find(({ reason }) => reason !== "unmigrated" && reason !== "changed") ??
+        found.find(({ reason }) => reason === "changed") ??
+        found[0]
+    }
+  })
+
+  return {
+    begin: () => {
+      const [catalog, beganAt] = [planner?.catalog, Date.now()]
+      return (statements) => derive(statements, catalog, beganAt)
+    },
+    callsSetter: (text) => {
+      const catalog = planner?.catalog
+      return catalog !== undefined && remembered(setters, text, () => Reach.of(catalog, text).callsSetter)
+    },
+    isOnServer: (source) =>
+      Effect.suspend(() => {
+        const answer = Effect.option(source.run(`select ${Stamp.server} as answer`, []))
+        return Effect.map(requests.ask(source, answer, RealTime.now() + limits.wait), (server) => {
+          if (server?._tag !== "Some" || planner === undefined) return undefined
+          const isHere = server.value === planner.catalog.answer.server
+          if (!isHere) requests.forget(source)
+          return isHere
+        })
+      }),
+    refresh: oneAtATime(readCatalog),
+    forgetPlans: () => {
+      planner &&= new Planner(planner.catalog, listed, requests)
+    },
+    takeOutdated: () => {
+      const tags = outdatedTags
+      outdatedTags = []
+      return tags
+    },
+    isCurrent: (tag) => planner?.catalog.tags.has(tag) === true
+  }
 }

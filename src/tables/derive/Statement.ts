@@ -24,7 +24,7 @@ export interface Statement {
   readonly settings: Settings
   /**
    * The values of the result's column at a position, from 0. It gives undefined if they are unknown, or if a parser may
-   * have changed them. A join's values then come from a probe.
+   * have changed them. A join's values then come from a probe. The result has at most `columns` columns.
    */
-  readonly output?: ((at: number) => ReadonlyArray<unknown> | undefined) | undefined
+  readonly output?: ((at: number, columns: number) => ReadonlyArray<unknown> | undefined) | undefined
 }

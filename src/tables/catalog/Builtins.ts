@@ -1,0 +1,28 @@
+/** What is known of the functions and keywords of PostgreSQL and its own extensions that are not immutable. */
+
+const oneOf = (...names: ReadonlyArray<string>) => new RegExp(`^(?:${names.join(" ").replaceAll(" ", "|")})$`)
+
+/** The keywords that give the present time. */
+export const timeKeyword = oneOf("current_date current_time current_timestamp localtime localtimestamp")
+
+/** The functions that do. `age` does with one argument. */
+export const timeFunction = oneOf("now age timeofday (?:clock|statement|transaction)_timestamp")
+
+/** The functions that depend only on their arguments, the session's settings and what the stamp covers. */
+export const harmless = oneOf(
+  "jsonb?_(?:agg|object_agg|build|to|populate|path)\\w* (?:row|array)_to_json to_jsonb?",
+  "to_(?:char|date|number|timestamp|tsvector) \\w*to_tsquery ts_headline",
+  "concat concat_ws format array_to_string quote_literal quote_nullable length convert(?:_from|_to)?",
+  "date date_(?:trunc|part|add|subtract) extract time timetz timezone timestamp timestamptz make_timestamptz overlaps",
+  "generate_series numeric money text xml enum_(?:first|last|range) pg_typeof pg_column_size pg_sleep(?:_for)?",
+  "current_(?:setting|user|database|schemas?) session_user pg_has_role"
+)
+
+/** The same for the functions in C of `unaccent` and `pg_trgm`. */
+export const harmlessInC = oneOf("unaccent (?:strict_)?(?:word_)?similarity(?:_commutator)?_op")
+
+/** The functions and the commands that change a setting. */
+export const setter = oneOf("set_config set_limit set reset")
+
+/** The system columns that change without a write. */
+export const physicalColumn = oneOf("ctid xmax cmin cmax")

@@ -1,0 +1,76 @@
+/**
+ * What PostgreSQL's catalog has said at one moment, by the words through which a statement finds it.
+ *
+ * Each word that names a user's relation or function has a tag, which changes with their definitions. A result has the
+ * tags of the words that its statements reach. So a replaced view drops only its own readers, and processes can judge
+ * each other's results.
+ */
+import * as Sha256 from "../../core/model/Sha256.ts"
+import { keyOf } from "../text/Words.ts"
+import type { Answer, Relation, Routine } from "./Relations.ts"
+
+/** The tag of a definition is this, followed by a hash. Shared entries hold it, so it is a stored format. */
+const prefix = "definition:"
+
+export const isTag = (tag: string): boolean => tag.startsWith(prefix)
+
+export class Catalog {
+  readonly answer: Omit<Answer, "relations" | "routines">
+  /** The oids of the listed tables that have row-level security enabled. */
+  readonly secured: ReadonlyArray<number>
+  readonly #relations: ReadonlyMap<string, ReadonlyArray<Relation>>
+  readonly #routines: ReadonlyMap<string, ReadonlyArray<Routine>>
+  readonly #byOid: ReadonlyMap<number, Relation>
+  /** What each tag includes: the unnamed definitions, and the functions that may hide one of PostgreSQL's. */
+  readonly #common: string
+  readonly #tags = new Map<string, string | undefined>()
+  #allTags: ReadonlySet<string> | undefined
+
+  constructor({ relations, routines, ...answer }: Answer) {
+    this.answer = answer
+    this.secured = relations.filter(({ listed, policies }) => listed !== null && policies !== null).map(({ oid }) => oid)
+    this.#relations = Map.groupBy(relations, ({ name }) => keyOf(name))
+    this.#routines = Map.groupBy(routines, ({ name }) => keyOf(name))
+    this.#byOid = new Map(relations.map((relation) => [relation.oid, relation]))
+    const overloads = routines.filter(({ isOverload }) => isOverload).map(({ version }) => version)
+    this.#common = Sha256.hex([answer.unnamed, ...overloads.sort()].join())
+  }
+
+  /** The relations of a name, in all schemas. */
+  relationsOf(word: string): ReadonlyArray<Relation> {
+    return this.#relations.get(word) ?? []
+  }
+
+  routinesOf(word: string): ReadonlyArray<Routine> {
+    return this.#routines.get(word) ?? []
+  }
+
+  find(schema: string, name: string): Relation | undefined {
+    return this.relationsOf(keyOf(name)).find((one) => one.schema === schema && one.name === name)
+  }
+
+  /** A relation, and all that inherit from it. */
+  familyOf(relation: Relation): ReadonlyArray<Relation> {
+    const children = (relation.children ?? []).flatMap((oid) => this.#byOid.get(oid) ?? [])
+    return [relation, ...children.flatMap((child) => this.familyOf(child))]
+  }
+
+  /** The tag of a word, unless it names nothing that can change. */
+  tagOf(word: string): string | undefined {
+    if (!this.#relations.has(word) && !this.#routines.has(word)) return undefined
+    return this.#tags.getOrInsertComputed(word, () => {
+      const relations = this.relationsOf(word).flatMap((relation) => this.familyOf(relation))
+      const versions = [...relations, ...this.routinesOf(word)].map(({ version }) => version).filter(Boolean)
+      if (versions.length === 0) return undefined
+      return prefix + Sha256.hex([this.#common, word, ...versions.sort()].join()).slice(0, 16)
+    })
+  }
+
+  /** The tags of all words. */
+  get tags(): ReadonlySet<string> {
+    this.#allTags ??= new Set(
+      [...this.#relations.keys(), ...this.#routines.keys()].flatMap((word) => this.tagOf(word) ?? [])
+    )
+    return this.#allTags
+  }
+}

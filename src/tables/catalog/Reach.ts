@@ -1,0 +1,118 @@
+/**
+ * Follows the words of a statement through views, policies, operators and functions. A plan shows the tables of views
+ * and policies, but not those of functions. So each table that a function names counts as a whole.
+ */
+import * as Refusal from "../Refusal.ts"
+import * as Words from "../text/Words.ts"
+import * as Builtins from "./Builtins.ts"
+import type { Catalog } from "./Catalog.ts"
+import type { Relation, Routine } from "./Relations.ts"
+
+export interface Reach {
+  /** The words of all texts that it reaches. */
+  readonly words: Set<string>
+  /** Those of them that stand before a parenthesis. */
+  readonly calls: Set<string>
+  /** Those that name a relation or a called function. */
+  readonly definitions: Set<string>
+  /** The tables that it may read although the plan does not show how. */
+  readonly hidden: Set<Relation>
+  time: string | undefined
+  refusal: Refusal.Refusal | undefined
+  /** Whether it calls a function that may change a setting. */
+  callsSetter: boolean
+}
+
+/** The function in whose code a text stands. `isFolded` holds if the planner may replace a call by its result. */
+interface Caller {
+  readonly name: string
+  readonly isFolded: boolean
+}
+
+const mayBe = ({ isCall, qualifier }: Words.Word, { isOwn, takesRow }: Routine) =>
+  isCall || (isOwn && (qualifier === ")" || (qualifier !== undefined && takesRow)))
+
+export const of = (catalog: Catalog, statement: string): Reach => {
+  const reach: Reach = {
+    words: new Set(),
+    calls: new Set(),
+    definitions: new Set(),
+    hidden: new Set(),
+    time: undefined,
+    refusal: undefined,
+    callsSetter: false
+  }
+  const named = new Set<Relation>()
+  const visited = new Set<string>()
+  // True if the plan may hold a value that was right only when it was made, and may lack scans because of that.
+  let hasFoldedValue = false
+  const refuse = (reason: Refusal.Reason, subject: string) => {
+    reach.refusal ??= Refusal.make(reason, subject)
+  }
+
+  const visitRoutine = ({ isOwn, name, source, volatility }: Routine, caller: Caller | undefined) => {
+    hasFoldedValue ||= caller?.isFolded === true && volatility !== "i"
+    if (isOwn) reach.definitions.add(Words.keyOf(name))
+    if (isOwn ? source === null && Builtins.harmlessInC.test(name) : Builtins.harmless.test(name)) return
+    if (!isOwn && Builtins.timeFunction.test(name)) reach.time ??= `${name}()`
+    else if (volatility === "v") refuse(source === null ? "effect" : "volatile", name)
+    else if (source === null) refuse("opaque", name)
+    reach.callsSetter ||= Builtins.setter.test(name) && (isOwn || caller !== undefined)
+    if (source !== null) visit(source, { name, isFolded: volatility === "i" || caller?.isFolded === true })
+  }
+
+  const visitRelation = (relation: Relation, caller: Caller | undefined) => {
+    reach.definitions.add(Words.keyOf(relation.name))
+    if (relation.schema === "pg_catalog") return refuse("untracked", `the system catalog ${relation.name}`)
+    hasFoldedValue ||= caller?.isFolded === true
+    if (relation.policies !== null) visit(relation.policies, caller)
+    if (relation.view !== null) visit(relation.view, caller)
+    else (caller === undefined ? named : reach.hidden).add(relation)
+  }
+
+  const visit = (text: string, caller: Caller | undefined): void => {
+    const key = `${caller?.isFolded} ${text}`
+    if (visited.has(key)) return
+    visited.add(key)
+    const { hasEscapes, namesTime, operators, words } = Words.of(text)
+    if (hasEscapes) refuse("unplanned", "it has Unicode escapes")
+    if (namesTime) reach.time ??= "a text such as 'now'"
+    // `UPDATE` has the word `set` too, but not at the start of a command.
+    const setsSession = /(?:^|;|\b(?:begin|then|else|loop))\s*(?:reset|set(?!\s+(?:local|constraints)\b))\s/i
+    reach.callsSetter ||= caller !== undefined && setsSession.test(text)
+    for (const word of words) {
+      const { isCall, qualifier, text } = word
+      reach.words.add(text)
+      if (isCall) reach.calls.add(text)
+      if (Builtins.timeKeyword.test(text)) reach.time ??= text
+      if (Builtins.physicalColumn.test(text)) refuse("untracked", `the system column ${text}`)
+      if (text === "information_schema") refuse("untracked", "the information schema")
+      if (text === "tablesample") refuse("untracked", "a random sample")
+      if (text === "execute" && caller !== undefined) refuse("opaque", caller.name)
+      hasFoldedValue ||= caller?.isFolded === true && /^(?:current_\w+|session_user|localtime\w*)$/.test(text)
+      for (const routine of catalog.routinesOf(text)) if (mayBe(word, routine)) visitRoutine(routine, caller)
+      for (const relation of catalog.relationsOf(text))
+        if (qualifier === undefined || qualifier === Words.keyOf(relation.schema)) visitRelation(relation, caller)
+    }
+    const spelled = [...operators, ...words.flatMap(({ text }) => operatorsOfKeyword.get(text) ?? []), ""]
+    for (const [operator, name] of catalog.answer.operators ?? []) {
+      if (!spelled.some((run) => run.includes(operator))) continue
+      for (const routine of catalog.routinesOf(Words.keyOf(name))) visitRoutine(routine, caller)
+    }
+  }
+
+  visit(statement, undefined)
+  // The parser turns `'today'::date` into a constant too.
+  if (hasFoldedValue || Words.of(statement).namesTime) for (const relation of named) reach.hidden.add(relation)
+  return reach
+}
+
+/** The operators for which a keyword may stand. */
+const operatorsOfKeyword: ReadonlyMap<string, string> = new Map([
+  ...["in", "using", "natural", "case", "nullif", "distinct"].map((word) => [word, "= <>"] as const),
+  ["between", "<= >="],
+  ["like", "!~~"],
+  ["ilike", "!~~*"],
+  ["similar", "!~"],
+  ["cast", "::"]
+])

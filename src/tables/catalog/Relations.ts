@@ -1,0 +1,131 @@
+/** The query that reads relations and functions from PostgreSQL's catalog, and its answer. */
+import * as ColumnKinds from "../declare/ColumnKinds.ts"
+import { hashOf, isCallable, isOwn, isRelation, server, stamp, unnamed } from "./Stamp.ts"
+
+/** A column whose equal values have equal texts. */
+export interface Column {
+  readonly kind: ColumnKinds.Plain
+  /** An estimate of its distinct values. */
+  readonly distinct: number
+  /** Whether an index finds its rows by this column alone. */
+  readonly isIndexed: boolean
+  readonly isUnique: boolean
+}
+
+export interface Relation {
+  readonly oid: number
+  readonly schema: string
+  readonly name: string
+  /** The letter of `pg_class.relkind`. */
+  readonly kind: string
+  /** The positions in the layer's list of the tables that it is, or inherits from. Its own come first. */
+  readonly listed: ReadonlyArray<number> | null
+  /** The query of a user's view. */
+  readonly view: string | null
+  /** The conditions of its policies for reading. It is null unless row-level security is enabled. */
+  readonly policies: string | null
+  /** The {@link Column}s of a listed table. */
+  readonly columns: Readonly<Record<string, Column>> | null
+  /** The relations that inherit from it directly. */
+  readonly children: ReadonlyArray<number> | null
+  /** Changes with its definition. */
+  readonly version: string
+}
+
+/** A function whose result may depend on more than its arguments. */
+export interface Routine {
+  readonly name: string
+  readonly isOwn: boolean
+  /** The letter of `pg_proc.provolatile`. */
+  readonly volatility: string
+  /** Its code in SQL or PL/pgSQL. For an aggregate, it is a call of each of its functions. */
+  readonly source: string | null
+  /** Whether it can be called like a column, as `users.full_name`. */
+  readonly takesRow: boolean
+  /** Whether one of PostgreSQL's own functions has its name. */
+  readonly isOverload: boolean
+  readonly version: string
+}
+
+export interface Answer {
+  readonly stamp: string
+  readonly server: string
+  /** Changes with what a statement may depend on without naming it. */
+  readonly unnamed: string
+  readonly hasPlanFunction: boolean
+  /** Whether a collation calls different texts equal. */
+  readonly hasLooseCollation: boolean
+  /** Whether a user's operator `=` compares two of the types that can narrow a table. */
+  readonly hasOwnEquality: boolean
+  readonly relations: ReadonlyArray<Relation>
+  readonly routines: ReadonlyArray<Routine>
+  /** The users' operators and casts with their functions. A cast is `::`, or the empty text if it is implicit. */
+  readonly operators: ReadonlyArray<readonly [operator: string, routine: string]> | null
+}
+
+const hasIndex = (condition: string) =>
+  `exists (select from pg_index where indrelid = c.oid and indkey[0] = attnum and indisvalid and indpred is null and ${condition})`
+
+const columns = `select json_object_agg(attname, json_build_object('kind', kind,
+    'isIndexed', ${hasIndex("(select relam from pg_class where oid = indexrelid) in (select oid from pg_am where amname in ('btree', 'hash'))")},
+    'isUnique', ${hasIndex("indisunique and indimmediate and indnkeyatts = 1")},
+    'distinct', coalesce((select max(case when n_distinct < 0 then -n_distinct * c.reltuples else n_distinct end) from pg_stats as s
+      where (schemaname, tablename, s.attname) = (nspname, c.relname, a.attname) and n_distinct <> 0),
+      nullif((select count(*) from pg_enum where enumtypid = atttypid), 0), 100)))
+  from pg_attribute as a, lateral (select ${ColumnKinds.ofAttribute} as kind offset 0) as kinds
+  where attrelid = c.oid and attnum > 0 and kind is not null`
+
+const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'schema', nspname, 'name', relname, 'kind', relkind,
+    'listed', listed, 'children', children,
+    'view', case when relkind = 'v' and ${isOwn("c.oid")} then pg_get_viewdef(c.oid) end,
+    'policies', case when relrowsecurity then (select coalesce(string_agg(pg_get_expr(polqual, polrelid), ' '), '')
+      from pg_policy where polrelid = c.oid and polcmd in ('r', '*')) end,
+    'columns', case when listed is not null then (${columns}) end,
+    'version', concat_ws(' ', c.oid, c.xmin, nspname, n.nspacl, children,
+      ${hashOf("pg_rewrite where ev_class = c.oid")}, ${hashOf("pg_policy where polrelid = c.oid")},
+      case when ${isOwn("c.oid")} and (listed is not null or relkind = 'v') then ${hashOf("pg_attribute where attrelid = c.oid")} end)))
+  from pg_class as c join pg_namespace as n on n.oid = relnamespace
+    left join (select member, array_agg(at order by member <> root, at) as listed from family group by member) as lists on member = c.oid
+    left join (select inhparent, array_agg(inhrelid::bigint order by inhrelid) as children from pg_inherits group by inhparent) as heirs on inhparent = c.oid
+  where ${isRelation} and nspname <> 'information_schema'`
+
+const callOf = (routine: string) => `(select quote_ident(proname) || '()' from pg_proc where oid = ${routine})`
+
+/** An immutable function is trusted if it is PostgreSQL's, an extension's, or in C. A user's may be declared so falsely. */
+const isDoubtful = `(provolatile <> 'i' or ${isOwn("p.oid")} and (prokind = 'a' or lanname not in ('c', 'internal'))
+    and not exists (select from pg_depend where classid = 'pg_proc'::regclass and objid = p.oid and deptype = 'e'))`
+
+/** Before PostgreSQL 14, no function has an empty `prosrc`. A later one has if its body is parsed, and that follows the header. */
+const source = `case when prokind = 'a' then (select concat_ws(' ', ${["aggtransfn", "aggfinalfn", "aggmtransfn", "aggmfinalfn"].map(callOf).join(", ")})
+      from pg_aggregate where aggfnoid = p.oid)
+    when lanname in ('sql', 'plpgsql') then concat_ws(E'\\n', pg_get_expr(proargdefaults, 0),
+      case when prosrc = '' then substring(pg_get_functiondef(p.oid) from '\\n((?:BEGIN ATOMIC|RETURN ).*)') else prosrc end) end`
+
+const routines = `select json_agg(routine) from (
+    select distinct on (proname, provolatile) json_build_object('name', proname, 'isOwn', false, 'volatility', provolatile,
+      'source', null, 'takesRow', false, 'isOverload', false, 'version', '') as routine
+    from pg_proc where not ${isOwn()} and provolatile <> 'i'
+    union all
+    select json_build_object('name', proname, 'isOwn', true, 'volatility', provolatile, 'source', ${source},
+      'takesRow', exists (select from pg_type where oid = proargtypes[0] and typtype in ('c', 'p', 'd')),
+      'isOverload', exists (select from pg_proc as other where other.proname = p.proname and not ${isOwn("other.oid")}),
+      'version', concat_ws(' ', p.oid, p.xmin, pronamespace::regnamespace))
+    from pg_proc as p join pg_language as l on l.oid = prolang where ${isOwn("p.oid")} and ${isCallable} and ${isDoubtful}
+  ) as routines`
+
+/** Gives an {@link Answer}. `$1` is a JSON array of the listed tables' quoted names, and `$2` the planning function's signature. */
+export const query = `with recursive family (root, member, at) as (
+    select root, root, at - 1 from json_array_elements_text($1::text::json) with ordinality as listed (name, at),
+      cast(to_regclass(name) as oid) as root
+    union select root, inhrelid, at from family join pg_inherits on inhparent = member)
+  select json_build_object('stamp', ${stamp}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
+    'hasPlanFunction', to_regprocedure($2::text) is not null,
+    'hasLooseCollation', exists (select from pg_collation where not collisdeterministic),
+    'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
+      and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),
+    'relations', (${relations}), 'routines', (${routines}),
+    'operators', (select json_agg(json_build_array(name, proname)) from (
+      select oprname::text, oprcode::oid from pg_operator where ${isOwn()}
+      union select case castcontext when 'i' then '' else '::' end, castfunc from pg_cast where ${isOwn()}
+    ) as operators (name, routine) join pg_proc as p on p.oid = routine join pg_language as l on l.oid = prolang where ${isDoubtful})
+  )::text as answer`

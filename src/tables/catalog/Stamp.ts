@@ -1,0 +1,49 @@
+/**
+ * The SQL for the stamp, which changes with each definition that a plan or a result may depend on. It needs no right
+ * and no event trigger, and is the same for every role. A row's `xmin` also shows a change that was undone.
+ */
+
+/** The condition that an object was made after `initdb`. */
+export const isOwn = (oid = "oid"): string => `${oid} >= 16384`
+
+/** An expression for a hash of some rows of the catalog. */
+export const hashOf = (rows: string, text = "xmin::text"): string =>
+  `(select sum(hashtextextended(${text}, 0)) from ${rows})`
+
+/** An expression for the identity of the server and the database. A standby has another one, and so has a restart. */
+export const server = `concat_ws(' ', (extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint,
+  current_database(), pg_is_in_recovery()::int)`
+
+/** The condition on a row of `pg_class` that a query can read it. */
+export const isRelation = "relkind in ('r', 'p', 'v', 'm', 'f', 'S') and relpersistence <> 't'"
+
+/** The condition on a row of `pg_proc` that a query can call it. */
+export const isCallable = "prokind <> 'p' and prorettype not in ('trigger'::regtype, 'event_trigger'::regtype)"
+
+/** The hashes of what a statement may depend on without naming it. A new role without rights is no such thing. */
+export const unnamed = [
+  server,
+  ...["pg_enum", "pg_operator", "pg_cast", "pg_collation", "pg_ts_dict"].map((name) => hashOf(`${name} where ${isOwn()}`)),
+  hashOf(`pg_ts_config_map where ${isOwn("mapcfg")}`),
+  hashOf("pg_auth_members"),
+  hashOf(
+    "pg_roles where rolsuper or rolbypassrls or not rolinherit",
+    "concat(oid, rolsuper, rolbypassrls, rolinherit)"
+  )
+].join(", ")
+
+/** The tables that have triggers of this package, and the views. Only their columns and indexes matter. */
+const watched = `any (array(select tgrelid from pg_trigger where tgname ^@ 'ghostdb_'
+  union select ev_class from pg_rewrite where ${isOwn()}))`
+
+/** An expression for the stamp. */
+export const stamp = `concat_ws(' ', ${[
+  unnamed,
+  ...["pg_rewrite", "pg_policy", "pg_proc"].map((name) => hashOf(`${name} where ${isOwn()}`)),
+  hashOf(`pg_namespace where nspname !~ '^pg_'`),
+  hashOf(`pg_class where ${isOwn()} and ${isRelation}`),
+  hashOf("pg_inherits"),
+  hashOf("pg_trigger where tgname ^@ 'ghostdb_'"),
+  hashOf(`pg_attribute where attrelid = ${watched}`),
+  hashOf(`pg_index where indrelid = ${watched}`)
+].join(",\n  ")})`

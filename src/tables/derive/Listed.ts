@@ -1,0 +1,34 @@
+/** The layer's tables, as the derivation needs them: which of them a relation belongs to, and its rows by a column. */
+import type { Relation } from "../catalog/Relations.ts"
+import * as ColumnKinds from "../declare/ColumnKinds.ts"
+import type { Rows, Table } from "../declare/DeclaredTable.ts"
+import * as NamedTable from "../declare/NamedTable.ts"
+import type { Column } from "../plan/Nodes.ts"
+
+export class Listed {
+  readonly #tables: ReadonlyArray<Table>
+  readonly #columnsOf: (table: string) => ReadonlySet<string> | undefined
+
+  /** `columnsOf` gives the columns that a table's triggers note, as `Rows.tagsFor` takes them. */
+  constructor(tables: ReadonlyArray<Table>, columnsOf: (table: string) => ReadonlySet<string> | undefined) {
+    this.#tables = tables
+    this.#columnsOf = columnsOf
+  }
+
+  /** The declarations whose triggers note the changes of a relation. */
+  declarationsOf({ listed }: Relation): ReadonlyArray<Table> {
+    return (listed ?? []).flatMap((at) => this.#tables[at] ?? [])
+  }
+
+  /** The function that gives the rows with some texts in a column, if the triggers note that column. */
+  whereOf({ kind, name, scan }: Column): ((texts: ReadonlyArray<string | null>) => Rows) | undefined {
+    for (const table of this.declarationsOf(scan.relation)) {
+      const noted = this.#columnsOf(table.all.table)
+      if (table.isNamed && noted?.has(NamedTable.nameOf(name))) return (texts) => NamedTable.where(table, name, texts)
+      const declared = table.kinds?.get(name)
+      if ((declared === kind || declared === "secret") && noted?.has(ColumnKinds.nameOf(name, declared)))
+        return (texts) => table.where({ [name]: texts })
+    }
+    return undefined
+  }
+}

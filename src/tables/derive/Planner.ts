@@ -1,0 +1,165 @@
+/** Asks PostgreSQL for the generic plan of each shape of statement, once for as long as the catalog stays the same. */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Catalog } from "../catalog/Catalog.ts"
+import * as Reach from "../catalog/Reach.ts"
+import * as Stamp from "../catalog/Stamp.ts"
+import * as RealTime from "../connection/RealTime.ts"
+import * as ColumnKinds from "../declare/ColumnKinds.ts"
+import * as Refusal from "../Refusal.ts"
+import * as Shape from "../text/Shape.ts"
+import * as Tokens from "../text/Tokens.ts"
+import * as WriteDetection from "../text/WriteDetection.ts"
+import type { Listed } from "./Listed.ts"
+import * as Plan from "./Plan.ts"
+import * as PlanFunction from "./PlanFunction.ts"
+import type { Requests } from "./Requests.ts"
+import type { Statement } from "./Statement.ts"
+
+/** Only this package's tests change these limits. Times are in milliseconds. */
+export const limits = {
+  /** How long a load waits for all its plans and probes. */
+  wait: 1000,
+  /** How long a statement is not planned again after a failure that passes, such as a lock, and after any other. */
+  shortPause: 1000,
+  longPause: 10_000,
+  /** The estimated memory for plans, in bytes. */
+  bytes: 8_000_000,
+  /** The longest shape that is planned, in characters. */
+  length: 200_000
+}
+
+/**
+ * Without indexes and hashes, a plan shows each condition at a scan or a join, and hardly depends on the statistics.
+ * Without pruning, it has each partition whatever the parameters are.
+ */
+const settings = `select concat(${Object.entries({
+  plan_cache_mode: "force_generic_plan",
+  constraint_exclusion: "off",
+  join_collapse_limit: "1",
+  enable_seqscan: "on",
+  enable_nestloop: "on",
+  ...Object.fromEntries(
+    ["partition_pruning", "indexscan", "indexonlyscan", "bitmapscan", "tidscan", "hashjoin", "mergejoin"].map((name) => [
+      `enable_${name}`,
+      "off"
+    ])
+  )
+})
+  .map(([name, value]) => `set_config('${name}', '${value}', true)`)
+  .join(", ")}, (select set_config('enable_memoize', 'off', true) where current_setting('enable_memoize', true) > ''))`
+
+const [int4, unknownType] = [23, 705]
+
+/** A query for all that is asked beside the plan. */
+const factsOf = ({ secured }: Catalog) => `select json_build_object('server', ${Stamp.server}, 'stamp', ${Stamp.stamp},
+  'secured', array(select oid::bigint from pg_class where oid = any ('{${secured}}') and row_security_active(oid)),
+  'kinds', array(select ${ColumnKinds.ofType("coalesce((select typelem from pg_type where oid = type and typcategory = 'A'), type)")}
+    from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at)
+    where name = '${PlanFunction.prepared}' and at >= ${Shape.firstPlaceholder} order by at))`
+
+/** The types of a shape's placeholders. A list's two placeholders get different ones if its members have. */
+const typesOf = ({ slots }: Shape.Shape, { parameters, source }: Statement) =>
+  slots.map(([first, last], at) => {
+    const type = source.typeOf(parameters[first])
+    if (slots[at - 1]?.[0] !== first) return type
+    const others = parameters.slice(first, last + 1).map(source.typeOf)
+    return others.find((other) => other !== type) ?? type
+  })
+
+const isQuery = (text: string) =>
+  /^(?:select|with|values|table)$/.test(WriteDetection.firstWordOf(text)) &&
+  !WriteDetection.mayWrite(text, new Set()) &&
+  !/(?<!(?:\bas|\.)\s*)\binto\b/i.test(Tokens.codeOf(text))
+
+/** Says that the catalog has changed since it was read. */
+export const outdated = Symbol()
+
+type Outcome = Plan.Plan | typeof outdated
+
+interface Entry {
+  readonly outcome: Outcome | Fiber.Fiber<Outcome>
+  readonly bytes: number
+  /** When it is asked again, by the monotonic clock. */
+  readonly until: number
+}
+
+const isFiber = (outcome: Entry["outcome"]): outcome is Fiber.Fiber<Outcome> =>
+  outcome !== outdated && "pollUnsafe" in outcome
+
+const late = Plan.refused(Refusal.make("unplanned", "its pool has not answered in time"))
+
+export class Planner {
+  readonly catalog: Catalog
+  readonly #listed: Listed
+  readonly #requests: Requests
+  readonly #plans = new Lru<string, Entry>(Infinity, limits.bytes, (key, { bytes }) => 2 * key.length + bytes)
+
+  constructor(catalog: Catalog, listed: Listed, requests: Requests) {
+    this.catalog = catalog
+    this.#listed = listed
+    this.#requests = requests
+  }
+
+  /** The plan of a statement. At the `deadline`, it is a refusal, and the planning goes on for later loads. */
+  planOf(statement: Statement, shape: Shape.Shape, deadline: number): Effect.Effect<Outcome> {
+    if (shape.text.length > limits.length) return Effect.succeed(Plan.refused(Refusal.make("unplanned", "it is too long")))
+    const types = typesOf(shape, statement)
+    // A setting with a dot is the application's, such as the current user, and does not change a generic plan.
+    const own = statement.settings.filter(([name]) => !name.includes("."))
+    const key = `${this.#requests.idOf(statement.source)} ${types} ${own.length > 0 ? JSON.stringify(own) : ""} ${shape.text}`
+    const known = this.#plans.use(key)
+    const outcome = known !== undefined && known.until > RealTime.now() ? known.outcome : this.#start(key, statement, shape, types)
+    if (!isFiber(outcome)) return Effect.succeed(outcome)
+    return Effect.map(this.#requests.join(statement.source, outcome, deadline), Option.getOrElse(() => late))
+  }
+
+  #start(key: string, statement: Statement, shape: Shape.Shape, types: ReadonlyArray<number>): Entry["outcome"] {
+    const keep = (outcome: Outcome, bytes = 0, pause = Infinity) => {
+      this.#plans.set(key, { outcome, bytes: bytes + 500, until: RealTime.now() + pause })
+      return outcome
+    }
+    const [text = "", ...further] = Tokens.split(shape.text)
+    if (!isQuery(text) || further.some((part) => Tokens.codeOf(part).trim() !== ""))
+      return keep(Plan.refused(Refusal.make("writes")))
+    const reach = Reach.of(this.catalog, text)
+    if (!this.catalog.answer.hasPlanFunction) {
+      const locks = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i.test(Tokens.codeOf(text))
+      const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
+      return keep({ ...Plan.refused(reach.refusal ?? refusal), time: reach.time })
+    }
+    const planned = Effect.match(this.#explain(statement, text, types), {
+      onFailure: ({ code, message }) => {
+        const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
+        return keep(Plan.refused(reach.refusal ?? Refusal.make("unplanned", message)), 2 * message.length, pause)
+      },
+      onSuccess: ([facts = "", , plan = ""]) => {
+        const { server, stamp, ...rest } = JSON.parse(facts)
+        // The source may lead to the layer's server again, as after a failover.
+        if (server !== this.catalog.answer.server) return keep(Plan.refused(Refusal.make("elsewhere")), 0, limits.shortPause)
+        // The statement may call a function that this catalog lacks.
+        if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0, 0)
+        return keep(Plan.make(this.catalog, this.#listed, reach, { ...rest, root: JSON.parse(plan)[0].Plan }), 2 * plan.length)
+      }
+    })
+    const guarded = Effect.catchDefect(planned, (defect) =>
+      Effect.succeed(keep(Plan.refused(Refusal.make("unplanned", String(defect))), 0, limits.longPause))
+    )
+    const fiber = this.#requests.start(statement.source, guarded)
+    if (fiber === undefined) return late
+    if (fiber.pollUnsafe() === undefined) this.#plans.set(key, { outcome: fiber, bytes: 0, until: RealTime.now() + limits.longPause })
+    return fiber
+  }
+
+  #explain({ settings: own, source }: Statement, text: string, given: ReadonlyArray<number>) {
+    const types = [...Array<number>(Shape.firstPlaceholder - 1).fill(int4), ...given.map((type) => type || unknownType)]
+    const explain = `explain (verbose, costs off, format json) execute ${PlanFunction.prepared} (${types.map(() => "null")})`
+    return PlanFunction.call(this.#requests.planFunction, source, {
+      settings: own,
+      statement: { text, types },
+      queries: [factsOf(this.catalog), settings, explain]
+    })
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * Runs the derivation's own queries on the application's pools. A load waits for one only until its deadline. The query
+ * goes on, since an interruption could cost the pool its connection, and no more are sent while several are overdue.
+ */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as RealTime from "../connection/RealTime.ts"
+import type { Source } from "./Statement.ts"
+
+const maxOverdue = 8
+
+interface State {
+  id: number
+  readonly overdue: Set<Fiber.Fiber<unknown>>
+}
+
+export class Requests {
+  /** The quoted name of the function of `PlanFunction.ts`. */
+  readonly planFunction: string
+  readonly #states = new WeakMap<Source, State>()
+  #lastId = 0
+
+  constructor(planFunction: string) {
+    this.planFunction = planFunction
+  }
+
+  /** The number under which a source's plans are kept. */
+  idOf(source: Source): number {
+    return this.#stateOf(source).id
+  }
+
+  /** Gives a source a new number, so that its statements are planned again. */
+  forget(source: Source): void {
+    this.#stateOf(source).id = ++this.#lastId
+  }
+
+  /** Starts a query outside its caller's context, unless its source is overdue. */
+  start<A>(source: Source, query: Effect.Effect<A>): Fiber.Fiber<A> | undefined {
+    const isStalled = this.#stateOf(source).overdue.size >= maxOverdue
+    return isStalled ? undefined : Effect.runFork(Effect.withTracerEnabled(query, false))
+  }
+
+  /** Waits for a query until the `deadline`, which is a time of the monotonic clock. */
+  join<A>(source: Source, fiber: Fiber.Fiber<A>, deadline: number): Effect.Effect<Option.Option<A>> {
+    const { overdue } = this.#stateOf(source)
+    return Effect.map(RealTime.joinWithin(fiber, Math.max(deadline - RealTime.now(), 0)), (answer) => {
+      if (Option.isNone(answer) && !overdue.has(fiber)) {
+        overdue.add(fiber)
+        fiber.addObserver(() => overdue.delete(fiber))
+      }
+      return answer
+    })
+  }
+
+  /** Starts a query and waits for it. It gives undefined if there is no answer in time. */
+  ask<A>(source: Source, query: Effect.Effect<A>, deadline: number): Effect.Effect<A | undefined> {
+    return Effect.suspend(() => {
+      const fiber = RealTime.now() < deadline ? this.start(source, query) : undefined
+      return fiber === undefined ? Effect.undefined : Effect.map(this.join(source, fiber, deadline), Option.getOrUndefined)
+    })
+  }
+
+  #stateOf(source: Source): State {
+    return this.#states.getOrInsertComputed(source, () => ({ id: ++this.#lastId, overdue: new Set() }))
+  }
+}

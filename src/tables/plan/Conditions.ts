@@ -1,0 +1,148 @@
+/**
+ * Reads equalities from the conditions that a plan prints. PostgreSQL puts each operator with its operands in
+ * parentheses, so this needs no grammar. What it does not know is no condition, which only widens the rows.
+ */
+import type { Plain } from "../declare/ColumnKinds.ts"
+import { firstPlaceholder } from "../text/Shape.ts"
+import type { Column, Scan } from "./Nodes.ts"
+
+/** A value that is known without the tables. Only `IS NULL` gives a constant that is null. */
+export type Given =
+  | { readonly _tag: "Constant"; readonly text: string | null }
+  | { readonly _tag: "Parameter"; readonly slot: number; readonly isArray: boolean }
+  | { readonly _tag: "Setting"; readonly name: string }
+
+export type Operand = Given | { readonly _tag: "Column"; readonly column: Column }
+
+export type Condition =
+  /** The column equals one of the operands. */
+  | { readonly _tag: "Equals"; readonly column: Column; readonly operands: ReadonlyArray<Operand> }
+  | { readonly _tag: "And" | "Or"; readonly parts: ReadonlyArray<Condition> }
+
+export interface Scope {
+  /** The scan of an alias, if the plan calls its columns by their own names. */
+  readonly scanOf: (alias: string) => Scan | undefined
+  /** The kind of each placeholder's type, or of its elements. */
+  readonly kinds: ReadonlyArray<Plain | null>
+}
+
+const always: Condition = { _tag: "And", parts: [] }
+
+/** Splits a text at each `separator` outside all quotes and brackets. */
+const split = (text: string, separator: " AND " | " OR " | " = " | ", "): ReadonlyArray<string> => {
+  const parts: Array<string> = []
+  let [depth, from] = [0, 0]
+  for (const { 0: token, index } of text.matchAll(/'[^']*'|"[^"]*"|[()[\]]| AND | OR | = |, /g)) {
+    if (token === "(" || token === "[") depth++
+    else if (token === ")" || token === "]") depth--
+    // The parentheses that the caller has taken off were no pair.
+    if (depth < 0) return [text]
+    if (depth > 0 || token !== separator) continue
+    parts.push(text.slice(from, index))
+    from = index + token.length
+  }
+  return [...parts, text.slice(from)]
+}
+
+const casts: Readonly<Record<string, Plain>> = {
+  text: "text",
+  uuid: "uuid",
+  smallint: "integer",
+  integer: "integer",
+  bigint: "integer"
+}
+
+/** Takes a cast to one of the kinds off an expression. */
+const uncast = (text: string): readonly [inner: string, cast: Plain | undefined] => {
+  const [, inner, type = ""] = /^\((.*)\)::(text|uuid|smallint|integer|bigint)(?:\[\])?$/s.exec(text) ?? []
+  return inner === undefined ? [text, undefined] : [inner, casts[type]]
+}
+
+const qualifiedName = /^([a-z_][a-z\d_]*|"(?:[^"]|"")+")\.([a-z_][a-z\d_]*|"(?:[^"]|"")+")$/
+
+const unquoted = (name: string) => (name.startsWith('"') ? name.slice(1, -1).replaceAll('""', '"') : name)
+
+const columnOf = (expression: string, { scanOf }: Scope): Column | undefined => {
+  const [text, cast] = uncast(expression)
+  const [, alias, quoted] = qualifiedName.exec(text) ?? []
+  if (alias === undefined || quoted === undefined) return undefined
+  const [scan, name] = [scanOf(unquoted(alias)), unquoted(quoted)]
+  const columns = scan?.relation.columns ?? {}
+  const traits = Object.hasOwn(columns, name) ? columns[name] : undefined
+  // Several texts are cast to the number 7, but the number only to one text.
+  const isExact = cast === undefined || cast === "text" || cast === traits?.kind
+  return scan && traits && isExact ? { ...traits, scan, name, text } : undefined
+}
+
+/** Matches a string with its type. The types of fixed length ignore blanks, or cut the other side. */
+const typedString = /^'((?:[^'\\]|'')*)'::(?!(?:name|bpchar|"char")(?:\[\])?$)(?:[\w."]+|character varying)(\[\])?$/
+
+const parameterOf = (text: string, cast: Plain | undefined, isArray: boolean, { kinds }: Scope): Given | undefined => {
+  const slot = Number(/^\$(\d+)$/.exec(text)?.[1]) - firstPlaceholder
+  const kind = kinds[slot] ?? undefined
+  // The number that is sent as "07" has the text "7".
+  return kind !== undefined && (cast !== "text" || kind === "text") ? { _tag: "Parameter", slot, isArray } : undefined
+}
+
+/** `outerCast` is that of the array in which it stands. */
+const operandOf = (expression: string, scope: Scope, outerCast?: Plain): Operand | undefined => {
+  const [text, ownCast] = uncast(expression)
+  if (ownCast !== undefined && outerCast !== undefined) return undefined
+  const parameter = parameterOf(text, ownCast ?? outerCast, false, scope)
+  if (parameter !== undefined || outerCast !== undefined) return parameter
+  const setting = /^current_setting\('([\w.]+)'::text(?:, (?:true|false))?\)$/.exec(text)?.[1]
+  // PostgreSQL rewrites the values of its own settings, whose names have no dot.
+  if (setting?.includes(".")) return { _tag: "Setting", name: setting.toLowerCase() }
+  const constant = /^\d+$/.test(expression) ? expression : typedString.exec(expression)?.[1]?.replaceAll("''", "'")
+  if (constant !== undefined) return { _tag: "Constant", text: constant }
+  const column = columnOf(expression, scope)
+  return column && { _tag: "Column", column }
+}
+
+/** The operands of `= ANY (array)`. */
+const membersOf = (array: string, scope: Scope): ReadonlyArray<Operand | undefined> => {
+  const [text, cast] = uncast(array)
+  const members = /^ARRAY\[(.*)\]$/s.exec(text)?.[1]
+  if (members !== undefined) return split(members, ", ").map((member) => operandOf(member, scope, cast))
+  const constants = /^\{([^"'{}]+)\}$/.exec(typedString.exec(array)?.[1] ?? "")?.[1]
+  return constants?.split(",").map((text) => ({ _tag: "Constant", text })) ?? [parameterOf(text, cast, true, scope)]
+}
+
+const equality = (left: string, right: string, scope: Scope): Condition => {
+  const column = columnOf(left, scope)
+  if (column === undefined) return always
+  const array = /^ANY \((.*)\)$/s.exec(right)?.[1]
+  const operands = array === undefined ? [operandOf(right, scope)] : membersOf(array, scope)
+  return operands.every((operand) => operand !== undefined) ? { _tag: "Equals", column, operands } : always
+}
+
+/** Longer conditions are not read, since they may hold a string of any size. */
+const maxLength = 50_000
+
+export const parse = (text: string | undefined, scope: Scope): Condition => {
+  if (text === undefined || text.length > maxLength || !text.startsWith("(") || !text.endsWith(")")) return always
+  const inner = text.slice(1, -1)
+  const [all, any] = [split(inner, " AND "), split(inner, " OR ")]
+  if (all.length > 1) return { _tag: "And", parts: all.map((part) => parse(part, scope)) }
+  if (any.length > 1) return { _tag: "Or", parts: any.map((part) => parse(part, scope)) }
+  const [left = "", right] = split(inner, " = ")
+  if (right !== undefined) return { _tag: "And", parts: [equality(left, right, scope), equality(right, left, scope)] }
+  const column = inner.endsWith(" IS NULL") ? columnOf(inner.slice(0, -" IS NULL".length), scope) : undefined
+  return column === undefined ? always : { _tag: "Equals", column, operands: [{ _tag: "Constant", text: null }] }
+}
+
+export type Equals = Extract<Condition, { readonly _tag: "Equals" }>
+
+/** Drops the equalities that do not pass a test. */
+export const keep = (condition: Condition, test: (equals: Equals) => boolean): Condition => {
+  if (condition._tag === "Equals") return test(condition) ? condition : always
+  return { ...condition, parts: condition.parts.map((part) => keep(part, test)) }
+}
+
+/** The equalities that hold in each row for which the condition does. */
+export const certainOf = (condition: Condition): ReadonlyArray<Equals> =>
+  condition._tag === "Equals" ? [condition] : condition._tag === "And" ? condition.parts.flatMap(certainOf) : []
+
+/** Whether an operand is that of `IS NULL`. */
+export const isNull = (operand: { readonly _tag: string }): boolean =>
+  "text" in operand && operand.text === null

@@ -1,0 +1,85 @@
+/**
+ * Finds the branches of a plan that only add columns to the rows of a scan, and have no say in which of them come out.
+ * Such a branch matters only for the rows of the result. So a page of posts depends on the authors on that page alone,
+ * and the result itself names them.
+ */
+import * as Conditions from "./Conditions.ts"
+import { childOf, isUnion, type Node, patternOf, type Scan, sideOf, textsOf, treeOf } from "./Nodes.ts"
+
+/** Whether each row that comes out of the scan reaches the result as it is, or is dropped. */
+const isPlain = ({ node: leaf, path }: Scan) =>
+  path.every((node, at) => {
+    const [side, type] = [sideOf(node), node["Node Type"]]
+    if (at > 0 && side !== "Outer" && !(side === "Inner" && path[at - 1]?.["Join Type"] === "Inner")) return false
+    // On the inner side, a limit may depend on the outer row.
+    if (type === "Limit") return path.slice(0, at + 1).every((above) => sideOf(above) !== "Inner")
+    return node === leaf || /^(?:Sort|Result|Nested Loop|Materialize)$/.test(type)
+  })
+
+const givesOneRowAtMost = (node: Node | undefined, scope: Conditions.Scope): boolean => {
+  switch (node?.["Node Type"]) {
+    case "Aggregate":
+      return node.Strategy === "Plain" && !node["Grouping Sets"]
+    case "Limit":
+    case "Materialize":
+    case "Sort":
+    case "Subquery Scan":
+      return givesOneRowAtMost(childOf(node, "Outer") ?? childOf(node, "Subquery"), scope)
+    case "Nested Loop":
+      return (
+        givesOneRowAtMost(childOf(node, "Outer"), scope) &&
+        (node["Inner Unique"] === true || givesOneRowAtMost(childOf(node, "Inner"), scope))
+      )
+    case "Seq Scan":
+      return Conditions.certainOf(Conditions.parse(node.Filter, scope)).some(
+        ({ column, operands }) =>
+          column.scan.node === node && column.isUnique && operands.length === 1 && operands.every(isOneValue(node))
+      )
+    default:
+      return false
+  }
+}
+
+const isOneValue = (node: Node) => (operand: Conditions.Operand) =>
+  operand._tag === "Column"
+    ? operand.column.scan.node !== node
+    : !Conditions.isNull(operand) && !(operand._tag === "Parameter" && operand.isArray)
+
+/** Whether a text may use what a branch gives. */
+const uses = (text: string, branch: Node) =>
+  (branch.Output ?? []).some((output) => text.includes(output.replace(/^\(+|\)+$/g, ""))) ||
+  treeOf(branch).some(({ Alias }) => Alias !== undefined && new RegExp(`(?<!\\w)${patternOf(Alias)}\\.`).test(text))
+
+export const decorationsOf = (source: Scan, scope: Conditions.Scope): ReadonlyArray<Node> => {
+  if (!isPlain(source)) return []
+  const spine = source.path
+  const branches = spine.flatMap((parent, at) => {
+    const isLimited = spine.slice(0, at).some((node) => node["Node Type"] === "Limit")
+    return (parent.Plans ?? []).filter((node) => !spine.includes(node)).map((node) => ({ node, parent, isLimited }))
+  })
+  // Under a limit, a join that multiplies a row pushes others off the page. A union hides the names of its columns.
+  let joined = branches.filter(
+    ({ isLimited, node, parent }) =>
+      sideOf(node) === "Inner" &&
+      parent["Join Type"] === "Left" &&
+      (!isLimited || parent["Inner Unique"] === true || givesOneRowAtMost(node, scope)) &&
+      !treeOf(node).some(isUnion)
+  )
+  const subqueries = branches.filter(({ node }) => sideOf(node) === "SubPlan")
+  // A branch that a deciding one uses decides too.
+  for (;;) {
+    const deciding = branches.filter((one) => !joined.includes(one) && !subqueries.includes(one))
+    const nodes = deciding.flatMap(({ node }) => treeOf(node))
+    const text = [
+      ...nodes.flatMap((node) => [...textsOf(node), ...(node.Output ?? [])]),
+      ...spine.flatMap((node) =>
+        textsOf(joined.some(({ parent }) => parent === node) ? { ...node, "Join Filter": "" } : node)
+      )
+    ].join("\n")
+    // The plan does not print what these nodes and a subquery's test use.
+    if (text.includes("SubPlan") || nodes.some((node) => /Limit|Values|WindowAgg/.test(node["Node Type"]))) return []
+    const unused = joined.filter(({ node }) => !uses(text, node))
+    if (unused.length === joined.length) return [...joined, ...subqueries].map(({ node }) => node)
+    joined = unused
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * The shape of a statement, which is what gets planned. All lengths of `in ($1, $2, …)` have one shape, in which two
+ * placeholders each stand for the whole list. With only one, PostgreSQL would plan for an equality.
+ */
+import * as Tokens from "./Tokens.ts"
+
+/** The positions of the first and the last parameter for which a placeholder of the shape stands, from 0. */
+export type Slot = readonly [first: number, last: number]
+
+export interface Shape {
+  readonly text: string
+  readonly slots: ReadonlyArray<Slot>
+}
+
+/** Before PostgreSQL 17, a plan calls its own values `$0`, `$1` and so on. So a shape's placeholders begin here. */
+export const firstPlaceholder = 1001
+
+interface Placeholder {
+  readonly at: number
+  /** The text since the last placeholder. */
+  readonly before: string
+  /** Whether that text ends with the code that opens a list. */
+  readonly opensList: boolean
+}
+
+export const of = (text: string): Shape => {
+  const all: Array<Placeholder> = []
+  const uses = new Map<number, number>()
+  let [from, codeFrom] = [0, 0]
+  Tokens.scan(text, (open, start, end) => {
+    if (/^\$\d+$/.test(open)) {
+      const at = Number(open.slice(1)) - 1
+      const opensList = /[\s")]in\s*\(\s*$/i.test(text.slice(Math.max(codeFrom, start - 40), start))
+      all.push({ at, before: text.slice(from, start), opensList })
+      uses.set(at, (uses.get(at) ?? 0) + 1)
+      from = end
+    }
+    codeFrom = end
+  })
+  const rest = text.slice(from)
+
+  /** The length of the list that begins at an index, or 0. Its members are in order, and are used nowhere else. */
+  const lengthOfList = (index: number, first: number) => {
+    for (let length = 1; uses.get(first + length - 1) === 1; length++) {
+      const next = all[index + length]
+      if (/^\s*\)/.test(next?.before ?? rest)) return length
+      if (next?.at !== first + length || next.before.trim() !== ",") break
+    }
+    return 0
+  }
+
+  const slots: Array<Slot> = []
+  const add = (first: number, last: number) => `$${firstPlaceholder + slots.push([first, last]) - 1}`
+  const singles = new Map<number, string>()
+  let [shape, listEnd] = ["", 0]
+  for (const [index, { at, before, opensList }] of all.entries()) {
+    if (index < listEnd) continue
+    const length = opensList ? lengthOfList(index, at) : 0
+    listEnd = index + length
+    shape += before
+    shape +=
+      length === 0
+        ? singles.getOrInsertComputed(at, () => add(at, at))
+        : `${add(at, at + length - 1)}, ${add(at, at + length - 1)}`
+  }
+  return { text: shape + rest, slots }
+}

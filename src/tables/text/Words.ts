@@ -1,0 +1,76 @@
+/** The names and operators in a text of SQL or PL/pgSQL. They tell what it may reach, without any grammar. */
+import * as Tokens from "./Tokens.ts"
+
+/** A name or a keyword, in the spelling of {@link keyOf}. */
+export interface Word {
+  readonly text: string
+  /** What stands before its dot, if it follows one: a name, or a closing parenthesis. */
+  readonly qualifier: string | undefined
+  /** Whether a parenthesis follows, as after a function, or after an alias that renames columns. */
+  readonly isCall: boolean
+}
+
+export interface Words {
+  readonly words: ReadonlyArray<Word>
+  /** Each run of operators' characters. It may hold several operators, as `=-` does. */
+  readonly operators: ReadonlyArray<string>
+  /** Whether a string has a word that PostgreSQL would read as the present time. */
+  readonly namesTime: boolean
+  /** Whether a name or a string has Unicode escapes, which hide its spelling. */
+  readonly hasEscapes: boolean
+}
+
+const [encoder, nameBytes] = [new TextEncoder(), new Uint8Array(63)]
+
+/** The spelling in which names are compared: cut as PostgreSQL cuts them, and in lower case. */
+export const keyOf = (name: string): string =>
+  (name.length < 21 ? name : name.slice(0, encoder.encodeInto(name, nameBytes).read)).toLowerCase()
+
+/** Whether a text has a word that makes a date or a range depend on the present time. */
+export const namesTime = (text: string): boolean => /(?<![a-z])(?:now|today|tomorrow|yesterday)(?![a-z])/i.test(text)
+
+const token = /([a-z_\x80-\uffff][\w$\x80-\uffff]*)|([-+*/<>=~!@#%^&|`?]+|::)|\d+\.?|\S/gi
+
+export const of = (text: string): Words => {
+  const words: Array<{ -readonly [Field in keyof Word]: Word[Field] }> = []
+  const operators = new Set<string>()
+  let [hasTime, hasEscapes, codeFrom] = [false, false, 0]
+  // The last two tokens. `last` is a word's own record.
+  let [before, last]: Array<string | (typeof words)[number] | undefined> = []
+  const push = (next: typeof last) => {
+    before = last
+    last = next
+  }
+  const addName = (name: string) => {
+    const qualifier = last !== "." ? undefined : typeof before === "object" ? before.text : ")"
+    const word = { text: keyOf(name), qualifier, isCall: false }
+    words.push(word)
+    push(word)
+  }
+  const addCode = (end: number) => {
+    for (const [whole, name, operator] of text.slice(codeFrom, end).matchAll(token)) {
+      if (operator !== undefined) operators.add(operator)
+      if (whole === "(" && typeof last === "object") last.isCall = true
+      if (name === undefined) push(whole)
+      else addName(name)
+    }
+  }
+  let nameEnd = -1
+  Tokens.scan(text, (open, start, end) => {
+    addCode(start)
+    codeFrom = end
+    if (open === "--" || open === "/*") return
+    hasEscapes ||= /^u&['"]$/i.test(text.slice(Math.max(start - 2, 0), start + 1))
+    if (open !== '"') {
+      hasTime ||= namesTime(text.slice(start + open.length, end))
+      return push(open)
+    }
+    const name = text.slice(start + 1, end - 1)
+    // A doubled quote ends one token and begins the next.
+    if (start === nameEnd && typeof last === "object") last.text = keyOf(`${last.text}"${name}`)
+    else addName(name)
+    nameEnd = end
+  })
+  addCode(text.length)
+  return { words, operators: [...operators], namesTime: hasTime, hasEscapes }
+}
