@@ -4,9 +4,12 @@ import { afterEach, chai } from "@effect/vitest"
 import { Option } from "effect"
 import * as FastCheck from "fast-check"
 import * as Patience from "../src/pgcache/log/Patience.ts"
+import * as Planner from "../src/tables/derive/Planner.ts"
 
 // On a busy machine, any connection of `PgCache` could pass for silent.
 Patience.limits.silence = Infinity
+// And any plan for late.
+Planner.limits.wait = 3_600_000
 
 // Properties try the same values in every run: one that fails, fails again. Remove it to try others.
 FastCheck.configureGlobal({ seed: 1 })

@@ -7,7 +7,8 @@ const sentences = {
   untracked: (what: string) => `it reads ${what}, whose changes fire no trigger; read that outside the query`,
   volatile: (name: string) =>
     `it calls the volatile function ${name}; declare that STABLE if it only reads, or call it outside the query`,
-  effect: (name: string) => `it calls the function ${name}, which has an effect or a new result each time; call that outside the query`,
+  effect: (name: string) =>
+    `it calls the function ${name}, which has an effect or a new result each time; call that outside the query`,
   opaque: (name: string) =>
     `it calls the function ${name}, whose reads are unknown; call that outside the query, or write it in SQL without EXECUTE`,
   writes: () => "it sends a statement that writes, or is no query; send that outside the query",

@@ -3,6 +3,7 @@
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
+import * as PlanFunction from "../../tables/derive/PlanFunction.ts"
 import { dataOf } from "../../tables/triggers/ChangedRows.ts"
 import * as LockRetries from "../../tables/triggers/LockRetries.ts"
 import * as Names from "../declare/Names.ts"
@@ -127,7 +128,9 @@ export const up = (
           NotesTable.create(outboxSchema),
           ...rules.map((rule) => check(outboxSchema, rule)),
           NotesTable.upgrade(outboxSchema),
-          rules.some(({ kinds }) => kinds) ? ClaimTables.create(outboxSchema) : "",
+          rules.some(({ kinds }) => kinds)
+            ? ClaimTables.create(outboxSchema) + PlanFunction.install(Names.planFunction(outboxSchema))
+            : "",
           rules.length > 0 ? createQueryFunction(outboxSchema) : ""
         ].join("")
       },
@@ -163,8 +166,9 @@ const drop = (schema: string, name: string) => `
 const dropUnused = (schema: string) => {
   const inSchema = `from pg_proc where pronamespace = to_regnamespace(${literal(identifier(schema))})`
   const hasNoRule = `not exists (select ${inSchema} and proname ^@ ${literal(Names.functions("")[0])})`
+  const plan = literal(PlanFunction.signatureOf(Names.planFunction(schema)))
   return `${ClaimTables.drop(schema, hasNoRule)}
-  for step in select oid::regprocedure as name ${inSchema} and ${Names.isQueryFunction} and pg_has_role(proowner, 'usage')
+  for step in select oid::regprocedure as name ${inSchema} and (${Names.isQueryFunction} or oid = to_regprocedure(${plan})) and pg_has_role(proowner, 'usage')
     and ${hasNoRule}
   loop
     execute format('drop function %s', step.name);

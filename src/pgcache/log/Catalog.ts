@@ -4,6 +4,7 @@ import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
+import * as NamedTable from "../../tables/declare/NamedTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
@@ -39,6 +40,7 @@ export class Catalog {
         if (working[rule.name]?.includes(column)) columns.add(ColumnKinds.nameOf(column, kind))
         else this.inexact.push({ rule, column })
       }
+      for (const column of rule.isNamed ? (working[rule.name] ?? []) : []) columns.add(NamedTable.nameOf(column))
       const stamped = rules.flatMap((other, at) =>
         tagOf(other) === tagOf(rule) ? `${other.name} ${stamps?.[at]}` : []
       )

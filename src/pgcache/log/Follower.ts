@@ -1,9 +1,11 @@
 /** Follows the log: each confirmation brings memory up to its snapshot, by rules 3 and 4. */
 import * as Effect from "effect/Effect"
+import { isTag as isDefinition } from "../../tables/catalog/Catalog.ts"
 import { hasCode } from "../../tables/connection/Pool.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import type * as Session from "../../tables/connection/Session.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
+import type { Deriver } from "../../tables/derive/Derive.ts"
 import type { Position } from "../memory/History.ts"
 import type { Memory } from "../memory/Memory.ts"
 import * as Snapshot from "../memory/Snapshot.ts"
@@ -18,6 +20,7 @@ export class Follower {
   private readonly queries: Queries
   private readonly declarations: Declarations
   private readonly memory: Memory
+  private readonly deriver: Deriver
   private readonly stampInterval: number
   /** The last confirmation that was applied. Memory is right as of its snapshot. */
   position: Position | undefined
@@ -28,12 +31,15 @@ export class Follower {
   #suspects: ReadonlyArray<number> = []
   /** When the last confirmation with stamps was sent, by the monotonic clock. */
   #stampedAt = -Infinity
+  /** The same for the stamp of the definitions that derived rows rely on. */
+  #refreshedAt = -Infinity
 
   /** The stamps also cover the triggers' functions, which no token does. So they expire, after `stampInterval` milliseconds. */
-  constructor(queries: Queries, declarations: Declarations, memory: Memory, stampInterval: number) {
+  constructor(queries: Queries, declarations: Declarations, memory: Memory, deriver: Deriver, stampInterval: number) {
     this.queries = queries
     this.declarations = declarations
     this.memory = memory
+    this.deriver = deriver
     this.stampInterval = stampInterval
   }
 
@@ -45,8 +51,25 @@ export class Follower {
       // Such a note would fail each later confirmation too. Without a snapshot there are no notes, and all is dropped.
       return isOfNote(error) ? this.#stamping(this.queries.inspect(undefined)) : Effect.fail(error)
     })
-    return Effect.map(answered, (answer) => {
-      this.#apply(answer, { ticket, snapshot: Snapshot.parse(answer.snapshot) })
+    return Effect.map(
+      Effect.flatMapEager(answered, (answer) => this.#refreshing(answer)),
+      (answer) => {
+        this.#apply(answer, { ticket, snapshot: Snapshot.parse(answer.snapshot) })
+        return answer
+      }
+    )
+  }
+
+  /** Rule 10: passes an answer on when the views and functions have been checked, if that is due. */
+  #refreshing(answer: Answer | Inspected): Session.Query<Answer | Inspected> {
+    const sentAt = RealTime.now()
+    if (!("working" in answer) && sentAt - this.#refreshedAt < this.stampInterval) return Effect.succeed(answer)
+    // After a failure, the answer is not applied, although its stamps may have changed.
+    const stampedAt = this.#stampedAt
+    this.#stampedAt = -Infinity
+    return Effect.map(this.deriver.refresh, () => {
+      this.#stampedAt = stampedAt
+      this.#refreshedAt = sentAt
       return answer
     })
   }
@@ -87,15 +110,23 @@ export class Follower {
     const open = this.#suspects.filter((xid) => !Snapshot.sees(snapshot, xid))
     if (isNewEpoch || open.length < this.#suspects.length || notes === null) this.memory.dropAll(position)
     else if (notes.length > 0) for (const [tag, xids] of this.#tagsOf(notes)) this.memory.expire(tag, xids, position)
+    for (const tag of this.deriver.takeOutdated()) this.memory.expire(tag, [], position)
     this.#suspects = open
     this.position = position
     if (!isNewEpoch) return
     this.catalog = new Catalog(this.declarations, answer)
+    this.deriver.forgetPlans()
     // A snapshot lists only the open transactions below its `xmax`.
     this.#suspects = [
       ...snapshot.open,
       ...Array.from({ length: answer.unused - snapshot.xmax }, (_, at) => snapshot.xmax + at)
     ]
+  }
+
+  /** The epoch of a shared entry with these tags, or undefined if this process cannot vouch for one of them. */
+  epochOf(tags: ReadonlyArray<string>): string | undefined {
+    const isCurrent = tags.every((tag) => !isDefinition(tag) || this.deriver.isCurrent(tag))
+    return isCurrent ? this.catalog?.epochOf(tags.filter((tag) => !isDefinition(tag))) : undefined
   }
 
   /** The tags that some notes expire, each with its transactions. The notes of other declarations concern no entry here. */

@@ -21,8 +21,5 @@ export const harmless = oneOf(
 /** The same for the functions in C of `unaccent` and `pg_trgm`. */
 export const harmlessInC = oneOf("unaccent (?:strict_)?(?:word_)?similarity(?:_commutator)?_op")
 
-/** The functions and the commands that change a setting. */
-export const setter = oneOf("set_config set_limit set reset")
-
 /** The system columns that change without a write. */
 export const physicalColumn = oneOf("ctid xmax cmin cmax")

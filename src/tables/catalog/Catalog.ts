@@ -28,7 +28,9 @@ export class Catalog {
 
   constructor({ relations, routines, ...answer }: Answer) {
     this.answer = answer
-    this.secured = relations.filter(({ listed, policies }) => listed !== null && policies !== null).map(({ oid }) => oid)
+    this.secured = relations
+      .filter(({ listed, policies }) => listed !== null && policies !== null)
+      .map(({ oid }) => oid)
     this.#relations = Map.groupBy(relations, ({ name }) => keyOf(name))
     this.#routines = Map.groupBy(routines, ({ name }) => keyOf(name))
     this.#byOid = new Map(relations.map((relation) => [relation.oid, relation]))

@@ -3,6 +3,7 @@
  * and policies, but not those of functions. So each table that a function names counts as a whole.
  */
 import * as Refusal from "../Refusal.ts"
+import * as Setters from "../text/Setters.ts"
 import * as Words from "../text/Words.ts"
 import * as Builtins from "./Builtins.ts"
 import type { Catalog } from "./Catalog.ts"
@@ -19,7 +20,7 @@ export interface Reach {
   readonly hidden: Set<Relation>
   time: string | undefined
   refusal: Refusal.Refusal | undefined
-  /** Whether it calls a function that may change a setting. */
+  /** Whether it calls a function that may change its session, as `set_limit` of `pg_trgm` does. */
   callsSetter: boolean
 }
 
@@ -57,7 +58,7 @@ export const of = (catalog: Catalog, statement: string): Reach => {
     if (!isOwn && Builtins.timeFunction.test(name)) reach.time ??= `${name}()`
     else if (volatility === "v") refuse(source === null ? "effect" : "volatile", name)
     else if (source === null) refuse("opaque", name)
-    reach.callsSetter ||= Builtins.setter.test(name) && (isOwn || caller !== undefined)
+    reach.callsSetter ||= name === "set_limit" || (source !== null && Setters.changesSession(source))
     if (source !== null) visit(source, { name, isFolded: volatility === "i" || caller?.isFolded === true })
   }
 
@@ -77,9 +78,6 @@ export const of = (catalog: Catalog, statement: string): Reach => {
     const { hasEscapes, namesTime, operators, words } = Words.of(text)
     if (hasEscapes) refuse("unplanned", "it has Unicode escapes")
     if (namesTime) reach.time ??= "a text such as 'now'"
-    // `UPDATE` has the word `set` too, but not at the start of a command.
-    const setsSession = /(?:^|;|\b(?:begin|then|else|loop))\s*(?:reset|set(?!\s+(?:local|constraints)\b))\s/i
-    reach.callsSetter ||= caller !== undefined && setsSession.test(text)
     for (const word of words) {
       const { isCall, qualifier, text } = word
       reach.words.add(text)

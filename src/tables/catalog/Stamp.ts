@@ -23,13 +23,12 @@ export const isCallable = "prokind <> 'p' and prorettype not in ('trigger'::regt
 /** The hashes of what a statement may depend on without naming it. A new role without rights is no such thing. */
 export const unnamed = [
   server,
-  ...["pg_enum", "pg_operator", "pg_cast", "pg_collation", "pg_ts_dict"].map((name) => hashOf(`${name} where ${isOwn()}`)),
+  ...["pg_enum", "pg_operator", "pg_cast", "pg_collation", "pg_ts_dict"].map((name) =>
+    hashOf(`${name} where ${isOwn()}`)
+  ),
   hashOf(`pg_ts_config_map where ${isOwn("mapcfg")}`),
   hashOf("pg_auth_members"),
-  hashOf(
-    "pg_roles where rolsuper or rolbypassrls or not rolinherit",
-    "concat(oid, rolsuper, rolbypassrls, rolinherit)"
-  )
+  hashOf("pg_roles where rolsuper or rolbypassrls or not rolinherit", "concat(oid, rolsuper, rolbypassrls, rolinherit)")
 ].join(", ")
 
 /** The tables that have triggers of this package, and the views. Only their columns and indexes matter. */

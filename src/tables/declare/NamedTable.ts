@@ -15,7 +15,7 @@ export const make = (name: string): DeclaredTable.Table => {
   const declared = DeclaredTable.make(table, {}, { schema })
   // No other declaration has an empty text in the first place.
   const own = RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], ["", declared.all.table])
-  return { ...declared, name: own, isNamed: true }
+  return { ...declared, name: own, isNamed: true, all: { ...declared.all, declaration: own } }
 }
 
 /** A column's name in notes and tags, and among the columns that `Rows.tagsFor` takes. */

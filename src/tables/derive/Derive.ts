@@ -12,6 +12,7 @@ import { Catalog } from "../catalog/Catalog.ts"
 import * as Reach from "../catalog/Reach.ts"
 import * as Relations from "../catalog/Relations.ts"
 import * as Stamp from "../catalog/Stamp.ts"
+import { driverErrorOf, isRefusal } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import type * as Session from "../connection/Session.ts"
 import { noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
@@ -42,6 +43,8 @@ export interface Derived {
   readonly definitions: ReadonlyArray<string>
   /** What reads the present time, if anything does, such as `now()`. */
   readonly time: string | undefined
+  /** Whether it may read a setting by `current_setting`. */
+  readonly readsSettings: boolean
   /** An ignored column that it reads, as `table.column`. */
   readonly ignored: string | undefined
   /** Why its result must not be stored. The reason is `unmigrated` only if there is no other. */
@@ -61,7 +64,7 @@ export interface Options {
 export interface Deriver {
   /** Call it when a load begins, and give the load's statements to its result afterwards. That waits a second at most. */
   readonly begin: () => (statements: ReadonlyArray<Statement>) => Effect.Effect<Derived>
-  /** Whether a statement calls a function that may change a setting of its session. */
+  /** Whether a statement calls a function that may change its session beyond the transaction. */
   readonly callsSetter: (text: string) => boolean
   /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
   readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
@@ -96,14 +99,32 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
   let planner: Planner | undefined
   let outdatedTags: Array<string> = []
 
-  const readCatalog = Effect.gen(function* () {
-    if (planner !== undefined && planner.catalog.answer.stamp === (yield* ask(`select ${Stamp.stamp} as answer`))) return
-    const names = JSON.stringify(tables.map(({ all }) => all.table))
-    const catalog = new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction))))
-    for (const tag of planner?.catalog.tags ?? []) if (!catalog.tags.has(tag)) outdatedTags.push(tag)
-    planner = new Planner(catalog, listed, requests)
+  /** The plan of each statement while there is no catalog. */
+  let withoutCatalog = changed
+
+  const use = (catalog: Catalog | undefined) => {
+    for (const tag of planner?.catalog.tags ?? []) if (!catalog?.tags.has(tag)) outdatedTags.push(tag)
+    planner = catalog && new Planner(catalog, listed, requests)
     setters.clear()
-  })
+  }
+  const readCatalog = Effect.gen(function* () {
+    if (planner !== undefined && planner.catalog.answer.stamp === (yield* ask(`select ${Stamp.stamp} as answer`)))
+      return
+    const names = JSON.stringify(tables.map(({ all }) => all.table))
+    use(new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction)))))
+  }).pipe(
+    // A role that may not read the catalog can still confirm.
+    Effect.catchIf(
+      (error) => isRefusal(error),
+      (error) =>
+        Effect.sync(() => {
+          withoutCatalog = Plan.refused(
+            Refusal.make("unplanned", `the layer cannot read the catalog: ${driverErrorOf(error)}`)
+          )
+          use(undefined)
+        })
+    )
+  )
   // An older answer must not replace a newer one.
   const oneAtATime = Semaphore.makeUnsafe(1).withPermit
 
@@ -115,7 +136,7 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
       const update = oneAtATime(Effect.suspend(() => (planner === used ? readCatalog : Effect.void)))
       yield* requests.ask(statement.source, Effect.ignore(update), deadline)
     }
-    return { plan: changed, catalog: undefined }
+    return { plan: planner === undefined ? withoutCatalog : changed, catalog: undefined }
   })
 
   const probe = (plan: Plan.Plan, { settings, source }: Statement, { query, read }: Probe.Probe, deadline: number) => {
@@ -131,21 +152,26 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
   }
 
   /** The rows of each scan. A scan whose values are uncertain counts as a whole, and so do those that probe it. */
-  const rowsOf = (plan: Plan.Plan, narrowing: Narrowing, known: Values.Known, probed?: (column: Column) => Values.Texts) => {
+  const rowsOf = (
+    plan: Plan.Plan,
+    narrowing: Narrowing,
+    known: Values.Known,
+    probed?: (column: Column) => Values.Texts
+  ) => {
     const narrowed = new Map<Scan, ReadonlyArray<Rows>>()
     for (const [scan, terms] of narrowing) {
       const rows = terms.flatMap((term) => {
         const lists = [known(term), ...Probe.probedBy(term).map((from) => narrowed.get(from.scan) && probed?.(from))]
         if (!lists.every((texts) => texts !== undefined)) return [undefined]
         const texts = lists.flat()
-        return texts.length === 0 ? [] : [listed.whereOf(term.column)?.(texts)]
+        return texts.length === 0 ? [] : [listed.whereOf(plan.scans.get(scan) ?? [], term.column)?.(texts)]
       })
       if (rows.every((some) => some !== undefined)) narrowed.set(scan, rows)
     }
     // A scan that can match no row still reads its table, whose triggers must work.
-    return [...plan.scans].flatMap(([scan, all]) => {
-      const rows = narrowed.get(scan) ?? [all]
-      return rows.length > 0 ? rows : [noneOf(all)]
+    return [...plan.scans].flatMap(([scan, declarations]) => {
+      const [rows, whole] = [narrowed.get(scan), declarations.slice(0, 1).map(({ all }) => all)]
+      return rows?.length === 0 ? whole.map(noneOf) : (rows ?? whole)
     })
   }
 
@@ -158,12 +184,14 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
     const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Set<string>()]
     const refusals: Array<Refusal.Refusal | undefined> = []
     let [time, ignored]: Array<string | undefined> = []
+    let readsSettings = false
     for (const statement of statements) {
       const shape = remembered(shapes, statement.text, Shape.of)
       const { catalog, plan } = yield* planOf(statement, shape, deadline)
       refusals.push(plan.refusal)
       time ??= plan.time
       if (PresentTime.isPresent(statement.parameters, beganAt, endedAt)) time ??= "a parameter that is the present time"
+      readsSettings ||= plan.readsSettings
       ignored ??= plan.ignored
       for (const name of plan.unlisted) unlisted.add(name)
       for (const word of plan.definitions) {
@@ -190,6 +218,7 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
       unlisted: [...unlisted],
       definitions: [...definitions],
       time,
+      readsSettings,
       ignored,
       refusal:
         found.find(({ reason }) => reason !== "unmigrated" && reason !== "changed") ??

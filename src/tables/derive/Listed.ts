@@ -20,9 +20,12 @@ export class Listed {
     return (listed ?? []).flatMap((at) => this.#tables[at] ?? [])
   }
 
-  /** The function that gives the rows with some texts in a column, if the triggers note that column. */
-  whereOf({ kind, name, scan }: Column): ((texts: ReadonlyArray<string | null>) => Rows) | undefined {
-    for (const table of this.declarationsOf(scan.relation)) {
+  /** The function that gives the rows with some texts in a column, if one of these declarations notes that column. */
+  whereOf(
+    tables: ReadonlyArray<Table>,
+    { kind, name }: Column
+  ): ((texts: ReadonlyArray<string | null>) => Rows) | undefined {
+    for (const table of tables) {
       const noted = this.#columnsOf(table.all.table)
       if (table.isNamed && noted?.has(NamedTable.nameOf(name))) return (texts) => NamedTable.where(table, name, texts)
       const declared = table.kinds?.get(name)

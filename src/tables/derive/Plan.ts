@@ -3,7 +3,7 @@ import type { Catalog } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"
 import type { Relation } from "../catalog/Relations.ts"
 import type { Plain } from "../declare/ColumnKinds.ts"
-import type { Rows } from "../declare/DeclaredTable.ts"
+import type { Rows, Table } from "../declare/DeclaredTable.ts"
 import * as Narrowing from "../plan/Narrowing.ts"
 import { type Node, pathsOf, type Scan } from "../plan/Nodes.ts"
 import * as UsedColumns from "../plan/UsedColumns.ts"
@@ -12,8 +12,8 @@ import { keyOf } from "../text/Words.ts"
 import type { Listed } from "./Listed.ts"
 
 export interface Plan {
-  /** The scans of listed tables, each with all rows of its table. */
-  readonly scans: ReadonlyMap<Scan, Rows>
+  /** The scans of listed tables, each with the declarations that can give its rows. */
+  readonly scans: ReadonlyMap<Scan, ReadonlyArray<Table>>
   /** The narrowing that may take values from the result, and the one that does without. */
   readonly narrowings: readonly [Narrowing.Narrowing, Narrowing.Narrowing]
   /** How many columns the result has at most. */
@@ -24,6 +24,7 @@ export interface Plan {
   /** The words that name its relations and functions. */
   readonly definitions: ReadonlyArray<string>
   readonly time: string | undefined
+  readonly readsSettings: boolean
   readonly ignored: string | undefined
   readonly refusal: Refusal.Refusal | undefined
   /** False once PostgreSQL has refused its probe, as for a table that the role may read only through a view. */
@@ -39,17 +40,18 @@ export interface Explained {
   readonly secured: ReadonlyArray<number>
 }
 
-/** The plan of a statement of which nothing is known. */
-export const refused = (refusal: Refusal.Refusal): Plan => ({
+/** The plan of a statement of which nothing is known but what its words reach. */
+export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
   scans: new Map(),
   narrowings: [new Map(), new Map()],
   columns: 0,
   hidden: [],
   unlisted: [],
   definitions: [],
-  time: undefined,
+  time: reach?.time,
+  readsSettings: reach?.words.has("current_setting") ?? true,
   ignored: undefined,
-  refusal,
+  refusal: reach?.refusal ?? refusal,
   mayProbe: false
 })
 
@@ -66,32 +68,52 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, ro
   const nodes = pathsOf(root)
   let refusal = nodes.map(({ node }) => refusalOfNode(node)).find(Boolean) ?? reach.refusal
   const unlisted = new Set<string>()
-  /** All rows of the listed table to which a relation belongs. */
-  const allOf = (relation: Relation | undefined, name: string): Rows | undefined => {
-    const [table] = relation === undefined ? [] : listed.declarationsOf(relation)
+  let ignored: string | undefined
+
+  /**
+   * The declarations by which a relation's reader hears of each change. Those that ignore columns come first, since
+   * they spare it some. `isRead` says whether it may read a column.
+   */
+  const declarationsOf = (relation: Relation | undefined, name: string, isRead: (column: string) => boolean) => {
+    const all = relation === undefined ? [] : listed.declarationsOf(relation)
     const kind = untracked[relation?.kind ?? ""]
     if (kind !== undefined) refusal ??= Refusal.make("untracked", `the ${kind} ${name}`)
     else if (name.startsWith("pg_temp")) refusal ??= Refusal.make("untracked", `the temporary table ${name}`)
-    else if (table === undefined) refusal ??= Refusal.make("unlisted", name)
-    if (table === undefined) unlisted.add(name)
-    return table?.all
+    else if (all.length === 0) refusal ??= Refusal.make("unlisted", name)
+    if (all.length === 0) unlisted.add(name)
+    // An update that leaves no note changes `xmin` too.
+    const missed = all.map(
+      ({ ignoredColumns }) => ignoredColumns && (reach.words.has("xmin") ? "xmin" : ignoredColumns.find(isRead))
+    )
+    const complete = all.filter((_, at) => missed[at] === undefined)
+    if (complete.length === 0 && all[0] !== undefined) ignored ??= `${all[0].table}.${missed[0]}`
+    const rank = ({ ignoredColumns }: Table) => ignoredColumns?.length ?? -1
+    return (complete.length > 0 ? complete : all).toSorted((one, other) => rank(other) - rank(one))
   }
 
-  const scans = new Map<Scan, Rows>()
+  // An alias with a list of columns renames them, and the plan has the new names. It may add a number to the alias.
+  const isRenamed = ({ Alias = "" }: Node) =>
+    [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
+  const uses = UsedColumns.make(root, reach.words)
+  const scans = new Map<Scan, ReadonlyArray<Table>>()
   for (const { node, path } of nodes) {
     const { "Relation Name": name, Schema: schema = "" } = node
     if (name === undefined) continue
     const relation = catalog.find(schema, name)
-    const all = allOf(relation, `${schema}.${name}`)
-    if (relation !== undefined && all !== undefined) scans.set({ node, path, relation }, all)
+    const tables = declarationsOf(
+      relation,
+      `${schema}.${name}`,
+      (column) => isRenamed(node) || uses({ node, path }, column)
+    )
+    if (relation !== undefined && tables.length > 0) scans.set({ node, path, relation }, tables)
   }
-  const hiddenRelations = [...reach.hidden].flatMap((relation) => catalog.familyOf(relation))
-  const hidden = hiddenRelations.flatMap((relation) => allOf(relation, `${relation.schema}.${relation.name}`) ?? [])
+  const hidden = [...reach.hidden]
+    .flatMap((relation) => catalog.familyOf(relation))
+    .flatMap((relation) => declarationsOf(relation, `${relation.schema}.${relation.name}`, () => true)[0]?.all ?? [])
 
-  // An alias with a list of columns renames them, and the plan has the new names. It may add a number to the alias.
-  const isRenamed = ({ node: { Alias = "" } }: Scan) =>
-    [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
-  const byAlias = new Map(Array.from(scans.keys(), (scan) => [scan.node.Alias, isRenamed(scan) ? undefined : scan]))
+  const byAlias = new Map(
+    Array.from(scans.keys(), (scan) => [scan.node.Alias, isRenamed(scan.node) ? undefined : scan])
+  )
   // A plan shows neither an operator's schema nor a collation, and its own values must not pass for placeholders.
   const isEqualityExact =
     !catalog.answer.hasOwnEquality &&
@@ -103,26 +125,9 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, ro
       scope: { scanOf: (alias) => byAlias.get(alias), kinds },
       hasUnion: reach.words.has("union") || reach.hidden.size > 0,
       output,
-      isNoted: (column) => listed.whereOf(column) !== undefined,
+      isNoted: (column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined,
       isSecured: ({ relation }) => secured.includes(relation.oid)
     })
-
-  /** One of a relation's ignored columns that passes a test. An update that leaves no note changes `xmin` too. */
-  const ignoredOf = (relation: Relation, isRead: (column: string) => boolean) => {
-    const lists = listed.declarationsOf(relation).map(({ ignoredColumns }) => ignoredColumns)
-    const hasVersion = lists.some((list) => list !== undefined) && reach.words.has("xmin")
-    const column = hasVersion ? "xmin" : lists.flatMap((list) => list ?? []).find(isRead)
-    return column === undefined ? [] : [`${relation.name}.${column}`]
-  }
-  let uses: ReturnType<typeof UsedColumns.make> | undefined
-  const isUsed = (scan: Scan, column: string) => {
-    uses ??= UsedColumns.make(root, reach.words)
-    return isRenamed(scan) || uses(scan, column)
-  }
-  const [ignored] = [
-    ...[...scans.keys()].flatMap((scan) => ignoredOf(scan.relation, (column) => isUsed(scan, column))),
-    ...hiddenRelations.flatMap((relation) => ignoredOf(relation, () => true))
-  ]
 
   return {
     scans,
@@ -132,6 +137,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, ro
     unlisted: [...unlisted],
     definitions: [...reach.definitions],
     time: reach.time,
+    readsSettings: reach.words.has("current_setting"),
     ignored,
     refusal,
     mayProbe: true

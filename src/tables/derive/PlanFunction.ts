@@ -8,12 +8,11 @@
  */
 import * as Effect from "effect/Effect"
 import { driverErrorOf } from "../connection/Pool.ts"
+import { dollarQuoted, literal } from "../declare/Quote.ts"
 import type { Settings, Source } from "./Statement.ts"
 
 /** The signature of the function with this quoted name. */
 export const signatureOf = (name: string): string => `${name}(json, json, json)`
-
-export const header = "returns json language plpgsql"
 
 /** The name of the statement that the function prepares. */
 export const prepared = "ghostdb_plan"
@@ -23,7 +22,7 @@ const deallocate = `if statement is not null and exists (select from pg_prepared
       deallocate ${prepared};
     end if;`
 
-export const source = `  declare
+const source = `  declare
     statement text := $2 ->> 'text';
     step record;
     answer text;
@@ -52,6 +51,13 @@ export const source = `  declare
     ${deallocate}
     return json_build_object('answers', answers, 'failure', failure);
   end`
+
+/** The PL/pgSQL by which a migration installs it. One that exists stays, so another source needs another name. */
+export const install = (name: string): string => `
+  if to_regprocedure(${literal(signatureOf(name))}) is null then
+    create function ${signatureOf(name)} returns json language plpgsql as ${dollarQuoted(source)};
+    grant execute on function ${signatureOf(name)} to public;
+  end if;`
 
 export interface Call {
   readonly settings: Settings
@@ -82,7 +88,9 @@ export const call = (
   { queries, settings, statement }: Call
 ): Effect.Effect<ReadonlyArray<string>, Failure> => {
   const parameters = [[...settings, ...guards], statement ?? {}, queries].map((value) => JSON.stringify(value))
-  return Effect.suspend(() => run(`select ${name}($1::text::json, $2::text::json, $3::text::json)::text as answer`, parameters)).pipe(
+  return Effect.suspend(() =>
+    run(`select ${name}($1::text::json, $2::text::json, $3::text::json)::text as answer`, parameters)
+  ).pipe(
     Effect.map((text): { answers: ReadonlyArray<string>; failure: Failure | null } => JSON.parse(text)),
     Effect.catchDefect(Effect.fail),
     Effect.mapError((error): Failure => {

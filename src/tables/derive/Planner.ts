@@ -42,10 +42,9 @@ const settings = `select concat(${Object.entries({
   enable_seqscan: "on",
   enable_nestloop: "on",
   ...Object.fromEntries(
-    ["partition_pruning", "indexscan", "indexonlyscan", "bitmapscan", "tidscan", "hashjoin", "mergejoin"].map((name) => [
-      `enable_${name}`,
-      "off"
-    ])
+    ["partition_pruning", "indexscan", "indexonlyscan", "bitmapscan", "tidscan", "hashjoin", "mergejoin"].map(
+      (name) => [`enable_${name}`, "off"]
+    )
   )
 })
   .map(([name, value]) => `set_config('${name}', '${value}', true)`)
@@ -105,15 +104,20 @@ export class Planner {
 
   /** The plan of a statement. At the `deadline`, it is a refusal, and the planning goes on for later loads. */
   planOf(statement: Statement, shape: Shape.Shape, deadline: number): Effect.Effect<Outcome> {
-    if (shape.text.length > limits.length) return Effect.succeed(Plan.refused(Refusal.make("unplanned", "it is too long")))
+    if (shape.text.length > limits.length)
+      return Effect.succeed(Plan.refused(Refusal.make("unplanned", "it is too long")))
     const types = typesOf(shape, statement)
     // A setting with a dot is the application's, such as the current user, and does not change a generic plan.
     const own = statement.settings.filter(([name]) => !name.includes("."))
     const key = `${this.#requests.idOf(statement.source)} ${types} ${own.length > 0 ? JSON.stringify(own) : ""} ${shape.text}`
     const known = this.#plans.use(key)
-    const outcome = known !== undefined && known.until > RealTime.now() ? known.outcome : this.#start(key, statement, shape, types)
+    const outcome =
+      known !== undefined && known.until > RealTime.now() ? known.outcome : this.#start(key, statement, shape, types)
     if (!isFiber(outcome)) return Effect.succeed(outcome)
-    return Effect.map(this.#requests.join(statement.source, outcome, deadline), Option.getOrElse(() => late))
+    return Effect.map(
+      this.#requests.join(statement.source, outcome, deadline),
+      Option.getOrElse(() => late)
+    )
   }
 
   #start(key: string, statement: Statement, shape: Shape.Shape, types: ReadonlyArray<number>): Entry["outcome"] {
@@ -128,20 +132,24 @@ export class Planner {
     if (!this.catalog.answer.hasPlanFunction) {
       const locks = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i.test(Tokens.codeOf(text))
       const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
-      return keep({ ...Plan.refused(reach.refusal ?? refusal), time: reach.time })
+      return keep(Plan.refused(refusal, reach))
     }
     const planned = Effect.match(this.#explain(statement, text, types), {
       onFailure: ({ code, message }) => {
         const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
-        return keep(Plan.refused(reach.refusal ?? Refusal.make("unplanned", message)), 2 * message.length, pause)
+        return keep(Plan.refused(Refusal.make("unplanned", message), reach), 2 * message.length, pause)
       },
       onSuccess: ([facts = "", , plan = ""]) => {
         const { server, stamp, ...rest } = JSON.parse(facts)
         // The source may lead to the layer's server again, as after a failover.
-        if (server !== this.catalog.answer.server) return keep(Plan.refused(Refusal.make("elsewhere")), 0, limits.shortPause)
+        if (server !== this.catalog.answer.server)
+          return keep(Plan.refused(Refusal.make("elsewhere")), 0, limits.shortPause)
         // The statement may call a function that this catalog lacks.
         if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0, 0)
-        return keep(Plan.make(this.catalog, this.#listed, reach, { ...rest, root: JSON.parse(plan)[0].Plan }), 2 * plan.length)
+        return keep(
+          Plan.make(this.catalog, this.#listed, reach, { ...rest, root: JSON.parse(plan)[0].Plan }),
+          2 * plan.length
+        )
       }
     })
     const guarded = Effect.catchDefect(planned, (defect) =>
@@ -149,7 +157,8 @@ export class Planner {
     )
     const fiber = this.#requests.start(statement.source, guarded)
     if (fiber === undefined) return late
-    if (fiber.pollUnsafe() === undefined) this.#plans.set(key, { outcome: fiber, bytes: 0, until: RealTime.now() + limits.longPause })
+    if (fiber.pollUnsafe() === undefined)
+      this.#plans.set(key, { outcome: fiber, bytes: 0, until: RealTime.now() + limits.longPause })
     return fiber
   }
 

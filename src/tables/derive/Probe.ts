@@ -31,10 +31,13 @@ export const make = (narrowing: Narrowing, known: Known): Probe | undefined => {
 
   const conditionOf = (term: Term): string | undefined => {
     const [texts, column] = [known(term), identifier(term.column.name)]
-    if (texts === undefined || texts.length > maxRows || !probedBy(term).every(({ scan }) => steps.has(scan))) return undefined
+    if (texts === undefined || texts.length > maxRows || !probedBy(term).every(({ scan }) => steps.has(scan)))
+      return undefined
     // A string without a type takes that of the column, so the index serves.
     const members = texts.flatMap((text) => (text === null ? [] : `"${text.toWellFormed().replace(/["\\]/g, "\\$&")}"`))
-    const arrays = probedBy(term).map(({ name, scan }) => `array(select ${identifier(name)} from ${steps.get(scan)?.name})`)
+    const arrays = probedBy(term).map(
+      ({ name, scan }) => `array(select ${identifier(name)} from ${steps.get(scan)?.name})`
+    )
     if (members.length > 0) arrays.push(literal(`{${members}}`))
     const tests = arrays.map((array) => `${column} = any (${array})`)
     return [...tests, texts.includes(null) ? `${column} is null` : "false"].join(" or ")

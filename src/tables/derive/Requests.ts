@@ -57,7 +57,9 @@ export class Requests {
   ask<A>(source: Source, query: Effect.Effect<A>, deadline: number): Effect.Effect<A | undefined> {
     return Effect.suspend(() => {
       const fiber = RealTime.now() < deadline ? this.start(source, query) : undefined
-      return fiber === undefined ? Effect.undefined : Effect.map(this.join(source, fiber, deadline), Option.getOrUndefined)
+      return fiber === undefined
+        ? Effect.undefined
+        : Effect.map(this.join(source, fiber, deadline), Option.getOrUndefined)
     })
   }
 

@@ -144,5 +144,4 @@ export const certainOf = (condition: Condition): ReadonlyArray<Equals> =>
   condition._tag === "Equals" ? [condition] : condition._tag === "And" ? condition.parts.flatMap(certainOf) : []
 
 /** Whether an operand is that of `IS NULL`. */
-export const isNull = (operand: { readonly _tag: string }): boolean =>
-  "text" in operand && operand.text === null
+export const isNull = (operand: { readonly _tag: string }): boolean => "text" in operand && operand.text === null

@@ -55,7 +55,8 @@ export const conditionOf = (scan: Scan, scope: Conditions.Scope, hasUnion: boole
       add(
         [node["Join Filter"], node["Hash Cond"], node["Merge Cond"]],
         // An outer join below may have made the null, for the lack of a row.
-        ({ column, operands }) => groupKeys.every((key) => key.includes(column.text)) && !operands.some(Conditions.isNull)
+        ({ column, operands }) =>
+          groupKeys.every((key) => key.includes(column.text)) && !operands.some(Conditions.isNull)
       )
     }
     below = node

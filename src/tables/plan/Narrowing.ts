@@ -38,7 +38,13 @@ export interface Options {
 }
 
 /** A guess at how many values each kind gives. Many rows tend to be null. */
-const counts: Readonly<Record<Value["_tag"], number>> = { Constant: 1, Parameter: 1, Setting: 1, Output: 20, Probed: 100 }
+const counts: Readonly<Record<Value["_tag"], number>> = {
+  Constant: 1,
+  Parameter: 1,
+  Setting: 1,
+  Output: 20,
+  Probed: 100
+}
 
 /** A guess at the share of a table that some terms name. An index counts, since only that lets a probe go on from there. */
 const costOf = (terms: ReadonlyArray<Term>) => {
@@ -63,7 +69,9 @@ export const of = ({ hasUnion, isNoted, isSecured, output, scans, scope }: Optio
   const pagesOf = (scan: Scan): ReadonlyArray<Scan> =>
     (narrowed.get(scan) ?? [])
       .flatMap(({ values }) => values)
-      .flatMap((value) => (value._tag === "Output" ? [value.of] : value._tag === "Probed" ? pagesOf(value.column.scan) : []))
+      .flatMap((value) =>
+        value._tag === "Output" ? [value.of] : value._tag === "Probed" ? pagesOf(value.column.scan) : []
+      )
 
   const valuesOf = (operand: Conditions.Operand, target: Column): ReadonlyArray<Value> | undefined => {
     if (operand._tag !== "Column") return [operand]
@@ -84,7 +92,9 @@ export const of = ({ hasUnion, isNoted, isSecured, output, scans, scope }: Optio
     if (condition._tag === "Equals") {
       const { column, operands } = condition
       const values = operands.map((operand) => valuesOf(operand, column))
-      return isNoted(column) && values.every((some) => some !== undefined) ? [{ column, values: values.flat() }] : undefined
+      return isNoted(column) && values.every((some) => some !== undefined)
+        ? [{ column, values: values.flat() }]
+        : undefined
     }
     const choices = condition.parts.map(choose)
     if (condition._tag === "Or") return choices.every((terms) => terms !== undefined) ? choices.flat() : undefined

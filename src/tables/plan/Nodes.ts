@@ -1,5 +1,5 @@
 /** The nodes of a plan, as `EXPLAIN (VERBOSE, FORMAT JSON)` gives them, and the scans among them. */
-import type { Column as Traits, Relation } from "../catalog/Relations.ts"
+import type { Relation, Column as Traits } from "../catalog/Relations.ts"
 
 export interface Node {
   readonly "Node Type": string

@@ -9,9 +9,14 @@ const isPadded = ({ node, path }: Pick<Scan, "node" | "path">) =>
   /^(?:Nested Loop|Aggregate|Group|Hash Join|Merge Join)$/.test(path.at(-2)?.["Node Type"] ?? "")
 
 /** `words` are those that the statement reaches. */
-export const make = (root: Node, words: ReadonlySet<string>): ((scan: Scan, column: string) => boolean) => {
+export const make = (
+  root: Node,
+  words: ReadonlySet<string>
+): ((scan: Pick<Scan, "node" | "path">, column: string) => boolean) => {
   const all = pathsOf(root)
-  const text = all.flatMap((one) => [...textsOf(one.node), ...(isPadded(one) ? [] : (one.node.Output ?? []))]).join("\n")
+  const text = all
+    .flatMap((one) => [...textsOf(one.node), ...(isPadded(one) ? [] : (one.node.Output ?? []))])
+    .join("\n")
   // The plan does not print the test of a subquery, the rows of `VALUES`, or the count of a limit.
   const hasUnprinted =
     words.has("lateral") || all.some(({ node }) => sideOf(node) === "SubPlan" || node["Node Type"] === "Values Scan")

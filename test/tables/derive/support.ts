@@ -1,0 +1,128 @@
+/** A database, and a process that keeps the result of each statement for as long as its derived rows stay the same. */
+import { assert } from "@effect/vitest"
+import { Effect } from "effect"
+import * as PgCache from "effect-ghostdb/PgCache"
+import type pg from "pg"
+import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
+import { Load } from "../../../src/pgcache/read/Load.ts"
+import type { Derived, Settings, Source } from "../../../src/tables/derive/Derive.ts"
+import { bare, pool, type World } from "../../pgcache/log/world.ts"
+import { start } from "../../pgcache/support.ts"
+
+export { suite } from "../../pgcache/log/world.ts"
+
+export type Tables = ReadonlyArray<PgCache.Table | string>
+
+export interface Options {
+  readonly settings?: Settings
+  /** Whether the result's values are at hand. Default true. */
+  readonly hasOutput?: boolean
+}
+
+export interface Read extends Derived {
+  readonly result: ReadonlyArray<ReadonlyArray<unknown>>
+  readonly tags: ReadonlyArray<string>
+  /** Whether the process would still serve the result, after one more confirmation. */
+  readonly isKept: Effect.Effect<boolean>
+}
+
+/** Starts a process on a migrated database. `app` stands for the application's pool. */
+export const processOn = (w: Pick<World, "port" | "database">, tables: Tables, app: pg.Pool, driver?: PgCache.Driver) =>
+  Effect.gen(function* () {
+    const inside = yield* start(PgCache.layer(tables, { driver: driver ?? (yield* pool(w.port, w.database)) }))
+    const { log, memory } = (yield* inside(Effect.service(PgCache.PgCache))).cache
+    assert(log !== undefined)
+    /** The parameters of each call of the planning function. */
+    const calls: Array<ReadonlyArray<string>> = []
+    const source: Source = {
+      typeOf: () => 0,
+      run: (text, values) =>
+        Effect.tryPromise({
+          try: async () => {
+            calls.push(values)
+            return (await app.query(text, [...values])).rows[0].answer
+          },
+          catch: (error) => error
+        })
+    }
+    const confirm = Effect.map(
+      Effect.suspend(() => log.confirmations.after(ReadGroups.tick())),
+      (isConfirmed) => assert.isTrue(isConfirmed, "confirmed")
+    )
+    const fresh = (text: string, values: ReadonlyArray<unknown> = [], settings: Settings = []) =>
+      Effect.promise(async (): Promise<Read["result"]> => {
+        const client = await app.connect()
+        try {
+          if (settings.length > 0) await client.query("begin")
+          for (const setting of settings) await client.query("select set_config($1, $2, true)", [...setting])
+          return (await client.query({ text, values: [...values], rowMode: "array" })).rows
+        } finally {
+          if (settings.length > 0) await client.query("rollback")
+          client.release()
+        }
+      })
+    const read = (
+      text: string,
+      parameters: ReadonlyArray<unknown> = [],
+      { hasOutput = true, settings = [] }: Options = {}
+    ) =>
+      Effect.gen(function* () {
+        yield* confirm
+        const [load, finish] = [new Load(log, "test", true, undefined), log.deriver.begin()]
+        const result = yield* fresh(text, parameters, settings)
+        const output = hasOutput ? (at: number) => result.map((row) => row[at]) : undefined
+        const derived = yield* finish([{ source, text, parameters, settings, output }])
+        load.isRunning = true
+        for (const rows of derived.rows) load.follow(rows)
+        const tags = [...load.tags, ...derived.definitions]
+        const isStored = !load.isUnguarded && (derived.refusal ?? derived.time ?? derived.ignored) === undefined
+        const isKept = Effect.map(confirm, () => isStored && memory.history.isUnchangedSince(load.asOf, tags))
+        return { ...derived, result, tags, isKept } satisfies Read
+      })
+    return { log, source, calls, confirm, fresh, read }
+  })
+
+export const base = `create table users (id int primary key, name text);
+  create table todos (id int primary key, org int, author int references users, title text, views int default 0);
+  create index on todos (org);
+  insert into users values (1, 'Ann'), (2, 'Bob'), (3, 'Cy');
+  insert into todos values (1, 3, 1, 'Tea'), (2, 4, 2, 'Jam');`
+
+/** A new database with `users`, `todos` and a further schema, and a process on it. */
+export const open = (schema = "", tables: Tables = ["users", "todos"], config: pg.PoolConfig = {}) =>
+  Effect.gen(function* () {
+    const w = yield* bare
+    yield* Effect.andThen(w.sql(base + schema), w.sql(PgCache.migration(tables)))
+    const app = yield* pool(w.port, w.database, config)
+    const process = yield* processOn(w, tables, app)
+    return {
+      ...w,
+      ...process,
+      app,
+      version: Number(yield* w.sql.value("current_setting('server_version_num')")) / 10_000,
+      /** Checks that a result outlasts the write `other`, if there is one, and ends with the write `own`, which changes it. */
+      check: (
+        text: string,
+        parameters: ReadonlyArray<unknown>,
+        other: string | undefined,
+        own: string,
+        options?: Options
+      ) =>
+        Effect.gen(function* () {
+          const title = `${text} with ${parameters}`
+          const read = yield* process.read(text, parameters, options)
+          assert.deepStrictEqual([read.refusal, read.time, read.ignored], [undefined, undefined, undefined], title)
+          if (other !== undefined) yield* w.sql(other)
+          assert.isTrue(yield* read.isKept, `${title} outlasts ${other}`)
+          yield* w.sql(own)
+          assert.notDeepEqual(yield* process.fresh(text, parameters, options?.settings), read.result, title)
+          assert.isFalse(yield* read.isKept, `${title} ends with ${own}`)
+          return read
+        }),
+      /** Runs DDL, and lets the process notice it, as it does within a second. */
+      alter: (text: string) => Effect.andThen(w.sql(text), process.log.deriver.refresh)
+    }
+  })
+
+/** A write that changes the name of one user. */
+export const rename = (id: number) => `update users set name = name || '!' where id = ${id}`
