@@ -1,0 +1,145 @@
+/** What is kept of a statement's plan: how each of its scans is narrowed, and what else it depends on. */
+import type { Catalog } from "../catalog/Catalog.ts"
+import type { Reach } from "../catalog/Reach.ts"
+import type { Relation } from "../catalog/Relations.ts"
+import type { Plain } from "../declare/ColumnKinds.ts"
+import type { Rows, Table } from "../declare/DeclaredTable.ts"
+import * as Narrowing from "../plan/Narrowing.ts"
+import { type Node, pathsOf, type Scan } from "../plan/Nodes.ts"
+import * as UsedColumns from "../plan/UsedColumns.ts"
+import * as Refusal from "../Refusal.ts"
+import { keyOf } from "../text/Words.ts"
+import type { Listed } from "./Listed.ts"
+
+export interface Plan {
+  /** The scans of listed tables, each with the declarations that can give its rows. */
+  readonly scans: ReadonlyMap<Scan, ReadonlyArray<Table>>
+  /** The narrowing that may take values from the result, and the one that does without. */
+  readonly narrowings: readonly [Narrowing.Narrowing, Narrowing.Narrowing]
+  /** How many columns the result has at most. */
+  readonly columns: number
+  /** The listed tables that it may read apart from its scans. */
+  readonly hidden: ReadonlyArray<Rows>
+  readonly unlisted: ReadonlyArray<string>
+  /** The words that name its relations and functions. */
+  readonly definitions: ReadonlyArray<string>
+  readonly time: string | undefined
+  readonly readsSettings: boolean
+  readonly ignored: string | undefined
+  readonly refusal: Refusal.Refusal | undefined
+  /** False once PostgreSQL has refused its probe, as for a table that the role may read only through a view. */
+  mayProbe: boolean
+}
+
+/** What PostgreSQL has said of a statement. */
+export interface Explained {
+  readonly root: Node
+  /** The kinds of its placeholders. */
+  readonly kinds: ReadonlyArray<Plain | null>
+  /** The oids of the tables whose policies apply to its role. */
+  readonly secured: ReadonlyArray<number>
+}
+
+/** The plan of a statement of which nothing is known but what its words reach. */
+export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
+  scans: new Map(),
+  narrowings: [new Map(), new Map()],
+  columns: 0,
+  hidden: [],
+  unlisted: [],
+  definitions: [],
+  time: reach?.time,
+  readsSettings: reach?.words.has("current_setting") ?? true,
+  ignored: undefined,
+  refusal: reach?.refusal ?? refusal,
+  mayProbe: false
+})
+
+const untracked: Readonly<Record<string, string>> = { m: "materialized view", f: "foreign table", S: "sequence" }
+
+const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refusal.Refusal | undefined => {
+  if (type === "ModifyTable") return Refusal.make("writes")
+  if (type === "LockRows") return Refusal.make("locks")
+  if (type === "Foreign Scan") return Refusal.make("untracked", `the foreign table ${name ?? "of a join"}`)
+  return type === "Custom Scan" ? Refusal.make("untracked", "rows by the scan of an extension") : undefined
+}
+
+export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, root, secured }: Explained): Plan => {
+  const nodes = pathsOf(root)
+  let refusal = nodes.map(({ node }) => refusalOfNode(node)).find(Boolean) ?? reach.refusal
+  const unlisted = new Set<string>()
+  let ignored: string | undefined
+
+  /**
+   * The declarations by which a relation's reader hears of each change. Those that ignore columns come first, since
+   * they spare it some. `isRead` says whether it may read a column.
+   */
+  const declarationsOf = (relation: Relation | undefined, name: string, isRead: (column: string) => boolean) => {
+    const all = relation === undefined ? [] : listed.declarationsOf(relation)
+    const kind = untracked[relation?.kind ?? ""]
+    if (kind !== undefined) refusal ??= Refusal.make("untracked", `the ${kind} ${name}`)
+    else if (name.startsWith("pg_temp")) refusal ??= Refusal.make("untracked", `the temporary table ${name}`)
+    else if (all.length === 0) refusal ??= Refusal.make("unlisted", name)
+    if (all.length === 0) unlisted.add(name)
+    // An update that leaves no note changes `xmin` too.
+    const missed = all.map(
+      ({ ignoredColumns }) => ignoredColumns && (reach.words.has("xmin") ? "xmin" : ignoredColumns.find(isRead))
+    )
+    const complete = all.filter((_, at) => missed[at] === undefined)
+    if (complete.length === 0 && all[0] !== undefined) ignored ??= `${all[0].table}.${missed[0]}`
+    const rank = ({ ignoredColumns }: Table) => ignoredColumns?.length ?? -1
+    return (complete.length > 0 ? complete : all).toSorted((one, other) => rank(other) - rank(one))
+  }
+
+  // An alias with a list of columns renames them, and the plan has the new names. It may add a number to the alias.
+  const isRenamed = ({ Alias = "" }: Node) =>
+    [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
+  const uses = UsedColumns.make(root, reach.words)
+  const scans = new Map<Scan, ReadonlyArray<Table>>()
+  for (const { node, path } of nodes) {
+    const { "Relation Name": name, Schema: schema = "" } = node
+    if (name === undefined) continue
+    const relation = catalog.find(schema, name)
+    const tables = declarationsOf(
+      relation,
+      `${schema}.${name}`,
+      (column) => isRenamed(node) || uses({ node, path }, column)
+    )
+    if (relation !== undefined && tables.length > 0) scans.set({ node, path, relation }, tables)
+  }
+  const hidden = [...reach.hidden]
+    .flatMap((relation) => catalog.familyOf(relation))
+    .flatMap((relation) => declarationsOf(relation, `${relation.schema}.${relation.name}`, () => true)[0]?.all ?? [])
+
+  const byAlias = new Map(
+    Array.from(scans.keys(), (scan) => [scan.node.Alias, isRenamed(scan.node) ? undefined : scan])
+  )
+  // A plan shows neither an operator's schema nor a collation, and its own values must not pass for placeholders.
+  const isEqualityExact =
+    !catalog.answer.hasOwnEquality &&
+    !(catalog.answer.hasLooseCollation && reach.words.has("collate")) &&
+    !nodes.some(({ node }) => /\$\d{4}/.test(node["Subplan Name"] ?? ""))
+  const narrow = (output: ReadonlyArray<string>) =>
+    Narrowing.of({
+      scans: isEqualityExact ? [...scans.keys()] : [],
+      scope: { scanOf: (alias) => byAlias.get(alias), kinds },
+      hasUnion: reach.words.has("union") || reach.hidden.size > 0,
+      output,
+      isNoted: (column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined,
+      isSecured: ({ relation }) => secured.includes(relation.oid)
+    })
+
+  return {
+    scans,
+    narrowings: [narrow(root.Output ?? []), narrow([])],
+    columns: root.Output?.length ?? 0,
+    hidden: [...new Set(hidden)],
+    unlisted: [...unlisted],
+    definitions: [...reach.definitions],
+    time: reach.time,
+    readsSettings: reach.words.has("current_setting"),
+    ignored,
+    refusal,
+    mayProbe: true
+  }
+}
