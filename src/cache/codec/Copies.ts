@@ -11,11 +11,21 @@ import { isObject } from "./SchemaNodes.ts"
  * which may have private fields.
  */
 export const withParts = (whole: object, f: (part: unknown) => unknown): object | undefined => {
-  if (Array.isArray(whole)) return Array.from(whole, (item) => f(item))
+  if (Array.isArray(whole)) {
+    const copy = [...whole]
+    for (let at = 0; at < copy.length; at++) copy[at] = f(copy[at])
+    return copy
+  }
   const prototype = Object.getPrototypeOf(whole)
   if (prototype === Object.prototype || prototype === null) {
-    const copy: Record<string, unknown> = { ...whole }
-    for (const name in copy) if (isObject(copy[name])) copy[name] = f(copy[name])
+    // With objects of many shapes, `assign` is several times as fast as a spread, but it would set a prototype.
+    const copy: Record<string, unknown> = Object.hasOwn(whole, "__proto__")
+      ? { ...whole }
+      : Object.assign<Record<string, unknown>, object>({}, whole)
+    for (const name in copy) {
+      const part = copy[name]
+      if (isObject(part)) copy[name] = f(part)
+    }
     return prototype === null ? Object.setPrototypeOf(copy, null) : copy
   }
   if (whole instanceof Date && prototype === Date.prototype) return new Date(whole.getTime())
@@ -46,6 +56,9 @@ export const seal = (value: unknown, depth = 0): boolean => {
 }
 
 /** A caller's own form of a value that {@link seal} has accepted. */
-export const handOut = <A>(value: A): A =>
+export const handOut = <A>(value: A): A => {
+  if (!isObject(value)) return value
   // The copy has the shape of the original.
-  !isObject(value) || Object.isFrozen(value) ? value : (withParts(value, handOut) as A)
+  if (value instanceof Date) return new Date(value.getTime()) as A
+  return Object.isFrozen(value) ? value : (withParts(value, handOut) as A)
+}

@@ -66,7 +66,7 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
    * Whether `part` is a string such as "7" whose number also fits the key schema, so that the two could share a text.
    */
   const isNumberText = (part: unknown): boolean =>
-    typeof part === "string" && String(Number(part)) === part && fits(Number(part))
+    typeof part === "string" && part.length <= longestNumber && String(Number(part)) === part && fits(Number(part))
 
   /**
    * The text of a key that is a string or a number. A string needs care, because it may also be the text of a number
@@ -88,8 +88,10 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
   return (id) => {
     if (isPlain(id)) return { key: inCluster(textOfPlain(id)), id }
     // The arguments of most cached functions are their own encoding, and checking that would cost more than a near hit.
-    if (isPlainList && Array.isArray(id) && id.every(isTextOrFinite) && fits(id))
-      return { key: inCluster(KeyText.json(id)), id: KeyCopy.plain(id) }
+    if (isPlainList && Array.isArray(id) && id.every(isTextOrFinite) && fits(id)) {
+      const copy = KeyCopy.plain(id)
+      return { key: inCluster(JSON.stringify(copy)), id: copy }
+    }
     const { copy, encoded, isDecodedFrom, text: given, withoutUndefined } = encode(id)
     const { hasSecret, sizes, undefinedMembers } = KeyContents.of(id)
     const defined = undefinedMembers.length > 0 && given.includes('":null') ? withoutUndefined() : encoded
@@ -99,6 +101,9 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
     return { key: inCluster(hasSecret ? KeyText.digest(start, text) : text), id: copy }
   }
 }
+
+/** No number has a longer text. */
+const longestNumber = 25
 
 /** Whether a schema is a tuple of strings and numbers, and transforms none. */
 const isListOfPlain = (ast: SchemaAST.AST): boolean =>

@@ -122,7 +122,7 @@ export const inherited = <A>(
     const keys = before === initial ? [] : keysIn(own).map((key) => Context.Service<never, A>(key))
     // These keys are no requirements of any effect, so the context keeps its type.
     const cleared = keys.length === 0 ? context : (Context.omit(...keys)(context) as Context.Context<R>)
-    const next = Context.add(Context.add(cleared, ref, value), Context.Service<never, A>(`${name}#${++count}`), value)
+    const next = Context.addUnsafe<R, never, A>(Context.add(cleared, ref, value), `${name}#${++count}`, value)
     merged.set(next, value)
     return next
   }

@@ -146,7 +146,7 @@ export const make = (host: Host): LocalValues => {
         staleSince: Infinity
       } as const
       const held = Object.assign(new Hit(json), { decoded, kept: new Local(found, tags) })
-      const extras = { bytes: bytesOfLocal + tags.bytes, onLeave: tags.release }
+      const extras = { bytes: bytesOfLocal + tags.bytes, onLeave: () => tags.release() }
       return host.holdLocal(place, held, Ttl.toMillis(ttl), extras) ? undefined : "too_large"
     },
 

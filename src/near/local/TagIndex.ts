@@ -6,23 +6,10 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 
 interface Tag {
   readonly key: string
-  /** The tag as an entry names it. It is undefined for the version of a clearable store. */
-  readonly name: string | undefined
-  isWritten: boolean
+  /** Its place among the marks. */
+  readonly slot: number
   /** How many values have it. */
   users: number
-}
-
-/** The tags of one value. */
-export interface IndexedTags {
-  /** The keys and the names, as the strings that all values share. */
-  readonly keys: ReadonlyArray<string>
-  readonly names: ReadonlyArray<string>
-  /** An estimate of their memory. It counts each tag in full, since the other values that have it may leave. */
-  readonly bytes: number
-  isWritten(): boolean
-  /** Must be called once, when the value leaves memory. */
-  release(): void
 }
 
 /** The bytes of a tag's record and of its place in the index, without the text. */
@@ -30,42 +17,96 @@ const bytesOfTag = 160
 
 export class TagIndex {
   readonly #tags = new Map<string, Tag>()
+  /**
+   * For each slot, its record, and whether that is marked. The marks lie side by side, because after each write, a hit
+   * looks at those of all its tags, and the records are spread over the heap.
+   */
+  readonly #records: Array<Tag | undefined> = []
+  readonly marks: Array<0 | 1> = []
+  readonly #freeSlots: Array<number> = []
   /** How many records were marked. While that stays the same, a hit looks at none. */
-  #writes = 0
+  writes = 0
 
   add(tagKeys: ReadonlyArray<string>): IndexedTags {
-    const tags = tagKeys.map((key) => this.#use(key))
-    let checkedAt = this.#writes
-    return {
-      keys: tags.map(({ key }) => key),
-      names: tags.map(({ name }) => name).filter((name) => name !== undefined),
-      bytes: tags.reduce((sum, { key }) => sum + bytesOfTag + key.length, 0),
-      isWritten: () => {
-        if (checkedAt !== this.#writes && tags.some(({ isWritten }) => isWritten)) return true
-        checkedAt = this.#writes
-        return false
-      },
-      release: () => {
-        for (const tag of tags) if (--tag.users === 0 && !tag.isWritten) this.#tags.delete(tag.key)
-      }
-    }
+    return new IndexedTags(
+      this,
+      tagKeys.map((key) => this.#use(key))
+    )
   }
 
   written(tagKey: string): void {
     const tag = this.#tags.get(tagKey)
     if (tag === undefined) return
-    tag.isWritten = true
+    this.marks[tag.slot] = 1
     this.#tags.delete(tagKey)
-    this.#writes++
+    this.writes++
   }
 
   allWritten(): void {
     for (const key of this.#tags.keys()) this.written(key)
   }
 
+  release(slot: number): void {
+    const tag = this.#records[slot]
+    if (tag === undefined || --tag.users > 0) return
+    if (this.marks[slot] === 0) this.#tags.delete(tag.key)
+    this.#records[slot] = undefined
+    this.#freeSlots.push(slot)
+  }
+
   #use(key: string): Tag {
-    const tag = this.#tags.get(key) ?? { key, name: ReservedKeys.tagOf(key), isWritten: false, users: 0 }
-    if (tag.users++ === 0) this.#tags.set(key, tag)
+    const tag = this.#tags.getOrInsertComputed(key, this.#record)
+    tag.users++
     return tag
+  }
+
+  readonly #record = (key: string): Tag => {
+    const tag = { key, slot: this.#freeSlots.pop() ?? this.marks.length, users: 0 }
+    this.#records[tag.slot] = tag
+    this.marks[tag.slot] = 0
+    return tag
+  }
+}
+
+/** The tags of one value. */
+export class IndexedTags {
+  /** The keys, as the strings that all values share. */
+  readonly keys: ReadonlyArray<string>
+  /** An estimate of their memory. It counts each tag in full, since the other values that have it may leave. */
+  readonly bytes: number
+  readonly #index: TagIndex
+  /** It is undefined once the value has left memory, and other tags may have its slots. */
+  #slots: ReadonlyArray<number> | undefined
+  #checkedAt: number
+  #names: ReadonlyArray<string> | undefined
+
+  constructor(index: TagIndex, tags: ReadonlyArray<Tag>) {
+    this.keys = tags.map(({ key }) => key)
+    this.bytes = tags.reduce((sum, { key }) => sum + bytesOfTag + key.length, 0)
+    this.#index = index
+    this.#slots = tags.map(({ slot }) => slot)
+    this.#checkedAt = index.writes
+  }
+
+  /** The tags as an entry names them, without the version of a clearable store. */
+  get names(): ReadonlyArray<string> {
+    this.#names ??= this.keys.flatMap((key) => ReservedKeys.tagOf(key) ?? [])
+    return this.#names
+  }
+
+  /** Whether a tag has been marked. A value that has left memory cannot know, and says so after any write. */
+  isWritten(): boolean {
+    const { marks, writes } = this.#index
+    if (this.#checkedAt === writes) return false
+    if (this.#slots === undefined) return true
+    for (const slot of this.#slots) if (marks[slot] === 1) return true
+    this.#checkedAt = writes
+    return false
+  }
+
+  /** Must be called when the value leaves memory. */
+  release(): void {
+    for (const slot of this.#slots ?? []) this.#index.release(slot)
+    this.#slots = undefined
   }
 }
