@@ -23,7 +23,7 @@ export interface AuditOptions<A> {
    */
   readonly grace?: DurationLike | ShortText | undefined
   /**
-   * With `false`, `GhostDB.audited` lets the store's loads read undeclared tables and rows. Default `true`.
+   * With `false`, the store's loads depend only on the rows that they declare, and tests accept that. Default `true`.
    *
    * @since 0.5.0
    */

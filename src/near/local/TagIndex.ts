@@ -104,6 +104,11 @@ export class IndexedTags {
     return false
   }
 
+  /** The key of a tag that has been marked. */
+  written(): string | undefined {
+    return this.keys[this.#slots?.findIndex((slot) => this.#index.marks[slot] === 1) ?? -1]
+  }
+
   /** Must be called when the value leaves memory. */
   release(): void {
     for (const slot of this.#slots ?? []) this.#index.release(slot)

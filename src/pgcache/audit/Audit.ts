@@ -1,12 +1,12 @@
 /** The option `audit`. A finding is a defect of its read, and again of the layer's end, since a server may have caught it. */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
-import type { Rule } from "../../tables/declare/Rule.ts"
-import type * as Drivers from "../../tables/driver/Driver.ts"
 import type { Content } from "../memory/Memory.ts"
 import type { Auditor, Call } from "../read/Call.ts"
+import * as Dates from "./Dates.ts"
 import * as Hits from "./Hits.ts"
 import * as Loads from "./Loads.ts"
 import * as Reports from "./Reports.ts"
@@ -15,11 +15,9 @@ import * as Reports from "./Reports.ts"
 const shownFindings = 10
 
 export const make = Effect.fnUntraced(function* (
-  { pool, sharesConnections }: Pick<Drivers.Database, "pool" | "sharesConnections">,
-  rules: ReadonlyArray<Rule>,
+  sharesConnections: () => boolean,
   isOnDriver: boolean
 ): Effect.fn.Return<Auditor, never, Scope.Scope> {
-  const checkLoad = Loads.make(pool, rules, isOnDriver)
   /** When each result was stored, in milliseconds since 1970. */
   const storedAt = new WeakMap<Content, number>()
   const findings = new Set<string>()
@@ -40,16 +38,18 @@ export const make = Effect.fnUntraced(function* (
   return {
     mayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
     aroundLoad: (call, load, effect) => {
-      // The checks would not see the rows of the caller's transaction, and on PGlite they would wait for its connection.
       if (!isChecked(call) || Transaction.of(call.fiber.context) !== undefined) return effect
-      const checked = Effect.flatMap(checkLoad(call, load, effect), ({ exit, report }) =>
-        Effect.andThen(raise(report), exit)
+      const checked = Effect.flatMap(Effect.exit(call.query.hasTtl ? effect : Dates.watch(load, effect)), (exit) =>
+        Exit.hasInterrupts(exit)
+          ? exit
+          : Effect.flatMap(Loads.check(call, load, Exit.isSuccess(exit), isOnDriver), (report) => Effect.andThen(raise(report), exit))
       )
       return Effect.andThen(
         Effect.suspend(() => raise(mistakeOf(call))),
         checked
       )
     },
+    onDerived: Loads.onDerived,
     onStored: ({ clock }, content) => void storedAt.set(content, clock.currentTimeMillisUnsafe()),
     onHit: (call, entry) =>
       Effect.suspend(() => {

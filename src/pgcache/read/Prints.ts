@@ -23,9 +23,10 @@ const ofData = (value: object, print: (part: unknown) => string): string | undef
   if (Kinds.isProxy(value)) return undefined
   if (Kinds.isPlain(value)) return ofMembers(value, print)
   if (Array.isArray(value)) return `[${Array.from(value, (item) => print(item))}]`
+  if (Object.getPrototypeOf(value) === Date.prototype) return `Date(${Number(value)})`
   const { constructor } = value
-  if (constructor === Date || constructor === RegExp || constructor === URL || constructor === URLSearchParams)
-    return `${constructor.name}(${print(value instanceof Date ? value.getTime() : String(value))})`
+  if (constructor === RegExp || constructor === URL || constructor === URLSearchParams)
+    return `${constructor.name}(${print(String(value))})`
   if (constructor === Map || constructor === Set) return constructor.name + print([...Object(value)])
   if (value instanceof Uint8Array) return `${constructor.name}(${value.toBase64()})`
   if (Option.isOption(value)) return Option.isSome(value) ? `Some(${print(value.value)})` : "None"

@@ -54,7 +54,9 @@ const adopt = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, d
   const [{ cache, query }, { definitions, ignored, readsSettings, refusal, rows }] = [call, derived]
   const time = derived.time ?? (ignored && `the ignored column ${ignored}`)
   cache.auditor?.onDerived(load, derived)
-  for (const some of rows) load.follow(some)
+  // Where the tables are declared, the rows of a batch's other callers would only cost hits.
+  const declared = new Set(query.hasReads && recording.hasBatch ? load.tables : [])
+  for (const some of rows) if (!declared.has(some.table)) load.follow(some)
   for (const tag of definitions) load.tags.add(tag)
   for (const { since, source, text } of recording.statements) {
     const change = source.changeFor(text, since, readsSettings)

@@ -30,10 +30,6 @@ export const timeLimits = {
   check: 30_000,
   /** How long a claim outlives its layer's last check, beyond the `pollInterval`. */
   claim: 15_000,
-  /** The server's timeout for one statement of an audit. */
-  auditStatement: 2000,
-  /** How long an audit waits for the tables that a load's statements read. */
-  auditTables: 15_000,
-  /** How long an audit waits for any other answer about a load: its rows, its columns, or its tables' keys. */
-  auditDetails: 10_000
+  /** How long an audit waits for the catalog. */
+  audit: 15_000
 }

@@ -3,12 +3,10 @@
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as UntrackedTransactions from "../../cache/audit/UntrackedTransactions.ts"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
 import * as Later from "../../core/runtime/Later.ts"
-import * as Callers from "../observe/Callers.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 import { UncommittedReads } from "./UncommittedReads.ts"
@@ -76,9 +74,7 @@ export class OpenTransaction implements DriverTransactions.Open {
 
   /** Records one statement of a query. */
   onStep(text: string): void {
-    if (this.isTracked) return
-    this.#reads.add(text)
-    UntrackedTransactions.note(Callers.loads(), this)
+    if (!this.isTracked) this.#reads.add(text)
   }
 
   /** Records a query. A cursor leaves the transaction idle, since its caller may read a store between two rows. */

@@ -1,4 +1,6 @@
 /** What one run of a load has been seen to do: the statements that it has sent, and whatever casts doubt on its result. */
+import * as Fiber from "effect/Fiber"
+import * as Watched from "../../cache/context/Watched.ts"
 import * as Refusal from "../Refusal.ts"
 import * as Settings from "../text/Settings.ts"
 import type { Step } from "../text/Steps.ts"
@@ -57,6 +59,8 @@ export class Recording {
   /** Whether such a wait was for a promise or a callback, as that for a pool without a hook is. */
   hasUnseenPromise = false
   readsClock = false
+  /** Whether one of its statements may have served other callers too, whose rows it has then read as well. */
+  hasBatch = false
   /** True if it has run in a transaction of an outer load, whose settings are not those of its other callers. */
   isInOuterTransaction = false
 
@@ -129,7 +133,10 @@ export const record = (
     if (isAll) continue
     const [parameters, settings] = [given.map(copyOf), transaction?.settings ?? []]
     const sent: Sent = { source, text: step.text, parameters, settings, since: source.version, output: undefined }
-    for (const recording of recordings) recording.add(sent, transaction)
+    for (const recording of recordings) {
+      recording.add(sent, transaction)
+      recording.hasBatch ||= recordings.length > 1 || Fiber.getCurrent()?.getRef(Watched.InBatch) === true
+    }
     all.push(sent)
   }
   return all

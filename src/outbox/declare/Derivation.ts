@@ -1,0 +1,123 @@
+/**
+ * Adds the rows of a load's statements to those that it declares, so that a forgotten table or a wrong `where` leaves no
+ * old value. It only adds: a load that cannot be observed or planned is stored by its declarations, and one that declares
+ * no table is left to its other invalidations.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Audited from "../../cache/audit/Audited.ts"
+import * as DerivedRows from "../../cache/tags/DerivedRows.ts"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { perOwner } from "../../core/model/perProcess.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import type * as Session from "../../tables/connection/Session.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
+import * as DeclaredTable from "../../tables/declare/DeclaredTable.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as Derive from "../../tables/derive/Derive.ts"
+import * as Observe from "../../tables/observe/Observe.ts"
+import { Recording } from "../../tables/observe/Recording.ts"
+import * as Names from "./Names.ts"
+
+type Finish = (statements: ReadonlyArray<Derive.Statement>) => Effect.Effect<Derive.Derived>
+
+/** For each client, the functions by which its outboxes begin a derivation. */
+const outboxesOf = perOwner<ClientContext, Set<() => Finish>>("Outbox/1/derivations", () => new Set())
+
+/** These refusals leave no doubt of the tables. */
+const certain = ["unlisted", "changed", "writes", "locks"]
+
+const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): DerivedRows.Found => ({
+  tables: [...new Set(rows.map(({ table }) => table))],
+  unlisted,
+  time,
+  ignored,
+  doubt: refusal === undefined || certain.includes(refusal.reason) ? undefined : refusal.message
+})
+
+const observer: DerivedRows.Observer = (load, addsRows, effect) =>
+  Effect.suspend(() => {
+    const { context } = load.backend
+    if (!load.holder.holdsTags && Audited.auditedOf(context) === undefined) return effect
+    const [recording, begun] = [new Recording([]), Array.from(outboxesOf(context), (begin) => begin())]
+    return Effect.flatMap(Effect.exit(Observe.statements(load, recording, effect)), (exit) => {
+      const [{ statements }, declared] = [recording, [...(load.tables ?? [])]]
+      // A plan might wait for the very connection that the transaction holds.
+      const isInTransaction = recording.refusal?.reason === "transaction"
+      let all: ReadonlyArray<Derive.Derived> | undefined
+      const derived = Effect.suspend(() =>
+        all === undefined ? Effect.forEach(begun, (finish) => finish(statements)) : Effect.succeed(all)
+      )
+      const ask = Effect.map(derived, (all) => all.map(foundOf))
+      DerivedRows.seen.set(load, { declared, hasStatements: statements.length > 0, isInTransaction, ask })
+      const isInterrupted = Exit.hasInterrupts(exit)
+      if (!addsRows || declared.length === 0 || statements.length === 0 || isInTransaction || isInterrupted) return exit
+      return Effect.flatMap(derived, (answers) => {
+        all = answers
+        const rows = answers.flatMap(({ rows }) => rows)
+        const own = recording.hasBatch || load.isOfBatch ? rows.filter(({ table }) => !declared.includes(table)) : rows
+        return Effect.andThen(DeclaredTable.reads(own), exit)
+      })
+    })
+  })
+
+/** The catalog is trusted for this many milliseconds. */
+const refreshInterval = 1000
+
+export interface Options {
+  readonly cache: ClientContext
+  readonly rules: ReadonlyArray<Rule>
+  /** The outbox's schema. */
+  readonly schema: string
+  readonly query: Session.Session
+  /** The columns that the triggers note, by the quoted names of the tables. */
+  readonly columns: () => ReadonlyMap<string, ReadonlySet<string>>
+}
+
+/** Derives the rows of the client's loads until the scope closes. It sends nothing while nothing loads. */
+export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules, schema }: Options) {
+  const tables = rules.filter(DeclaredTable.isTable)
+  if (tables.length === 0) return
+  const run = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
+  let [noted, spelled, refreshedAt] = [columns(), "", -Infinity]
+  const deriver = Derive.make({
+    tables,
+    columnsOf: (table) => noted.get(table),
+    ask: (text, ...parameters) => Effect.map(query<{ answer: string }>(text, ...parameters), ([row]) => row?.answer ?? ""),
+    planFunction: Names.planFunction(schema)
+  })
+  let hasCatalog = false
+  const refresh = () => {
+    refreshedAt = RealTime.now()
+    noted = columns()
+    const now = JSON.stringify(Array.from(noted, ([table, names]) => [table, ...names]))
+    if (now !== spelled) deriver.forgetPlans()
+    spelled = now
+    const done = Effect.map(deriver.refresh, () => {
+      hasCatalog = true
+      deriver.takeOutdated()
+    })
+    return AsyncContext.outside(() => run(Effect.ignore(done)))
+  }
+  let last: ReturnType<typeof refresh> | undefined
+  const begin = (): Finish => {
+    const finish = deriver.begin()
+    return (statements) => {
+      // A test may have changed its schema a moment ago.
+      const isAudited = Audited.auditedOf(cache) !== undefined
+      const isDue = RealTime.now() - refreshedAt > refreshInterval && (last === undefined || last.pollUnsafe() !== undefined)
+      if (last === undefined || isAudited || isDue) last = refresh()
+      if (hasCatalog && !isAudited) return finish(statements)
+      return Effect.andThen(RealTime.joinWithin(last, isAudited ? timeLimits.audit : timeLimits.startup), finish(statements))
+    }
+  }
+  const all = outboxesOf(cache)
+  yield* Effect.acquireRelease(
+    Effect.sync(() => {
+      all.add(begin)
+      DerivedRows.observers.set(cache, observer)
+    }),
+    () => Effect.sync(() => all.delete(begin) && all.size === 0 && DerivedRows.observers.delete(cache))
+  )
+})

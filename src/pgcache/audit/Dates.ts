@@ -1,0 +1,55 @@
+/**
+ * Notices that an audited load reads `Date.now()` or makes a `new Date()`, which nothing shows but a patch of the global.
+ * The patch lasts while such a load runs. Drivers, pools and loggers read the clock too, so only the program's own calls
+ * count.
+ */
+import * as Effect from "effect/Effect"
+import * as Callers from "../../tables/observe/Callers.ts"
+import type { Load } from "../read/Load.ts"
+
+const watched = new Set<unknown>()
+const readers = new WeakSet<object>()
+
+/** Matches a frame of a library, of the runtime, or of this package's sources. */
+const foreign = /node_modules|\bnode:|\/src\/(?:core|cache|near|tables|pgcache|outbox)\//
+
+/** `patch` is the function that the clock's reader has called. */
+const onRead = (patch: (...parts: never) => unknown): void => {
+  const loads = Callers.loads().filter((load) => watched.has(load))
+  if (loads.length === 0) return
+  const holder = { stack: "" }
+  Object(Error).captureStackTrace?.(holder, patch)
+  const caller = String(holder.stack).split("\n")[1]
+  if (caller !== undefined && !foreign.test(caller)) for (const load of loads) readers.add(load)
+}
+
+/** Patches the global, and gives the function that restores it. */
+const patch = (): (() => void) => {
+  const original = Date
+  const now = () => {
+    onRead(now)
+    return original.now()
+  }
+  const construct = (_: unknown, parts: Array<unknown>, target: NewableFunction): object => {
+    if (parts.length === 0) onRead(construct)
+    return Reflect.construct(original, parts, target === patched ? original : target)
+  }
+  const patched = new Proxy(original, { construct, get: (_, key) => (key === "now" ? now : Reflect.get(original, key)) })
+  globalThis.Date = patched
+  return () => {
+    if (globalThis.Date === patched) globalThis.Date = original
+  }
+}
+
+let restore = () => {}
+
+export const watch = <A, E, R>(load: Load, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.acquireUseRelease(
+    Effect.sync(() => {
+      if (watched.add(load).size === 1) restore = patch()
+    }),
+    () => effect,
+    () => Effect.sync(() => watched.delete(load) && watched.size === 0 && restore())
+  )
+
+export const areReadBy = (load: Load): boolean => readers.has(load)
