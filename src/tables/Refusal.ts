@@ -11,7 +11,8 @@ const sentences = {
     `a connection of its pool has changed its state (${change}); make settings local to a transaction inside the query, or give them to the pool's configuration`,
   failed_statement: () =>
     "one of its statements has failed or has not ended; handle errors and timeouts outside the query",
-  time: (what: string) => `it reads ${what}, which changes without a write; give it a ttl, or compare times after the read`,
+  time: (what: string) =>
+    `it reads ${what}, which changes without a write; give it a ttl, or compare times after the read`,
   random: () => "it reads Effect's random numbers; draw them outside the query",
   mutated: (what: string) => `${what} has changed during the load; give each call a value of its own`,
   uncopied: (what: string) => `its result has ${what}, which cannot be copied; give it a schema, or return plain data`,

@@ -32,7 +32,11 @@ export interface Seen {
 }
 
 /** Runs the user's effect for a load. If the load has declared a table, and `addsRows`, it gets the derived rows too. */
-export type Observer = <A, E, R>(load: Dependencies, addsRows: boolean, effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+export type Observer = <A, E, R>(
+  load: Dependencies,
+  addsRows: boolean,
+  effect: Effect.Effect<A, E, R>
+) => Effect.Effect<A, E, R>
 
 export const { observers, seen } = perProcess("DerivedRows/1", () => ({
   /** By the context of each client that has an outbox with declared tables. */

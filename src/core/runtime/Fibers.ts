@@ -106,7 +106,8 @@ export const inherited = <A>(
 ): Local<A> => {
   const ref = reference(name, initial)
   let count = 0
-  const keysIn = (services: ReadonlyMap<string, unknown>) => [...services.keys()].filter((key) => key.startsWith(`${name}#`))
+  const keysIn = (services: ReadonlyMap<string, unknown>) =>
+    [...services.keys()].filter((key) => key.startsWith(`${name}#`))
   const merged = new WeakMap<object, A>()
   const valueIn = (context: Context.Context<never>): A => {
     const latest = Context.get(context, ref)

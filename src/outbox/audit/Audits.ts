@@ -16,7 +16,10 @@ export const layer = (rules: ReadonlyArray<Rule>): Layer.Layer<never, never, Gho
     Effect.gen(function* () {
       if (rules.length === 0) return
       const { context } = Service.backendOf(yield* tag)
-      yield* UndeclaredTables.watch(context, rules.flatMap(({ store }) => store ?? []))
+      yield* UndeclaredTables.watch(
+        context,
+        rules.flatMap(({ store }) => store ?? [])
+      )
       // Once the outbox has closed, nothing applies the notes of a test's last writes, and its pool may close too.
       yield* AuditAll.checkAtClose(context)
     })

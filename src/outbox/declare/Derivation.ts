@@ -84,7 +84,8 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   const deriver = Derive.make({
     tables,
     columnsOf: (table) => noted.get(table),
-    ask: (text, ...parameters) => Effect.map(query<{ answer: string }>(text, ...parameters), ([row]) => row?.answer ?? ""),
+    ask: (text, ...parameters) =>
+      Effect.map(query<{ answer: string }>(text, ...parameters), ([row]) => row?.answer ?? ""),
     planFunction: Names.planFunction(schema)
   })
   let hasCatalog = false
@@ -106,10 +107,14 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     return (statements) => {
       // A test may have changed its schema a moment ago.
       const isAudited = Audited.auditedOf(cache) !== undefined
-      const isDue = RealTime.now() - refreshedAt > refreshInterval && (last === undefined || last.pollUnsafe() !== undefined)
+      const isDue =
+        RealTime.now() - refreshedAt > refreshInterval && (last === undefined || last.pollUnsafe() !== undefined)
       if (last === undefined || isAudited || isDue) last = refresh()
       if (hasCatalog && !isAudited) return finish(statements)
-      return Effect.andThen(RealTime.joinWithin(last, isAudited ? timeLimits.audit : timeLimits.startup), finish(statements))
+      return Effect.andThen(
+        RealTime.joinWithin(last, isAudited ? timeLimits.audit : timeLimits.startup),
+        finish(statements)
+      )
     }
   }
   const all = outboxesOf(cache)

@@ -42,7 +42,9 @@ export const make = Effect.fnUntraced(function* (
       const checked = Effect.flatMap(Effect.exit(call.query.hasTtl ? effect : Dates.watch(load, effect)), (exit) =>
         Exit.hasInterrupts(exit)
           ? exit
-          : Effect.flatMap(Loads.check(call, load, Exit.isSuccess(exit), isOnDriver), (report) => Effect.andThen(raise(report), exit))
+          : Effect.flatMap(Loads.check(call, load, Exit.isSuccess(exit), isOnDriver), (report) =>
+              Effect.andThen(raise(report), exit)
+            )
       )
       return Effect.andThen(
         Effect.suspend(() => raise(mistakeOf(call))),

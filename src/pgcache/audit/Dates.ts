@@ -34,7 +34,10 @@ const patch = (): (() => void) => {
     if (parts.length === 0) onRead(construct)
     return Reflect.construct(original, parts, target === patched ? original : target)
   }
-  const patched = new Proxy(original, { construct, get: (_, key) => (key === "now" ? now : Reflect.get(original, key)) })
+  const patched: DateConstructor = new Proxy<DateConstructor>(original, {
+    construct,
+    get: (_, key) => (key === "now" ? now : Reflect.get(original, key))
+  })
   globalThis.Date = patched
   return () => {
     if (globalThis.Date === patched) globalThis.Date = original

@@ -14,7 +14,7 @@ const isObject = (value: unknown): value is object => typeof value === "object" 
 const ofResult = ["count", "state", "command", "columns", "statement"]
 
 const ofList = (list: ReadonlyArray<unknown>, copy: Copy): object | undefined => {
-  if (list.constructor === Array) return list.map((item) => copy(item))
+  if (Object.getPrototypeOf(list) === Array.prototype) return list.map((item) => copy(item))
   if (!ofResult.every((name) => name in list)) return undefined
   const made: Array<unknown> = Reflect.construct(list.constructor, [])
   for (const item of list) made.push(copy(item))
@@ -33,7 +33,8 @@ const withParts = (whole: object, copy: Copy): object | undefined => {
   }
   if (whole.constructor === URL) return new URL(String(whole))
   if (Result.isResult(whole)) return Result.mapBoth(whole, { onFailure: copy, onSuccess: copy })
-  const isImmutable = whole === Option.none() || Redacted.isRedacted(whole) || Kinds.textOfImmutable(whole) !== undefined
+  const isImmutable =
+    whole === Option.none() || Redacted.isRedacted(whole) || Kinds.textOfImmutable(whole) !== undefined
   return isImmutable ? whole : Copies.withParts(whole, copy)
 }
 

@@ -7,7 +7,8 @@ import * as Schema from "effect/Schema"
 import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
 
 /** A proxy may answer for members that it does not list. Only Node.js and its like can tell one. */
-export const isProxy: (value: object) => boolean = Object(NodeInternals.builtin("node:util")).types?.isProxy ?? (() => false)
+export const isProxy: (value: object) => boolean =
+  Object(NodeInternals.builtin("node:util")).types?.isProxy ?? (() => false)
 
 export const isPlain = (value: object): boolean => {
   const prototype = Object.getPrototypeOf(value)
@@ -25,7 +26,9 @@ export const isOfDataClass = (value: object): boolean =>
   dataClasses.getOrInsertComputed(
     Object.getPrototypeOf(value),
     ({ constructor }) =>
-      (value instanceof Data.Class || Schema.isSchema(constructor)) && !(value instanceof Error) && !hasPrivateMembers(constructor)
+      (value instanceof Data.Class || Schema.isSchema(constructor)) &&
+      !(value instanceof Error) &&
+      !hasPrivateMembers(constructor)
   )
 
 /** The text of a value that cannot change, such as a `DateTime`. It is undefined for any other object. */

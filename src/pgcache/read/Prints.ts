@@ -88,7 +88,8 @@ export const ofService = (value: unknown): string => {
   const known = fixed.get(value)
   if (known !== undefined) return known
   const text = of(value, byNumber)
-  if (text.startsWith(identityMark) ? text === numbers.get(value) : hasOnlyMethods(Object(value))) fixed.set(value, text)
+  if (text.startsWith(identityMark) ? text === numbers.get(value) : hasOnlyMethods(Object(value)))
+    fixed.set(value, text)
   return text
 }
 

@@ -65,7 +65,8 @@ class Repeats {
     for (const [part, text] of partsOf(call)) this.#texts.getOrInsert(part, new Set()).add(text)
     if (streak < limit) return
     const parts = [...this.#texts].sort(([, one], [, other]) => other.size - one.size)
-    const isAlwaysNew = (texts: ReadonlySet<string>) => texts.size === compared && texts.values().every(Prints.isOfIdentity)
+    const isAlwaysNew = (texts: ReadonlySet<string>) =>
+      texts.size === compared && texts.values().every(Prints.isOfIdentity)
     this.#culprit = (limit === limits.ofData ? parts[0] : parts.find(([, texts]) => isAlwaysNew(texts)))?.[0]
     this.#texts.clear()
   }

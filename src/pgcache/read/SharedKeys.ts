@@ -22,7 +22,8 @@ export interface SharedKey {
   readonly digest: string
 }
 
-const has = (value: unknown, ...names: ReadonlyArray<string>) => names.every((name) => Predicate.hasProperty(value, name))
+const has = (value: unknown, ...names: ReadonlyArray<string>) =>
+  names.every((name) => Predicate.hasProperty(value, name))
 
 /** The options of an SQL client or a driver, also under Drizzle. */
 const optionsOf = (value: unknown): Readonly<Record<string, unknown>> | undefined => {
@@ -32,12 +33,23 @@ const optionsOf = (value: unknown): Readonly<Record<string, unknown>> | undefine
   return has(client, "query", "connect") ? client.connectionParameters : undefined
 }
 
-const deciding = ["host", "user", "username", "database", "options", "startupOptions", "startupParameters", "connection"]
+const deciding = [
+  "host",
+  "user",
+  "username",
+  "database",
+  "options",
+  "startupOptions",
+  "startupParameters",
+  "connection"
+]
 
 const ofClient = (value: unknown): string | undefined => {
   const options = optionsOf(value)
   if (options === undefined) return undefined
-  const url = URL.parse(String(Redacted.isRedacted(options.url) ? Redacted.value(options.url) : options.connectionString))
+  const url = URL.parse(
+    String(Redacted.isRedacted(options.url) ? Redacted.value(options.url) : options.connectionString)
+  )
   const parts = [url?.hostname, url?.username, url?.pathname, url?.search, ...deciding.map((name) => options[name])]
   return JSON.stringify(parts, (name, part) => (name === "application_name" ? undefined : part))
 }

@@ -43,7 +43,11 @@ export class Sources implements Watcher {
 
   /** Says that a result of this source is about to be stored. */
   use(source: Source, readsSettings: boolean): void {
-    const use = this.#bySource.getOrInsertComputed(source, () => ({ source: new WeakRef(source), readsSettings, isAsking: false }))
+    const use = this.#bySource.getOrInsertComputed(source, () => ({
+      source: new WeakRef(source),
+      readsSettings,
+      isAsking: false
+    }))
     use.readsSettings ||= readsSettings
     this.#uses.add(use)
   }

@@ -41,7 +41,9 @@ const quietLoggers = new WeakMap<Loggers, Loggers>()
 /** A logger may read a request's id from the fiber. */
 const quiet = (loggers: Loggers): Loggers =>
   quietLoggers.getOrInsertComputed(loggers, () => {
-    const made: Loggers = new Set(Array.from(loggers, (logger) => Logger.make((options) => quietly(() => logger.log(options)))))
+    const made: Loggers = new Set(
+      Array.from(loggers, (logger) => Logger.make((options) => quietly(() => logger.log(options))))
+    )
     quietLoggers.set(made, made)
     return made
   })

@@ -31,7 +31,9 @@ export class Surroundings {
   }
 
   get #all(): ReadonlyMap<unknown, unknown> {
-    this.#held ??= new Map([...Fibers.callerServices(this.#context), ...this.#stores].filter(([key]) => !harmless.has(key)))
+    this.#held ??= new Map(
+      [...Fibers.callerServices(this.#context), ...this.#stores].filter(([key]) => !harmless.has(key))
+    )
     return this.#held
   }
 

@@ -83,7 +83,11 @@ export class Tally {
   }
 
   /** The warning for a refusal that has been counted, unless this query has had one for that reason. */
-  warning(context: ClientContext, query: string, { message, reason }: Refusal.Refusal): Effect.Effect<void> | undefined {
+  warning(
+    context: ClientContext,
+    query: string,
+    { message, reason }: Refusal.Refusal
+  ): Effect.Effect<void> | undefined {
     if (silent.includes(reason) || this.#warned.has(reason)) return undefined
     if (mayPass.includes(reason) && (this.#notStored[reason] ?? 0) < 2) return undefined
     this.#warned.add(reason)

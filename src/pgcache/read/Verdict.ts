@@ -43,14 +43,23 @@ const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording:
 }
 
 /** What speaks against a result unless its query's options say otherwise. */
-const doubtOf = <A, E, R>({ query }: Call<A, E, R>, { spy }: Load, recording: Recording): Refusal.Refusal | undefined => {
+const doubtOf = <A, E, R>(
+  { query }: Call<A, E, R>,
+  { spy }: Load,
+  recording: Recording
+): Refusal.Refusal | undefined => {
   if (recording.readsClock && !query.hasTtl) return Refusal.make("time", "Effect's clock")
   if (query.hasReads) return undefined
   return recording.hasUnseenWait ? Refusal.make("unseen") : spy?.readsRandom ? Refusal.make("random") : undefined
 }
 
 /** Takes on the rows that the statements have read. */
-const adopt = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, derived: Derived): Effect.Effect<void> => {
+const adopt = <A, E, R>(
+  call: Call<A, E, R>,
+  load: Load,
+  recording: Recording,
+  derived: Derived
+): Effect.Effect<void> => {
   const [{ cache, query }, { definitions, ignored, readsSettings, refusal, rows }] = [call, derived]
   const time = derived.time ?? (ignored && `the ignored column ${ignored}`)
   cache.auditor?.onDerived(load, derived)
@@ -70,7 +79,9 @@ const adopt = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, d
     handOn(call, load, recording)
   } else if (load.tags.size === 0) load.keepPrivate(Refusal.make("no_statement"))
   if (!load.isPrivate) for (const { source } of recording.statements) cache.sources?.use(source, readsSettings)
-  return isExcused ? warnOnce(cache.context, `GhostDB PgCache: only reads say when a query ends, because ${refusal.message}`) : Effect.void
+  return isExcused
+    ? warnOnce(cache.context, `GhostDB PgCache: only reads say when a query ends, because ${refusal.message}`)
+    : Effect.void
 }
 
 /** Judges what is known as soon as the function has ended, and says whether its rows are worth deriving. */
@@ -85,7 +96,8 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, h
   if (hasFailed && refusal?.reason === "failed_statement") load.isUnguarded = true
   else if (refusal !== undefined) load.refuse(refusal)
   const isDerived = !hasFailed && load.position !== undefined
-  if (!isDerived && statements.some(({ text }) => WriteDetection.mayWrite(text, noFunctions))) load.refuse(Refusal.make("writes"))
+  if (!isDerived && statements.some(({ text }) => WriteDetection.mayWrite(text, noFunctions)))
+    load.refuse(Refusal.make("writes"))
   const doubt = doubtOf(call, load, recording)
   if (doubt !== undefined) load.keepPrivate(doubt)
   if (recording.isInOuterTransaction || (load.position === undefined && !query.hasReads)) load.keepPrivate(undefined)
@@ -120,7 +132,9 @@ export const observed = <A, E, R>(
       return exit
     }
     if (recording.statements.length > 0)
-      return Effect.flatMap(derive(recording.statements), (derived) => Effect.andThen(adopt(call, load, recording, derived), exit))
+      return Effect.flatMap(derive(recording.statements), (derived) =>
+        Effect.andThen(adopt(call, load, recording, derived), exit)
+      )
     if (load.tags.size === 0) {
       load.keepPrivate(Refusal.make("no_statement"))
       handOn(call, load, recording)

@@ -10,6 +10,7 @@ import { markerComment } from "../connection/Pool.ts"
 import * as Callers from "../observe/Callers.ts"
 import { type Line, Transaction } from "../observe/Recording.ts"
 import * as Waits from "../observe/Waits.ts"
+import * as Steps from "../text/Steps.ts"
 import type { Lease, Lendable, Lender } from "./Lender.ts"
 import * as Observed from "./Observed.ts"
 import { isCallerTracked, OpenTransaction } from "./OpenTransaction.ts"
@@ -23,7 +24,6 @@ import {
   withCompletionHook
 } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
-import * as Steps from "../text/Steps.ts"
 import { TransactionSteps } from "./TransactionSteps.ts"
 import { type BlockedCallers, mayWrite, Writes } from "./Writes.ts"
 
@@ -59,7 +59,8 @@ const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): 
 }
 
 /** The steps of a statement. A layer's own queries have none. */
-const stepsOf = ({ text }: Statement): ReadonlyArray<Steps.Step> => (text?.endsWith(markerComment) ? [] : Steps.of(text))
+const stepsOf = ({ text }: Statement): ReadonlyArray<Steps.Step> =>
+  text?.endsWith(markerComment) ? [] : Steps.of(text)
 
 const onlyRead = (writer: Writer, steps: ReadonlyArray<Steps.Step>): boolean =>
   steps.every((step) => step.control === undefined && !mayWrite(writer, step.text))

@@ -1,9 +1,9 @@
 /** Gives each transaction that a connection's statements begin an `OpenTransaction`, and keeps that up to date. */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
+import type { Step } from "../text/Steps.ts"
 import { isCallerTracked, OpenTransaction } from "./OpenTransaction.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
-import type { Step } from "../text/Steps.ts"
 
 export class TransactionSteps {
   /** Whether a fiber in a tracked transaction has taken the connection from its pool. */

@@ -192,7 +192,10 @@ export const onStart = (recording: Recording, context: Context.Context<never>): 
 
 /** A context in which the statements are observed. Where tracing is off, nobody else hears of their spans. */
 export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> => {
-  const [outer, isTraced] = [Context.get(context, Statement.CurrentTransformer), Context.get(context, References.TracerEnabled)]
+  const [outer, isTraced] = [
+    Context.get(context, Statement.CurrentTransformer),
+    Context.get(context, References.TracerEnabled)
+  ]
   const tracer = wrapped(isTraced ? Context.get(context, Tracer.Tracer) : Tracer.nativeTracer, tracerAround)
   const transformer = outer === undefined ? observed : wrapped(outer, transformerAround)
   const traced = isTraced ? context : Context.add(context, References.TracerEnabled, true)

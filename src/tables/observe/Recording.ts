@@ -35,7 +35,12 @@ export class Transaction {
 
   follow(change: Settings.Change): void {
     if (change._tag === "Savepoint") this.hasSavepoint = true
-    else if (change._tag === "Set" && change.value !== undefined && change.name !== Settings.unknownName && !this.hasSavepoint)
+    else if (
+      change._tag === "Set" &&
+      change.value !== undefined &&
+      change.name !== Settings.unknownName &&
+      !this.hasSavepoint
+    )
       this.settings = [...this.settings, [change.name, change.value]]
     else this.doubt ??= change.name ?? Settings.unknownName
   }

@@ -65,7 +65,10 @@ export class Source {
     for (const names of this.#changes.values()) for (const name of names) if (matters(name)) return name
     for (const { name, version } of this.#undone.values()) if (version > since && matters(name)) return name
     if (this.#temporary.size === 0) return undefined
-    const name = text.toLowerCase().match(/[^\s"(),.;]+/g)?.find((word) => this.#temporary.has(word))
+    const name = text
+      .toLowerCase()
+      .match(/[^\s"(),.;]+/g)
+      ?.find((word) => this.#temporary.has(word))
     return name && `the temporary table ${name}`
   }
 

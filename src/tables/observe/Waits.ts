@@ -61,7 +61,10 @@ export class Waits {
   }
 
   readonly #tick = (): void => {
-    if (--this.#ticksLeft > 0 && this.#promises > 0) return EventLoop.afterMicrotasks(this.#tick)
+    if (--this.#ticksLeft > 0 && this.#promises > 0) {
+      EventLoop.afterMicrotasks(this.#tick)
+      return
+    }
     this.#ticksLeft = 0
     this.isActive = false
     if (this.#promises > 0 && this.#pending === 0) this.recording.onUnseen(true)

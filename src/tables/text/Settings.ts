@@ -46,7 +46,10 @@ const withoutLeadingComments = (text: string): string => {
   return end === 0 ? rest : withoutLeadingComments(rest.slice(end))
 }
 
-const [item, items] = [/'[^'\\]*'|"[^"]*"|[\w.+-]+/g, /^(?:(?:'[^'\\]*'|"[^"]*"|[\w.+-]+)\s*(?:,\s*|(?:\/\*.*\*\/\s*)?$))+$/]
+const [item, items] = [
+  /'[^'\\]*'|"[^"]*"|[\w.+-]+/g,
+  /^(?:(?:'[^'\\]*'|"[^"]*"|[\w.+-]+)\s*(?:,\s*|(?:\/\*.*\*\/\s*)?$))+$/
+]
 
 /** The values of a `SET` statement, as one text. */
 const valueOf = (name: string, text: string): string | undefined => {
@@ -62,7 +65,10 @@ const setting = /^(?:re)?set\s+(?:(local|session)\s+)?(?:session\s+)?(time\s+zon
 const ofSet = (word: string, text: string): Effects => {
   const [, scope, given, rest = ""] = setting.exec(withoutLeadingComments(text)) ?? []
   const spelled = given?.toLowerCase().replaceAll('"', "").replace(/\s+/, " ") ?? unknownName
-  const [name, isLocal] = [Object.hasOwn(aliases, spelled) ? String(aliases[spelled]) : spelled, /^local$/i.test(scope ?? "")]
+  const [name, isLocal] = [
+    Object.hasOwn(aliases, spelled) ? String(aliases[spelled]) : spelled,
+    /^local$/i.test(scope ?? "")
+  ]
   // An imported snapshot may be of any age.
   if (name === "transaction" && /^snapshot\b/i.test(rest)) return none
   if (word === "reset") return only({ _tag: "Reset", name: name === "all" ? undefined : name })
@@ -90,18 +96,28 @@ const ofCalls = (text: string, parameters: ReadonlyArray<unknown>): Effects => {
   if (!/\bset_config\s*\(/i.test(codeOf(text.replace(/"set_config"/g, "set_config")))) return none
   const textOf = (given = ""): string | undefined => {
     if (given.startsWith("'")) return given.slice(1, -1)
-    const value = given.startsWith("$") ? parameters[Number(given.slice(1)) - 1] : /^(?:true|false|\d+)$/i.exec(given)?.[0]
+    const value = given.startsWith("$")
+      ? parameters[Number(given.slice(1)) - 1]
+      : /^(?:true|false|\d+)$/i.exec(given)?.[0]
     return /^(?:string|number|bigint|boolean)$/.test(typeof value) ? String(value) : undefined
   }
-  const changes = Array.from(text.matchAll(plainCall), ([, name, value, isLocal]): Change => ({
-    _tag: "Set",
-    name: textOf(name)?.toLowerCase() ?? unknownName,
-    value: textOf(value),
-    isLocal: /^t(?:rue)?$/i.test(textOf(isLocal) ?? "")
-  }))
+  const changes = Array.from(
+    text.matchAll(plainCall),
+    ([, name, value, isLocal]): Change => ({
+      _tag: "Set",
+      name: textOf(name)?.toLowerCase() ?? unknownName,
+      value: textOf(value),
+      isLocal: /^t(?:rue)?$/i.test(textOf(isLocal) ?? "")
+    })
+  )
   const rest = codeOf(text.replace(plainCall, ""))
   for (const { 0: opening, index } of rest.matchAll(/\bset_config\s*\(/gi))
-    changes.push({ _tag: "Set", name: unknownName, value: undefined, isLocal: endsWithTrue(rest, index + opening.length) })
+    changes.push({
+      _tag: "Set",
+      name: unknownName,
+      value: undefined,
+      isLocal: endsWithTrue(rest, index + opening.length)
+    })
   return { ...only(...changes), isAll: /^\s*select[\s,]*$/i.test(rest) }
 }
 
