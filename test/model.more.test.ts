@@ -6,6 +6,7 @@ import { expect, it } from "vitest"
 import { firstCongestedSeed } from "./lab/model/generate/congestion.ts"
 import { firstConsistentSeed } from "./lab/model/generate/consistency.ts"
 import { firstDefaultSeed } from "./lab/model/generate/defaults.ts"
+import { firstLostRemovalSeed } from "./lab/model/generate/lostRemovals.ts"
 import { firstReloadSeed } from "./lab/model/generate/reloads.ts"
 import { firstRepeatSeed } from "./lab/model/generate/repeats.ts"
 import { serverKinds } from "./lab/model/Program.ts"
@@ -13,6 +14,7 @@ import {
   congestedSeeds,
   consistentSeeds,
   defaultSeeds,
+  lostRemovalSeeds,
   reloadSeeds,
   repeatSeeds,
   shortRun
@@ -37,6 +39,7 @@ it.skipIf(!isInstalled).each([
   ["limited reloads, replacing failures and retried writes", firstReloadSeed, reloadSeeds],
   ["congestion", firstCongestedSeed, congestedSeeds],
   ["default options and written values", firstDefaultSeed, defaultSeeds],
+  ["servers that miss removals", firstLostRemovalSeed, lostRemovalSeeds],
   ["repeated removals", firstRepeatSeed, repeatSeeds]
 ])("the programs with %s break no rule", { timeout }, (_, first, seeds) =>
   expectNoFinding(serverKinds.join(), first, first + seeds - 1)

@@ -14,12 +14,12 @@ it("knows what each key that was written should hold, whatever its letters and l
   const keys = ["", "a", "é", "日本", "😀", "line\nline", "\u0000", "x".repeat(100_000)]
   const many = Array.from({ length: 130_000 }, (_, i) => `k${i}`)
   const lastWrites = new LastWrites()
-  for (const key of [...keys, ...many]) lastWrites.add(key, checksumOf("old"))
+  for (const key of [...keys, ...many]) lastWrites.add(key, checksumOf("old"), 1000)
   const content = new Map([...keys, ...many].map((key, i) => [key, i % 3 === 0 ? deletedChecksum : checksumOf(`${i}`)]))
-  for (const [key, one] of content) lastWrites.add(key, one)
+  for (const [key, one] of content) lastWrites.add(key, one, 1000)
   const found = lastWrites.take()
   expect(found.size).toBe(content.size)
-  expect([...content].filter(([key, one]) => found.get(key) !== one)).toEqual([])
+  expect([...content].filter(([key, one]) => found.get(key)?.checksum !== one)).toEqual([])
   expect(lastWrites.isEmpty).toBe(true)
 })
 
@@ -34,10 +34,10 @@ it("forgets the writes and the flush from before a time, and no write that has n
   const lastWrites = new LastWrites()
   lastWrites.flush = { at: 4, repetitions: 0 }
   for (const time of [5, 10]) {
-    lastWrites.add(`before ${time}`, 1)
+    lastWrites.add(`before ${time}`, 1, 1000)
     expect([lastWrites.assignTimestamp(time), lastWrites.assignTimestamp(time + 1)]).toEqual([true, false])
   }
-  lastWrites.add("undated", 1)
+  lastWrites.add("undated", 1, 1000)
   lastWrites.forget(9)
   expect([...lastWrites.take().keys(), lastWrites.flush]).toEqual(["before 10", "undated", undefined])
 })
@@ -53,7 +53,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
   /** With `areSlow`, removals wait here for their replies. */
   const removals = { areSlow: false, open: Array.of<OnReply>() }
   const route = {
-    server: { wrote: (key: string, content: number) => settled.add(key, content) },
+    server: { wrote: (key: string, content: number) => settled.add(key, content, 1000) },
     get: (key: string, onReply: OnReply) => {
       seen.gets++
       open.push([key, onReply])
@@ -75,7 +75,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     warn: (text, annotations) => seen.warnings.push({ text, ...annotations })
   })
   const writes = new LastWrites()
-  for (const key of keys) writes.add(key, checksumOf("new"))
+  for (const key of keys) writes.add(key, checksumOf("new"), 1000)
   /** Replies until nothing more is asked, and gives the most requests that were open at a time. */
   const reply = (f: (key: string) => Parameters<OnReply>) => {
     let most = 0
@@ -112,7 +112,11 @@ it.effect("checks each possibly lost write once, in batches of under 500 keys, a
     expect(seen).toMatchObject({ gets: 5000, removed: 2500, warnings: [{ node: "lossy", removed: 2500 }] })
     // A server may lose the repair, too.
     const known = settled.take()
-    expect([known.size, known.get("a0"), known.get("b0")]).toEqual([5000, checksumOf("new"), deletedChecksum])
+    expect([known.size, known.get("a0")?.checksum, known.get("b0")?.checksum]).toEqual([
+      5000,
+      checksumOf("new"),
+      deletedChecksum
+    ])
   })
 )
 
@@ -197,9 +201,9 @@ it.effect("does not take a late repair for the last write of a key that has been
     command("a")
     reply(() => [undefined, "old"])
     removals.open.shift()?.(undefined, 1)
-    settled.add("a", checksumOf("newer"))
+    settled.add("a", checksumOf("newer"), 1000)
     removals.open.shift()?.(undefined, 0)
-    expect(settled.take().get("a")).toBe(checksumOf("newer"))
+    expect(settled.take().get("a")?.checksum).toBe(checksumOf("newer"))
   })
 )
 
@@ -214,7 +218,7 @@ it.effect("removes the marker of local values once for each loss, however many t
       doubt()
       reply(onlyMarker)
       expect(seen.removed).toBe(losses)
-      for (const [key, checksum] of settled.take()) writes.add(key, checksum)
+      for (const [key, { at, checksum }] of settled.take()) writes.add(key, checksum, at)
     }
   })
 )
@@ -236,7 +240,7 @@ it.effect(
       away.add("s")
       doubt()
       expect([marker, first, second].map(listsMarker)).toEqual([false, true, false])
-      writes.add(first, checksumOf("new"))
+      writes.add(first, checksumOf("new"), 1000)
       doubt()
       expect(listsMarker(first)).toBe(true)
     })
@@ -273,7 +277,7 @@ describe("the repair of a key whose last write was the value new", () => {
     ...Object.fromEntries(
       ["new", "other"].map((held) => [
         `removes the value ${held} if another server may have lost the write of other`,
-        [({ doubt, writes }: Scene) => [writes.add("a", checksumOf("other")), doubt()], held, true] as const
+        [({ doubt, writes }: Scene) => [writes.add("a", checksumOf("other"), 1000), doubt()], held, true] as const
       ])
     ),
     "keeps what was written after a command's own repair": [

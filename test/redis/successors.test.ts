@@ -1,7 +1,7 @@
 /** An expiry replaces its tags' versions by a script, which must do all that a read and a plain write do. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Latch, Schema } from "effect"
+import { Effect, Fiber, Latch, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Command } from "ioredis"
@@ -143,10 +143,13 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     Effect.gen(function* () {
       const server = yield* start(yield* freePort)
       const db = yield* Redis.make({ url: urlOf(server), ...patient })
-      yield* Effect.all([read(db, 1), save(server), expire(db)])
-      if (fate === "kept") yield* Effect.all([read(db, 2), save(server)])
+      // Any loaded value is loaded again after a restart, so only a written one shows the repair.
+      const put = (price: number) => Effect.provideService(prices.put("put", price), GhostDB, db)
+      yield* Effect.all([put(1), save(server), expire(db)])
+      if (fate === "kept") yield* Effect.all([put(2), save(server)])
       yield* Effect.andThen(kill(server), restart(server))
-      expect(yield* read(db, 3)).toBe(fate === "kept" ? 2 : 3)
+      const found = yield* Effect.provideService(prices.get("put"), GhostDB, db)
+      expect(Option.getOrNull(found)).toBe(fate === "kept" ? 2 : null)
     })
   )
 

@@ -18,6 +18,7 @@ import type { MissReason } from "../stats/Reasons.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 import * as TagState from "../tags/TagState.ts"
 import type { Call, Changing } from "./Call.ts"
+import * as Trust from "./Trust.ts"
 import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./Verdict.ts"
 
 type Meaning<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
@@ -55,7 +56,7 @@ export const ofError = <A, E, R>(
   }
 }
 
-const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
+const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, hasWaited = false): Meaning<A, E, R> => {
   const { asked, backend, caller, settings } = call
   if (call.changing !== undefined && isChanging(call, call.changing, found)) return unusable(found, "invalidated")
   const databases = Result.isSuccess(found.entry) ? found.entry.success.databases : undefined
@@ -71,6 +72,15 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Me
   const { way } = asked
   const reloads = way === "one" || way === "many"
   const now = caller.clock.currentTimeMillisUnsafe()
+  // A written entry may have no other source, so it is served whatever its server has missed.
+  if (found.entry._tag === "Success" && found.entry.success.isLoaded && !found.isInvalidated) {
+    const { era = 0, expiresAt } = found.entry.success
+    if (!Trust.isEvident(call, found, era, now) && expiresAt !== nothing.expiresAt) {
+      const news = hasWaited ? undefined : Trust.catchUp(call, [found], now)
+      if (news !== undefined) return Effect.flatMap(news, () => Eager.toEffect(ofEntry(call, found, random, true)))
+      if (Trust.isDistrusted(call, found, era)) return unusable(found, "invalidated")
+    }
+  }
   const freshness = Freshness.of(found, now, reloads ? settings : Freshness.withoutReloads, random)
   switch (freshness._tag) {
     case "Fresh":

@@ -35,10 +35,15 @@ const versionsOf = (given: Iterable<string>): KeysOf => {
  */
 export const make = <Self>(enter: Enter<Self>, usual: Operations, options: Rule.Options) => {
   const ownerOf = (caller: Caller) => Namespaces.forWrites(caller.namespace).owner
+  const backendOf = (service: GhostDBService) => {
+    const backend = Service.backendOf(service)
+    backend.context.distrust?.use()
+    return backend
+  }
   const expireVersions = (keysOf: KeysOf, given?: ExpireOptions): Effect.Effect<void, CommandError, Self> =>
     enter((service, caller) => {
       const { expire } = Rule.operationsFor(caller, usual, options)
-      return expire(Service.backendOf(service), keysOf(ownerOf(caller)), keepsStale(given))
+      return expire(backendOf(service), keysOf(ownerOf(caller)), keepsStale(given))
     })
   return {
     expireVersions,
@@ -47,7 +52,7 @@ export const make = <Self>(enter: Enter<Self>, usual: Operations, options: Rule.
       const keysOf = versionsOf(tags)
       return <A, E, R>(write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R | Self> =>
         enter((service, caller) => {
-          const [backend, keys] = [Service.backendOf(service), keysOf(ownerOf(caller))]
+          const [backend, keys] = [backendOf(service), keysOf(ownerOf(caller))]
           const { afterWrite, source } = Rule.operationsFor(caller, usual, options)
           return AfterWrite.invalidating(write, { ...source, backend, kind: "tags", keys }, afterWrite)
         })

@@ -12,6 +12,7 @@ import { Tasks } from "../runtime/Tasks.ts"
 import type { CacheEvent } from "../telemetry/CacheEvents.ts"
 import { droppedRemovals, outages } from "../telemetry/ClientMetrics.ts"
 import type { Invalidations } from "./Channel.ts"
+import type { Distrust } from "./Distrust.ts"
 import type { RingChanges } from "./RingChanges.ts"
 import type { SnapshotRestarts } from "./SnapshotRestarts.ts"
 
@@ -44,6 +45,8 @@ export interface ClientContext {
   readonly snapshotRestarts?: SnapshotRestarts | undefined
   /** Only a client of nodes has this. Redis moves its keys with their values. */
   readonly ringChanges?: RingChanges | undefined
+  /** Knows which loaded entries may have missed a removal. */
+  readonly distrust?: Distrust | undefined
   /** True if the log may show the text of keys and tags. */
   readonly keysInLogs?: boolean | undefined
   readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean

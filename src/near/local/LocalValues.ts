@@ -122,8 +122,9 @@ export const make = (host: Host): LocalValues => {
     keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
       const [place, tags] = [placeOf(use, key), index.add(tagKeys)]
       JsonValue.freeze(json)
-      const entry = Result.map(use.entries.format.read(value), ({ _tag, expiresAt, isKept, took }) => ({
+      const entry = Result.map(use.entries.format.read(value), ({ _tag, era, expiresAt, isKept, took }) => ({
         _tag,
+        era,
         expiresAt,
         isKept,
         isLoaded: true,

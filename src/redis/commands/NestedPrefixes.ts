@@ -5,7 +5,6 @@
  * such as `shop:staging:` within `shop:`, whose keys look like those of a store named `staging`. So a client whose
  * prefix has a separator inside keeps a marker on each master, and a scan reads the markers before the other keys.
  */
-import type { Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
 
 const separator = /[:/|.,;#@=~_} -]/
@@ -57,17 +56,8 @@ export class Markers {
   #write(): void {
     this.#writtenAt = this.#now()
     for (const master of this.#servers.masters) {
-      const key = master.connection === undefined ? undefined : this.#keyOn(master)
+      const key = master.connection && this.#servers.keyOn(master, `${this.#prefix}${markerInfix}`)
       if (key !== undefined) master.send("set", [key, markerValue], () => {})
     }
-  }
-
-  /** Finds a marker's key that belongs to this master. If the prefix has a hash tag, all its keys belong to one. */
-  #keyOn(master: Server): string | undefined {
-    for (let number = 0; number < 1024; number++) {
-      const key = `${this.#prefix}${markerInfix}${number}`
-      if (this.#servers.of(key) === master) return key
-    }
-    return undefined
   }
 }

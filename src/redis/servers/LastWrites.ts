@@ -24,6 +24,15 @@ export const checksumOf = (text: JsonText): Checksum =>
   // Short texts are hashed in JavaScript, since a native call costs as much as hashing a hundred characters.
   (typeof text === "string" && text.length < 100 ? crc32(text) : crc32OfBytes(text) | 0) || 1
 
+/** A write that was confirmed `at` a time in milliseconds since 1970. */
+export interface LastWrite {
+  readonly checksum: Checksum
+  readonly at: number
+}
+
+/** The bytes before a key in a chunk: its checksum, and its time. */
+const headBytes = 4 + 8
+
 /** The size of a chunk, in bytes. */
 const size = 1 << 14
 
@@ -48,9 +57,9 @@ class Chunk {
     return this.length + bytes <= this.bytes.length && this.until === Infinity
   }
 
-  add(key: string, checksum: Checksum): void {
+  add(key: string, checksum: Checksum, time: number): void {
     const { bytes } = this
-    const start = bytes.writeInt32LE(checksum, this.length)
+    const start = bytes.writeDoubleLE(time, bytes.writeInt32LE(checksum, this.length))
     let at = start
     for (let i = 0; i < key.length; i++) {
       const code = key.charCodeAt(i)
@@ -65,10 +74,11 @@ class Chunk {
     this.length = at
   }
 
-  *[Symbol.iterator](): Iterator<readonly [key: string, checksum: Checksum]> {
+  *[Symbol.iterator](): Iterator<readonly [key: string, LastWrite]> {
     for (let start = 0; start < this.length; ) {
-      const next = this.bytes.indexOf(end, start + 4)
-      yield [this.bytes.toString("utf8", start + 4, next), this.bytes.readInt32LE(start)]
+      const next = this.bytes.indexOf(end, start + headBytes)
+      const write = { checksum: this.bytes.readInt32LE(start), at: this.bytes.readDoubleLE(start + 4) }
+      yield [this.bytes.toString("utf8", start + headBytes, next), write]
       start = next + 1
     }
   }
@@ -84,19 +94,22 @@ export interface LastFlush {
 export class LastWrites {
   private chunks: Array<Chunk> = []
   flush: LastFlush | undefined
+  /** The time of the latest write, even if that is forgotten. */
+  lastAt = -Infinity
 
   get isEmpty(): boolean {
     return this.chunks.length === 0 && this.flush === undefined
   }
 
-  add(key: string, checksum: Checksum): void {
-    const bytes = 4 + 3 * key.length + 1
+  add(key: string, checksum: Checksum, at: number): void {
+    this.lastAt = Math.max(this.lastAt, at)
+    const bytes = headBytes + 3 * key.length + 1
     let last = this.chunks.at(-1)
     if (last === undefined || !last.hasRoomFor(bytes)) {
       last = new Chunk(bytes)
       this.chunks.push(last)
     }
-    last.add(key, checksum)
+    last.add(key, checksum, at)
   }
 
   /** Stamps the undated writes with the time `now`, and returns whether there were any. */
@@ -112,10 +125,10 @@ export class LastWrites {
     if (this.flush !== undefined && this.flush.at <= time) this.flush = undefined
   }
 
-  /** Clears the recorded writes, and returns the checksum that each key should hold according to its last write. */
-  take(): ReadonlyMap<string, Checksum> {
-    const checksums = new Map<string, Checksum>()
-    for (const chunk of this.chunks.splice(0)) for (const [key, checksum] of chunk) checksums.set(key, checksum)
-    return checksums
+  /** Clears the recorded writes, and returns the last one of each key. */
+  take(): ReadonlyMap<string, LastWrite> {
+    const last = new Map<string, LastWrite>()
+    for (const chunk of this.chunks.splice(0)) for (const [key, write] of chunk) last.set(key, write)
+    return last
   }
 }

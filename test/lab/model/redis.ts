@@ -160,6 +160,7 @@ export const redis = async (
     const text = replies
       .slice(":0\r\n".length)
       .replace(/(?<=run_id:)\w{40}/, `${run}`.padStart(40, "0"))
+      .replace(/(?<=uptime_in_seconds:)\d+/, (seconds) => "0".repeat(seconds.length))
       .replace(/(?<=rdb_last_load_keys_loaded:)0/, isFromSnapshot ? "1" : "0")
     const brief = (command: Command) =>
       command.map((arg, at) => (at === 1 && command[0] === "eval" ? "…" : arg)).join(" ")

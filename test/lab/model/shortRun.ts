@@ -19,6 +19,9 @@ export const defaultSeeds = 20
 /** So do so many of the seeds with repeated removals, untracked transactions and reads inside writes. */
 export const repeatSeeds = 30
 
+/** So do so many of the seeds that end with a server which has missed removals. */
+export const lostRemovalSeeds = 20
+
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
 export const outboxSeeds = 16
 

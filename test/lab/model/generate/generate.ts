@@ -5,6 +5,7 @@ import { firstCongestedSeed, withCongestion } from "./congestion.ts"
 import { firstConsistentSeed, withConsistentClients, withRequests } from "./consistency.ts"
 import { firstDefaultSeed, withDefaultOptions, withWrittenValues } from "./defaults.ts"
 import { withGuesses } from "./guesses.ts"
+import { firstLostRemovalSeed, withLostRemovals } from "./lostRemovals.ts"
 import { mixed } from "./mixed.ts"
 import { withNamespaces } from "./namespaces.ts"
 import { races } from "./races.ts"
@@ -49,6 +50,7 @@ export const generate = (seed: number, choices: Choices): Program => {
   const whole = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
   const program = hasDefaults ? withWrittenValues(random, whole) : whole
   if (isInProcess(program.server)) return inOneProcess(program)
+  if (seed >= firstLostRemovalSeed) return withLostRemovals(random, program)
   if (seed % 3 === 1 && seed >= firstCongestedSeed && !hasDefaults) return withCongestion(random, program)
   return seed % 3 === 0 ? withOperator(program) : program
 }

@@ -133,6 +133,21 @@ const repeatedBy = (time: Timeline, change: Change, value: Value): number => {
   return isMadeOfOld ? time.repeatedBy(by, change) : Infinity
 }
 
+/**
+ * R28: whether a read loads a value again after its server's fault. That takes the mark of a load, which plain JSON and
+ * the previous release lack, and on Redis the right to ask for `INFO`.
+ */
+export const isDistrustable = (
+  { history: { program } }: Timeline,
+  { by, entry, isWritten }: Value,
+  read: Read
+): boolean =>
+  isWritten !== true &&
+  entry.options.expiry !== undefined &&
+  entry.options.transactional !== false &&
+  program.server.refusesInfo !== true &&
+  [by, read.by].every(({ client }) => program.clients[client]?.isReleased !== true)
+
 /** From when on a read must know of a change. */
 export const dueFor = (time: Timeline, change: Change, read: Read, value: Value): number => {
   const { by } = read
@@ -140,7 +155,7 @@ export const dueFor = (time: Timeline, change: Change, read: Read, value: Value)
   const isBack = (stoppedAt: number) =>
     stoppedAt < read.ended && (change.entry === undefined || value.read === undefined || value.ended < stoppedAt)
   const repairs = rollbacksOf(time, change)
-    .filter(isBack)
+    .filter((stoppedAt) => isBack(stoppedAt) && !isDistrustable(time, value, read))
     .map((stoppedAt) => (change.by?.isPerRequest ? Infinity : time.calmAfter(stoppedAt)))
   const holds = Math.max(isHiddenFrom(time, change, by) ? change.ended : holdsFrom(time, change, by), ...repairs)
   // V7: a near cache is late, but not for its own caller's changes. R4: a load does not read from it.

@@ -1,0 +1,44 @@
+/** Holds loaded entries against the faults of their servers, which `core/backend/Distrust.ts` explains. */
+import * as Effect from "effect/Effect"
+import type { Located } from "../../core/backend/Backend.ts"
+import type { Distrust } from "../../core/backend/Distrust.ts"
+import { isElsewhere } from "../../core/backend/Origins.ts"
+import type { Found } from "../entry/EntryFormat.ts"
+import type { Access, Call } from "./Call.ts"
+
+type Reader<A, R> = Pick<Access<A, R>, "backend" | "entries">
+
+/** Behind a wrapper, keys may lie with other clients than the back end's own. */
+const clientsOf = <A, R>({ backend }: Reader<A, R>, keys: ReadonlyArray<Located>): ReadonlyArray<Distrust> => {
+  const all = new Set([backend.context.distrust])
+  for (const { origin } of keys) for (const place of origin?.places ?? []) all.add(place.backend.context.distrust)
+  return [...all].filter((distrust) => distrust !== undefined)
+}
+
+/** The test that an ordinary hit passes. */
+export const isEvident = <A, R>({ backend }: Reader<A, R>, { origin }: Found, era: number, now: number): boolean =>
+  origin === undefined && backend.context.distrust?.vouches(era, now) !== false
+
+/** Gives an effect if the caller must first wait for news of faults, which it does for its `readTimeout` at most. */
+export const catchUp = <A, R>(
+  reader: Reader<A, R>,
+  keys: ReadonlyArray<Located>,
+  now: number
+): Effect.Effect<unknown> | undefined => {
+  if (!reader.entries.format.isExact) return undefined
+  const waits = clientsOf(reader, keys).flatMap((distrust) => distrust.catchUp(now) ?? [])
+  return waits.length === 0 ? undefined : Effect.timeoutOption(Effect.all(waits), reader.entries.settings.readTimeout)
+}
+
+/** The era of a load of these keys that is about to read its source. */
+export const eraOf = <A, R>(reader: Reader<A, R>, keys: ReadonlyArray<Located>): number =>
+  Math.max(0, ...clientsOf(reader, keys).map(({ era }) => era))
+
+/** Whether an entry, or the version of one of its tags, may have missed a removal since its era. */
+export const isDistrusted = <A, E, R>(call: Call<A, E, R>, found: Found, era: number): boolean => {
+  const { compared, entry, key, origin } = found
+  if (call.entries.isOnlyCopy === true && entry._tag === "Success" && entry.success._tag === "Value") return false
+  const keys = () => [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
+  // A wrapper that renames keys does not show where the tags are.
+  return clientsOf(call, [found]).some((one) => one.distrusts(era, isElsewhere(origin?.name) ? undefined : keys))
+}

@@ -1,0 +1,170 @@
+/**
+ * Decides which loaded entries may have missed a removal, because their server has. An entry records the latest era
+ * that its client knew when the load began. It is distrusted if the ledger has a later era for its key or for a tag:
+ *
+ * 1. A process loads a key in era 0, and Redis saves a snapshot.
+ * 2. Another process removes the key, and exits. Redis crashes, and starts from the snapshot.
+ * 3. The first client to meet that Redis begins era 1 for its keys, and stores the ledger there.
+ * 4. The entry of era 0 is a miss. Its load stores one of era 1, which is a hit for all processes.
+ *
+ * Nothing is removed, and no times of loads are compared. Each back end has a {@link Keeper}, which notices its faults.
+ */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Ledger from "../model/Ledger.ts"
+
+/** A back end's part. It keeps a copy of the ledger on each server. */
+export interface Keeper {
+  readonly covers: (scope: string, key: string) => boolean
+  /** For how many milliseconds a client may go by its own copy while no fault is recent. */
+  readonly maxAge: () => number
+  /**
+   * Merges the servers' copies into the client's, calls {@link Distrust.settle}, and stores the result. It calls `onRead`
+   * once, when reads may go on.
+   */
+  readonly sync: (onRead: () => void) => void
+}
+
+/** One fault often brings another, as when processes take a new list of nodes one by one. Times are milliseconds. */
+const alert = { lasts: 120_000, maxAge: 1000 }
+
+export class Distrust {
+  readonly #keeper: Keeper
+  readonly #clock: Clock.Clock
+  ledger = Ledger.empty
+  /** The era of a load that begins at this moment. */
+  era = 0
+  /** False until a store uses the client, so that a program with only plain commands sends and stores nothing. */
+  isUsed = false
+  /** The scopes whose era has yet to begin. */
+  readonly #suspects = new Set<string>()
+  readonly #doubts = new Set<{ readonly scope: string }>()
+  /** Entries from this era on are trusted, whatever their keys. */
+  #trustedFrom = 0
+  /** When the last finished sync began, in milliseconds since 1970, and when the next one is due. */
+  #readAt = -Infinity
+  #dueAt = -Infinity
+  #alertUntil = -Infinity
+  #running: { isOutdated: boolean } | undefined
+  readonly #waiting = new Set<() => void>()
+
+  constructor(keeper: Keeper, clock: Clock.Clock) {
+    this.#keeper = keeper
+    this.#clock = clock
+  }
+
+  /** Starts the first sync, so that it runs beside a store's first command. */
+  use(): void {
+    if (this.isUsed) return
+    this.isUsed = true
+    this.sync()
+  }
+
+  /** The test that an ordinary hit passes. Otherwise {@link catchUp} and {@link distrusts} decide. */
+  vouches(era: number, now: number): boolean {
+    return era >= this.#trustedFrom && now < this.#dueAt && now >= this.#readAt
+  }
+
+  /** Starts a sync if one is due. If the client's copy is too old to go by, it gives an effect that waits for that. */
+  catchUp(now: number): Effect.Effect<void> | undefined {
+    if (now < this.#dueAt && now >= this.#readAt) return undefined
+    this.isUsed = true
+    this.sync()
+    if (this.#running === undefined || (now >= this.#readAt && now < this.#readAt + this.#maxAge(now))) return undefined
+    return Effect.callback((resume) => {
+      if (this.#running === undefined) return resume(Effect.void)
+      const go = () => resume(Effect.void)
+      this.#waiting.add(go)
+      return Effect.sync(() => void this.#waiting.delete(go))
+    })
+  }
+
+  /** Whether an entry that relies on these keys may have missed a removal. Without keys, any fault counts. */
+  distrusts(era: number, keys?: () => ReadonlyArray<string>): boolean {
+    if (era >= this.#trustedFrom) return false
+    const own = keys?.()
+    const covers = (scope: string) =>
+      scope === Ledger.everything || own === undefined || own.some((key) => this.#keeper.covers(scope, key))
+    for (const [scope, begun] of this.ledger) if (era < begun && covers(scope)) return true
+    for (const { scope } of this.#doubts) if (covers(scope)) return true
+    return [...this.#suspects].some(covers)
+  }
+
+  /**
+   * Reports that the entries which were loaded until now may have missed removals. Their era begins when the servers'
+   * copies have been read, since it must be later than any that another process has begun.
+   */
+  suspect(scope: string): void {
+    this.isUsed = true
+    this.#suspects.add(scope)
+    this.#update()
+    this.expire()
+  }
+
+  /** Distrusts all entries of a scope, in this client alone, until the result is called. */
+  doubt(scope: string): () => void {
+    const doubt = { scope }
+    this.#doubts.add(doubt)
+    this.#update()
+    return () => {
+      this.#doubts.delete(doubt)
+      this.#update()
+    }
+  }
+
+  /** Makes reads wait for a sync that begins from now on. */
+  expire(): void {
+    this.#readAt = -Infinity
+    this.#dueAt = -Infinity
+    if (this.#running !== undefined) this.#running.isOutdated = true
+    else if (this.isUsed) this.sync()
+  }
+
+  /** Lets the next read start a sync. */
+  postpone(): void {
+    this.#dueAt = -Infinity
+  }
+
+  /** Starts a sync, unless one is running. */
+  sync(): void {
+    if (this.#running !== undefined) return
+    const running = { isOutdated: false }
+    const startedAt = this.#clock.currentTimeMillisUnsafe()
+    this.#running = running
+    this.#keeper.sync(() => {
+      this.#running = undefined
+      if (running.isOutdated) return this.sync()
+      this.#readAt = startedAt
+      this.#dueAt = startedAt + this.#maxAge(startedAt) / 2
+      const waiting = [...this.#waiting]
+      this.#waiting.clear()
+      for (const go of waiting) go()
+    })
+  }
+
+  merge(other: Ledger.Ledger): void {
+    const merged = Ledger.merge(this.ledger, other)
+    if (Ledger.isSame(merged, this.ledger)) return
+    this.ledger = merged
+    this.era = Ledger.latest(merged)
+    this.#alertUntil = Math.min(this.era * 1000, this.#clock.currentTimeMillisUnsafe()) + alert.lasts
+    this.#dueAt = Math.min(this.#dueAt, this.#readAt + this.#maxAge(this.#readAt) / 2)
+    this.#update()
+  }
+
+  /** Begins an era for the suspects and for further scopes. */
+  settle(...scopes: ReadonlyArray<string>): void {
+    const all = [...this.#suspects, ...scopes]
+    if (all.length === 0) return
+    this.#suspects.clear()
+    this.merge(Ledger.advance(this.ledger, all, this.#clock.currentTimeMillisUnsafe()))
+  }
+
+  #maxAge(now: number): number {
+    return Math.min(this.#keeper.maxAge(), now < this.#alertUntil ? alert.maxAge : Infinity)
+  }
+
+  #update(): void {
+    this.#trustedFrom = this.#suspects.size + this.#doubts.size > 0 ? Infinity : this.era
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * The record of the faults by which servers may have missed removals. It gives each scope, which is a set of keys, the
+ * era of its last fault. Eras rise, so two copies of a ledger merge in any order. Its JSON is a stored format.
+ */
+import type { Json } from "./Json.ts"
+import { isRecord } from "./JsonCodec.ts"
+
+export type Ledger = ReadonlyMap<string, number>
+
+export const empty: Ledger = new Map()
+
+/** The scope of all keys. A reader treats any scope that it does not know like this one. */
+export const everything = "*"
+
+/** Beyond so many scopes, the oldest are widened to {@link everything}. */
+const maxScopes = 16
+
+/** The era of the last fault, or 0 if there was none. */
+export const latest = (self: Ledger): number => Math.max(0, ...self.values())
+
+export const merge = (self: Ledger, other: Ledger): Ledger => {
+  const all = new Map(self)
+  for (const [scope, era] of other) all.set(scope, Math.max(era, all.get(scope) ?? 0))
+  const floor = Math.max(all.get(everything) ?? 0, [...all.values()].sort((a, b) => b - a)[maxScopes] ?? 0)
+  const later = [...all].filter(([, era]) => era > floor)
+  return new Map(floor > 0 ? [[everything, floor], ...later] : later)
+}
+
+/**
+ * Begins an era for some scopes. It is at least the time `now` in seconds, so that it exceeds the eras in a copy that a
+ * server has lost, and so that processes which meet one fault together agree.
+ */
+export const advance = (self: Ledger, scopes: Iterable<string>, now: number): Ledger => {
+  const era = Math.max(latest(self) + 1, Math.floor(now / 1000))
+  return merge(self, new Map(Array.from(scopes, (scope) => [scope, era])))
+}
+
+export const isSame = (self: Ledger, other: Ledger): boolean =>
+  self.size === other.size && [...self].every(([scope, era]) => other.get(scope) === era)
+
+/** A ledger as a server holds it. `holder` says for whom it is up to date, in the terms of the back end. */
+export interface Copy {
+  readonly ledger: Ledger
+  readonly holder: string
+}
+
+export const toJson = ({ holder, ledger }: Copy): Json => ({ eras: Object.fromEntries(ledger), holder })
+
+/** Reads a copy. Any other JSON counts as an empty one. */
+export const fromJson = (json: Json): Copy => {
+  const { eras, holder } = isRecord(json) ? json : {}
+  const pairs = Object.entries(isRecord(eras) ? eras : {})
+  return {
+    ledger: new Map(pairs.filter((pair): pair is [string, number] => Number.isSafeInteger(pair[1]))),
+    holder: typeof holder === "string" ? holder : ""
+  }
+}
