@@ -1,6 +1,7 @@
 import { Effect } from "effect"
 import * as Patience from "../../src/pgcache/log/Patience.ts"
 import * as Habits from "../../src/pgcache/read/Habits.ts"
+import * as Planner from "../../src/tables/derive/Planner.ts"
 
 const changing = <Limits extends object>(limits: Limits, changed: Partial<Limits>) =>
   Effect.acquireRelease(
@@ -17,3 +18,6 @@ export const withLimits = (changed: Partial<typeof Habits.limits>) => changing(H
 
 /** Lets a connection of its layers count as silent after so many milliseconds, until the scope closes. */
 export const withSilence = (silence: number) => changing(Patience.limits, { silence })
+
+/** Changes the limits of planning until the scope closes. */
+export const withPlanning = (changed: Partial<typeof Planner.limits>) => changing(Planner.limits, changed)

@@ -18,6 +18,10 @@ export interface Reach {
   readonly definitions: Set<string>
   /** The tables that it may read although the plan does not show how. */
   readonly hidden: Set<Relation>
+  /** The relations that it names with their schemas. Any other counts only if a `search_path` can find it. */
+  readonly qualified: Set<Relation>
+  /** The `path` of each function that it calls. */
+  readonly paths: Set<string>
   time: string | undefined
   refusal: Refusal.Refusal | undefined
   /** Whether it calls a function that may change its session, as `set_limit` of `pg_trgm` does. */
@@ -39,6 +43,8 @@ export const of = (catalog: Catalog, statement: string): Reach => {
     calls: new Set(),
     definitions: new Set(),
     hidden: new Set(),
+    qualified: new Set(),
+    paths: new Set(),
     time: undefined,
     refusal: undefined,
     callsSetter: false
@@ -51,8 +57,9 @@ export const of = (catalog: Catalog, statement: string): Reach => {
     reach.refusal ??= Refusal.make(reason, subject)
   }
 
-  const visitRoutine = ({ isOwn, name, source, volatility }: Routine, caller: Caller | undefined) => {
+  const visitRoutine = ({ isOwn, name, path, source, volatility }: Routine, caller: Caller | undefined) => {
     hasFoldedValue ||= caller?.isFolded === true && volatility !== "i"
+    reach.paths.add(path)
     if (isOwn) reach.definitions.add(Words.keyOf(name))
     if (isOwn ? source === null && Builtins.harmlessInC.test(name) : Builtins.harmless.test(name)) return
     if (!isOwn && Builtins.timeFunction.test(name)) reach.time ??= `${name}()`
@@ -89,8 +96,11 @@ export const of = (catalog: Catalog, statement: string): Reach => {
       if (text === "execute" && caller !== undefined) refuse("opaque", caller.name)
       hasFoldedValue ||= caller?.isFolded === true && /^(?:current_\w+|session_user|localtime\w*)$/.test(text)
       for (const routine of catalog.routinesOf(text)) if (mayBe(word, routine)) visitRoutine(routine, caller)
-      for (const relation of catalog.relationsOf(text))
-        if (qualifier === undefined || qualifier === Words.keyOf(relation.schema)) visitRelation(relation, caller)
+      for (const relation of catalog.relationsOf(text)) {
+        if (qualifier !== undefined && qualifier !== Words.keyOf(relation.schema)) continue
+        if (qualifier !== undefined) reach.qualified.add(relation)
+        visitRelation(relation, caller)
+      }
     }
     const spelled = [...operators, ...words.flatMap(({ text }) => operatorsOfKeyword.get(text) ?? []), ""]
     for (const [operator, name] of catalog.answer.operators ?? []) {

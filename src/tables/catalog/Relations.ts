@@ -40,6 +40,8 @@ export interface Routine {
   readonly volatility: string
   /** Its code in SQL or PL/pgSQL. For an aggregate, it is a call of each of its functions. */
   readonly source: string | null
+  /** A text with the schemas that its own `search_path`, or its owner's name, adds to those of its caller. */
+  readonly path: string
   /** Whether it can be called like a column, as `users.full_name`. */
   readonly takesRow: boolean
   /** Whether one of PostgreSQL's own functions has its name. */
@@ -52,6 +54,8 @@ export interface Answer {
   readonly server: string
   /** Changes with what a statement may depend on without naming it. */
   readonly unnamed: string
+  /** The schemas of the layer's `search_path`. The texts of views and policies leave those out. */
+  readonly schemas: ReadonlyArray<string>
   readonly hasPlanFunction: boolean
   /** Whether a collation calls different texts equal. */
   readonly hasLooseCollation: boolean
@@ -103,10 +107,11 @@ const source = `case when prokind = 'a' then (select concat_ws(' ', ${["aggtrans
 
 const routines = `select json_agg(routine) from (
     select distinct on (proname, provolatile) json_build_object('name', proname, 'isOwn', false, 'volatility', provolatile,
-      'source', null, 'takesRow', false, 'isOverload', false, 'version', '') as routine
+      'source', null, 'path', '', 'takesRow', false, 'isOverload', false, 'version', '') as routine
     from pg_proc where not ${isOwn()} and provolatile <> 'i'
     union all
     select json_build_object('name', proname, 'isOwn', true, 'volatility', provolatile, 'source', ${source},
+      'path', concat_ws(' ', proconfig, case when prosecdef then proowner::regrole end),
       'takesRow', exists (select from pg_type where oid = proargtypes[0] and typtype in ('c', 'p', 'd')),
       'isOverload', exists (select from pg_proc as other where other.proname = p.proname and not ${isOwn("other.oid")}),
       'version', concat_ws(' ', p.oid, p.xmin, pronamespace::regnamespace))
@@ -119,7 +124,7 @@ export const query = `with recursive family (root, member, at) as (
       cast(to_regclass(name) as oid) as root
     union select root, inhrelid, at from family join pg_inherits on inhparent = member)
   select json_build_object('stamp', ${stamp}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
-    'hasPlanFunction', to_regprocedure($2::text) is not null,
+    'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
     'hasLooseCollation', exists (select from pg_collation where not collisdeterministic),
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),

@@ -54,6 +54,7 @@ const [int4, unknownType] = [23, 705]
 
 /** A query for all that is asked beside the plan. */
 const factsOf = ({ secured }: Catalog) => `select json_build_object('server', ${Stamp.server}, 'stamp', ${Stamp.stamp},
+  'schemas', current_schemas(true) || current_user,
   'secured', array(select oid::bigint from pg_class where oid = any ('{${secured}}') and row_security_active(oid)),
   'kinds', array(select ${ColumnKinds.ofType("coalesce((select typelem from pg_type where oid = type and typcategory = 'A'), type)")}
     from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at)

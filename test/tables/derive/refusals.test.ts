@@ -2,21 +2,11 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { limits } from "../../../src/tables/derive/Planner.ts"
 import type { Reason } from "../../../src/tables/Refusal.ts"
 import { bare, pool } from "../../pgcache/log/world.ts"
 import { until } from "../../support/until.ts"
+import { withPlanning } from "../../support/withLimits.ts"
 import { base, open, processOn, rename, suite } from "./support.ts"
-
-const lower = (lowered: Partial<typeof limits>) =>
-  Effect.acquireRelease(
-    Effect.sync(() => {
-      const usual = { ...limits }
-      Object.assign(limits, lowered)
-      return usual
-    }),
-    (usual) => Effect.sync(() => Object.assign(limits, usual))
-  )
 
 const joined = "select name from todos join users on users.id = author where org = $1"
 
@@ -28,6 +18,8 @@ suite("refusals", (test) => {
       create foreign table f (v text) server here options (filename '/dev/null');
       create extension tablefunc; create view activity as select pid from pg_stat_activity;
       create function plain_sum() returns int8 language plpgsql stable as 'begin return (select sum(v) from plain); end';
+      create schema aside; create table aside.users (id int);
+      create function aside_count() returns int8 language sql stable set search_path = aside as 'select count(*) from users';
       create function width() returns int8 language plpgsql stable as 'begin return (select count(*) from information_schema.columns); end';
       create function dynamic() returns int language plpgsql stable as $$ declare r int; begin execute 'select 1' into r; return r; end $$;
       create function tidy() returns int language plpgsql as 'begin analyze users; return 1; end';
@@ -37,6 +29,7 @@ suite("refusals", (test) => {
     const cases: ReadonlyArray<readonly [Reason, string, RegExp]> = [
       ["unlisted", "select v from plain", /public\.plain/],
       ["unlisted", "select plain_sum() from users", /public\.plain/],
+      ["unlisted", "select aside_count()", /aside\.users/],
       ["untracked", "select name from m", /materialized view public\.m/],
       ["untracked", "select last_value from s", /sequence public\.s/],
       ["untracked", "select v from f", /foreign table f/],
@@ -166,7 +159,7 @@ suite("refusals", (test) => {
 
 suite("planning", (test) => {
   test("happens once for a shape, also for many loads on one connection, and within its memory", function* () {
-    yield* lower({ bytes: 20_000 })
+    yield* withPlanning({ bytes: 20_000 })
     const t = yield* open("", ["users", "todos"], { max: 1 })
     const read = (count: number) => {
       const ids = Array.from({ length: count }, (_, at) => at + 1)
@@ -180,7 +173,7 @@ suite("planning", (test) => {
   })
 
   test("leaves a transaction in which it runs as it was, even if it fails", function* () {
-    yield* lower({ longPause: Infinity })
+    yield* withPlanning({ longPause: Infinity })
     const t = yield* open("", ["users", "todos"], { max: 1 })
     const state =
       "select current_setting('enable_hashjoin'), current_setting('transaction_read_only'), (select count(*) from pg_prepared_statements)"
@@ -197,7 +190,7 @@ suite("planning", (test) => {
   })
 
   test("does not wait for a lock that the statement did not need", function* () {
-    yield* lower({ shortPause: 0 })
+    yield* withPlanning({ shortPause: 0 })
     const t = yield* open(
       "create table k (key int primary key) partition by list (key); create table k1 partition of k for values in (1); create table k2 partition of k default",
       ["k"]
@@ -217,7 +210,7 @@ suite("planning", (test) => {
     const derive = (text: string) =>
       Effect.suspend(() => t.log.deriver.begin()([{ source: t.source, text, parameters: [3], settings: [] }]))
     yield* Effect.andThen(t.confirm, derive(joined))
-    yield* lower({ wait: 1 })
+    yield* withPlanning({ wait: 1 })
     const held = yield* Effect.promise(() => t.app.connect())
     const unprobed = yield* derive(joined)
     assert.deepStrictEqual([unprobed.refusal, unprobed.whole], [undefined, ['"users"']])
@@ -246,12 +239,9 @@ suite("planning", (test) => {
     const user = yield* w.role("layer")
     yield* w.sql(`${base} ${PgCache.migration(["users"])}; revoke select on pg_cast from public;
       grant execute on all functions in schema ghostdb_log to ${user}`)
-    const process = yield* processOn(
-      w,
-      ["users"],
-      yield* pool(w.port, w.database),
-      yield* pool(w.port, w.database, { user })
-    )
+    const process = yield* processOn(w, ["users"], yield* pool(w.port, w.database), {
+      driver: yield* pool(w.port, w.database, { user })
+    })
     assert.match(
       (yield* process.read("select name from users")).refusal?.message ?? "",
       /cannot read the catalog.*pg_cast/

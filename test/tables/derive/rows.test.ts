@@ -186,7 +186,7 @@ suite("derived rows", (test) => {
       create table parent (key int primary key, v int); create table child () inherits (parent);
       insert into parts values (1, 1), (2, 1); insert into child values (1, 1), (2, 1);
       create schema auth; create table auth.users (id int);
-      create function label(int) returns text language sql stable as 'select name from public.users where id = $1';
+      create function label(int) returns text language sql stable as 'select name from users where id = $1';
       create function outer_label(int) returns text language plpgsql stable as 'begin return label($1); end';
       create function liar(int) returns text language plpgsql immutable as 'begin return label($1); end';
       create function first_org() returns int language plpgsql immutable as 'begin return (select min(v) + 2 from parent); end';

@@ -4,7 +4,10 @@ import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import type pg from "pg"
 import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
+import { tablesOf } from "../../../src/pgcache/Options.ts"
 import { Load } from "../../../src/pgcache/read/Load.ts"
+import * as Names from "../../../src/pgcache/sql/Names.ts"
+import type * as Derive from "../../../src/tables/derive/Derive.ts"
 import type { Derived, Settings, Source } from "../../../src/tables/derive/Derive.ts"
 import { bare, pool, type World } from "../../pgcache/log/world.ts"
 import { start } from "../../pgcache/support.ts"
@@ -26,8 +29,20 @@ export interface Read extends Derived {
   readonly isKept: Effect.Effect<boolean>
 }
 
+interface ProcessOptions {
+  /** The layer's pool. */
+  readonly driver?: PgCache.Driver
+  /** Makes another derivation than the layer's. */
+  readonly make?: typeof Derive.make | undefined
+}
+
 /** Starts a process on a migrated database. `app` stands for the application's pool. */
-export const processOn = (w: Pick<World, "port" | "database">, tables: Tables, app: pg.Pool, driver?: PgCache.Driver) =>
+export const processOn = (
+  w: Pick<World, "port" | "database">,
+  tables: Tables,
+  app: pg.Pool,
+  { driver, make }: ProcessOptions = {}
+) =>
   Effect.gen(function* () {
     const inside = yield* start(PgCache.layer(tables, { driver: driver ?? (yield* pool(w.port, w.database)) }))
     const { log, memory } = (yield* inside(Effect.service(PgCache.PgCache))).cache
@@ -49,6 +64,10 @@ export const processOn = (w: Pick<World, "port" | "database">, tables: Tables, a
       Effect.suspend(() => log.confirmations.after(ReadGroups.tick())),
       (isConfirmed) => assert.isTrue(isConfirmed, "confirmed")
     )
+    const ask = (text: string, ...values: ReadonlyArray<string>) => Effect.orDie(source.run(text, values))
+    const columnsOf = (table: string) => log.follower.catalog?.columnsOf(table)
+    const deriver = make?.({ tables: tablesOf(tables), columnsOf, ask, planFunction: Names.of().plan }) ?? log.deriver
+    if (make !== undefined) yield* deriver.refresh
     const fresh = (text: string, values: ReadonlyArray<unknown> = [], settings: Settings = []) =>
       Effect.promise(async (): Promise<Read["result"]> => {
         const client = await app.connect()
@@ -68,7 +87,7 @@ export const processOn = (w: Pick<World, "port" | "database">, tables: Tables, a
     ) =>
       Effect.gen(function* () {
         yield* confirm
-        const [load, finish] = [new Load(log, "test", true, undefined), log.deriver.begin()]
+        const [load, finish] = [new Load(log, "test", true, undefined), deriver.begin()]
         const result = yield* fresh(text, parameters, settings)
         const output = hasOutput ? (at: number) => result.map((row) => row[at]) : undefined
         const derived = yield* finish([{ source, text, parameters, settings, output }])

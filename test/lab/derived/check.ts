@@ -1,0 +1,155 @@
+/**
+ * Checks the derived rows of random queries on one random schema, in two ways. In **other worlds**, all rows but the
+ * derived ones are replaced, and the result must stay. And under **writes**, some of which race with the loads and their
+ * probes, each result that the process would still serve must be right.
+ */
+import { Effect } from "effect"
+import * as PgCache from "effect-ghostdb/PgCache"
+import * as Sha256 from "../../../src/core/model/Sha256.ts"
+import * as TableTags from "../../../src/tables/declare/TableTags.ts"
+import type * as Derive from "../../../src/tables/derive/Derive.ts"
+import { bare, pool } from "../../pgcache/log/world.ts"
+import { processOn, type Read } from "../../tables/derive/support.ts"
+import * as Dice from "./dice.ts"
+import * as Queries from "./queries.ts"
+import * as Schemas from "./schemas.ts"
+
+export interface Options {
+  readonly seed: number
+  readonly queries: number
+  /** How many rounds of writes follow. */
+  readonly rounds: number
+  /** Another derivation than the package's, which lacks a rule. The check then ends with its first old value. */
+  readonly make?: typeof Derive.make
+}
+
+export interface Report {
+  /** A description of each old value. */
+  readonly old: Array<string>
+  /** The queries that were refused, with the reasons. */
+  readonly refused: Array<string>
+  /** How many queries depend on no whole table. */
+  narrowed: number
+  /** How many results were kept beyond a write, and compared. */
+  compared: number
+}
+
+interface Case extends Queries.Query {
+  readonly settings: Derive.Settings
+  readonly hasOutput: boolean
+}
+
+const worlds = 4
+
+const printed = (rows: Read["result"], columns?: number) =>
+  rows.map((row) => JSON.stringify(row.slice(0, columns))).sort()
+
+/** Whether a change of this row would end a result with these tags. It has each column in each form that a note may. */
+const isNamed = (tags: ReadonlySet<string>, table: string, row: Schemas.Row) => {
+  const forms = Object.entries(row).flatMap(([name, value]) => {
+    const [text, hash] = value === null ? [null, null] : [String(value), Sha256.hex(String(value))]
+    return [
+      [name, text],
+      [`sha256(${name})`, hash],
+      [`digest(${name})`, hash?.slice(0, 16) ?? null]
+    ]
+  })
+  return TableTags.expired(TableTags.ofTable(undefined, table), Object.fromEntries(forms), []).some((tag) =>
+    tags.has(tag)
+  )
+}
+
+export const check = Effect.fnUntraced(function* ({ make, queries, rounds, seed }: Options) {
+  const report: Report = { old: [], refused: [], narrowed: 0, compared: 0 }
+  const [dice, schema] = [Dice.make(seed, "derived"), Schemas.make(Dice.make(seed, "schema"))]
+  const ids = Array.from({ length: Schemas.range }, (_, at) => at + 1)
+  const someRows = () => ids.filter(() => dice.chance(0.9)).map((id) => Schemas.rowOf(dice, id))
+  const rows = new Map(Schemas.tables.map((table) => [table, someRows()]))
+  const w = yield* bare
+  const role = yield* w.role("reader")
+  // The other worlds have a schema of their own, without triggers.
+  yield* w.sql(`alter database ${w.database} set jit = off; create schema twin; grant usage on schema twin to public;
+    set search_path = twin; ${schema.sql}; reset search_path; ${schema.sql};
+    ${Array.from(rows, ([table, some]) => Schemas.insertion(table, some)).join(";")}; ${dice.chance(0.7) ? `analyze ${Schemas.tables}` : ""}`)
+  yield* w.sql(PgCache.migration(schema.declarations))
+  const process = yield* processOn(w, schema.declarations, yield* pool(w.port, w.database, { max: 3 }), { make })
+  const twin = yield* processOn(w, [], yield* pool(w.port, w.database, { max: 1, options: "-c search_path=twin" }))
+
+  /** Among rows that tie in a page's order, any may be on it. */
+  const judge = Effect.fnUntraced(function* (how: string, one: Case, { result }: Read, ask: typeof process.fresh) {
+    const { page, parameters, settings, text } = one
+    const fresh = yield* ask(text, parameters, settings)
+    if (String(printed(result)) === String(printed(fresh))) return
+    if (page !== undefined && String(printed(result, page.keys)) === String(printed(fresh, page.keys))) {
+      const all = printed(yield* ask(page.all, parameters, settings))
+      if (printed(result).every((row) => all.includes(row))) return
+    }
+    report.old.push(
+      `seed ${seed}, ${how}: ${text} with ${JSON.stringify([parameters, settings])} gave ${printed(result)} for ${printed(fresh)}`
+    )
+  })
+  const load = (one: Case) => process.read(one.text, one.parameters, one)
+
+  const cases: Array<Case> = []
+  for (let at = 0; at < queries && (make === undefined || report.old.length === 0); at++) {
+    const settings: Derive.Settings = dice.chance(0.2)
+      ? [
+          ["role", role],
+          ["app.key", String(dice.upTo(Schemas.range))]
+        ]
+      : []
+    const one: Case = { ...Queries.make(dice), settings, hasOutput: dice.chance(0.8) }
+    // PostgreSQL refuses a few, such as a full join by a condition that it cannot hash.
+    const read = yield* Effect.catchDefect(load(one), (error) =>
+      Object(error).code === "0A000" ? Effect.undefined : Effect.die(error)
+    )
+    if (read === undefined) continue
+    if (read.refusal !== undefined) report.refused.push(`${one.text}: ${read.refusal.message}`)
+    if (read.refusal !== undefined) continue
+    cases.push(one)
+    if (read.whole.length === 0) report.narrowed++
+    const tags = new Set(read.tags)
+    for (let world = 0; world < worlds; world++) {
+      const replaced = Array.from(rows, ([table, own]) => {
+        const kept = own.filter((row) => isNamed(tags, table, row))
+        const others = [...someRows(), ...someRows()].filter((row) => !isNamed(tags, table, row))
+        const unique = new Map([...others, ...kept].map((row) => [row.id, row]))
+        return `delete from ${table}; ${Schemas.insertion(table, [...unique.values()])}`
+      })
+      yield* twin.fresh(`${replaced.join(";")}`)
+      yield* judge("in another world", one, read, twin.fresh)
+    }
+    if (at % 20 === 19) yield* twin.fresh(`vacuum ${Schemas.tables}`)
+  }
+
+  const writers = yield* Effect.replicateEffect(w.session(), rounds > 0 ? 2 : 0)
+  const write = (writer: (typeof writers)[number], texts: ReadonlyArray<string>) =>
+    Effect.forEach(texts, (text) =>
+      Effect.catchIf(
+        writer(text),
+        ({ code }) => code === "23505" || code === "40P01",
+        () => Effect.void
+      )
+    )
+  for (let round = 0; round < rounds; round++) {
+    const batch = Array.from({ length: 8 }, () => dice.pick(cases))
+    // Some writers hold their commits back, so that a statement and its probe see different rows.
+    const racing = writers.map((writer) =>
+      write(
+        writer,
+        Array.from({ length: round % 2 }, () => `${Schemas.writeOf(dice)}; select pg_sleep(0.00${dice.upTo(9)})`)
+      )
+    )
+    const loads = Effect.forEach(batch, (one) => Effect.map(load(one), (read) => ({ one, read })), { concurrency: 3 })
+    const [loaded] = yield* Effect.all([loads, Effect.all(racing, { concurrency: 2 })], { concurrency: 2 })
+    for (const writer of [...writers, ...writers]) {
+      yield* write(writer, [Schemas.writeOf(dice)])
+      for (const { one, read } of loaded) {
+        if (!(yield* read.isKept)) continue
+        report.compared++
+        yield* judge("after writes", one, read, process.fresh)
+      }
+    }
+  }
+  return report
+}, Effect.scoped)

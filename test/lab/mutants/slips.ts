@@ -1,0 +1,55 @@
+/** Mutants that each take one rule out of the derivation of rows. [Its checker](../derived/README.md) must notice each. */
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { Effect } from "effect"
+import type * as Derive from "../../../src/tables/derive/Derive.ts"
+
+const root = join(import.meta.dirname, "../../..")
+const tables = join(root, "src/tables")
+
+/** A file of `src/tables`, a text in it, and what replaces that. */
+export type Slip = readonly [file: string, from: string, to: string]
+
+export const slips = {
+  "a join narrows either side": ["plan/Joins.ts", 'Left: ["Inner"]', 'Left: ["Inner", "Outer"]'],
+  "a condition passes below a limit": ["plan/Joins.ts", "(?:Hash|", "(?:Limit|Unique|WindowAgg|Hash|"],
+  "a union's column gives values": [
+    "plan/Joins.ts",
+    "scan.path.includes(union) && !sharesSubquery(scan, union)",
+    "union"
+  ],
+  "one branch of an OR is enough": ["plan/Conditions.ts", '{ _tag: "Or", parts: any', '{ _tag: "And", parts: any'],
+  "a list's first member is enough": ["derive/Values.ts", "slice(first, last + 1)", "slice(first, first + 1)"],
+  "renamed columns narrow": ["derive/Plan.ts", "isRenamed(scan.node) ? undefined : scan", "scan"],
+  "functions read nothing": ["derive/Derive.ts", ", ...plan.hidden]", "]"],
+  "the result gives values for any join": [
+    "plan/Narrowing.ts",
+    "at >= 0 && decorates(target.scan, column.scan)",
+    "at >= 0"
+  ],
+  "a join that decides only adds columns": ["plan/Pages.ts", "!uses(text, node)", "node"],
+  "a join that multiplies only adds columns": ["plan/Pages.ts", "(!isLimited ||", "(true ||"],
+  "rows that the result has chosen are probed": ["plan/Narrowing.ts", "decorates(target.scan, page)", "page"]
+} as const satisfies Record<string, Slip>
+
+export const sourceOf = (file: string): string => readFileSync(join(tables, file), "utf8")
+
+/** The derivation with a slip, from a copy of its folders that lasts until the scope closes. */
+export const withSlip = Effect.fnUntraced(function* ([file, from, to]: Slip) {
+  const copy = yield* Effect.acquireRelease(
+    Effect.sync(() => {
+      mkdirSync(join(root, "build"), { recursive: true })
+      return mkdtempSync(join(root, "build/slip-"))
+    }),
+    (folder) => Effect.sync(() => rmSync(folder, { recursive: true }))
+  )
+  for (const folder of ["plan", "derive"]) {
+    mkdirSync(join(copy, folder))
+    for (const own of readdirSync(join(tables, folder)).map((name) => `${folder}/${name}`)) {
+      const source = sourceOf(own).replaceAll(/"\.\.\/(?!plan\/)/g, `"${tables}/`)
+      writeFileSync(join(copy, own), own === file ? source.replace(from, to) : source)
+    }
+  }
+  const module: typeof Derive = yield* Effect.promise(() => import(join(copy, "derive/Derive.ts")))
+  return module.make
+})
