@@ -105,7 +105,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           name: "",
           team: "users: ignored team",
           visits: "teams: ignored visits",
-          "views, likes": "posts: ignored views, likes"
+          "views, likes": "posts: ignored views"
         }
         for (const [columns, finding] of Object.entries(findings)) {
           const join = run(`select ${columns} from users join teams using (id) join posts using (id)`)

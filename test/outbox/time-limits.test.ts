@@ -19,9 +19,7 @@ it("the time limits keep their values, on which programs and alarms rely", () =>
     lag: 5000,
     check: 30_000,
     claim: 15_000,
-    auditStatement: 2000,
-    auditTables: 15_000,
-    auditDetails: 10_000
+    audit: 15_000
   })
 })
 

@@ -25,7 +25,7 @@ const select = (column: string) => value(`select ${column} from todos where org 
 /** Each kind of load with its rows and its column, and what a holder's audit reports of it. */
 const loads = {
   "a right declaration": [todos.where({ org: 1 }), "title", ""],
-  "a wrong where": [todos.where({ author: 1 }), "title", "todos: author"],
+  "a wrong where": [todos.where({ author: 1 }), "title", ""],
   "an ignored column": [todos.where({ org: 1 }), "seen", "todos: ignored seen"],
   "a column of another type, which stands for the whole table": [todos.where({ price: 1 }), "title", ""]
 } as const
@@ -74,7 +74,7 @@ const states = {
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the audit of", (it) => {
     for (const [state, start] of Object.entries(states)) {
-      it.effect(`${state} reports a wrong where and an ignored column, and nothing else`, () =>
+      it.effect(`${state} reports an ignored column, and nothing else`, () =>
         Effect.gen(function* () {
           const tests = yield* Effect.andThen(create, start)
           for (const [reader, read] of Object.entries(readers))

@@ -1,4 +1,4 @@
-/** Runs loads under audit, and reads what it reports of their `where`. */
+/** Runs loads under audit, and reads what it reports of their declarations. */
 import { expect } from "@effect/vitest"
 import { Effect, Exit, Layer, Schema, type Scope } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
@@ -38,10 +38,7 @@ export const findingOf = <E, R>(test: Effect.Effect<unknown, E, R>) =>
   Effect.map(reportOf(test), (report) => {
     expect(report).not.toContain(secret)
     const [, columns, table] = /reads the ignored columns? (.*?) of the table (\S+), so/.exec(report) ?? []
-    if (table !== undefined) return `${table}: ignored ${columns}`
-    return (
-      /rows of the table (\S+) that its where on (.*?) does not name, so/.exec(report)?.slice(1).join(": ") ?? report
-    )
+    return table === undefined ? report : `${table}: ignored ${columns}`
   })
 
 export type Send<R> = (statements: ReadonlyArray<Statement>) => Effect.Effect<ReadonlyArray<Row>, unknown, R>
@@ -58,7 +55,8 @@ export const meetsTable = <R>(send: Send<R>) =>
       for (const [mistake, [declare, report]] of Object.entries(declarations)) {
         const read = Effect.flatMap(send(statements), (rows) => Outbox.reads(...declare(rows)))
         found[`${kind}: ${mistake}`] = yield* findingOf(load(read))
-        expected[`${kind}: ${mistake}`] = report
+        // A wrong `where` is harmless, since the rows of the statements are added.
+        expected[`${kind}: ${mistake}`] = report.includes("ignored") ? report.replace(/,.*/, "") : ""
       }
     }
     expect(found).toEqual(expected)

@@ -1,4 +1,4 @@
-/** The audit of `where` gives the same reports on wrapped drivers as on Effect's SQL client. */
+/** The audit gives the same reports on wrapped drivers as on Effect's SQL client. */
 import { describe, it, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import type * as Outbox from "effect-ghostdb/Outbox"

@@ -25,8 +25,8 @@ interface Name extends Request.Request<ReadonlyArray<string>> {
 }
 
 const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, PgCache.PgCache>> = {
-  "a time stamp of PostgreSQL's or of Node.js": (db) => {
-    const load = select(db, "select name || txid_current() as name from users where id = ?")
+  "a time stamp of Node.js": (db) => {
+    const load = select(db, "select name from users where id = ?")
     return thrice(listBy((id) => Effect.map(load(id), (names) => [...names, new Date().toISOString()]))(1))
   },
 

@@ -1,13 +1,11 @@
 /** With `audit: true`, each mistake is a defect of its read, and again of the layer's end. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Context, Effect, Schema } from "effect"
+import { Effect, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.ts"
 import { listBy, ofUser, on, onEffectSql, posts, select, type Verdict } from "./audited.ts"
 import { type Library, libraries } from "./libraries.ts"
 import { serverLayer, users } from "./support.ts"
-
-class CurrentUser extends Context.Service<CurrentUser, number>()("test/pgcache/CurrentUser") {}
 
 const dateOf = (db: Library) =>
   PgCache.query("date", (id: number) => Effect.as(select(db, ofUser)(id), { at: new Date(0) }), {
@@ -19,42 +17,46 @@ const dateOf = (db: Library) =>
 
 type Mistake = readonly [RegExp, (db: Library) => Effect.Effect<unknown, unknown, PgCache.PgCache>]
 
-const wrongWhere: Mistake = [
-  /"list" reads rows of the table posts that its where on author does not name/,
-  (db) => listBy(select(db, "select name from posts where id = ?"), (author) => [posts.where({ author })])(2)
+/** A test may wrap a pool that production leaves bare. */
+const forgottenTable: Mistake = [
+  /"list" reads the table posts without declaring that.*PgCache\.reads/,
+  (db) => listBy(select(db, "select posts.name from users join posts on author = users.id where users.id = ?"))(1)
 ]
 
-/** The audit finds these by the statements of a load. */
-const inStatements: Record<string, Mistake> = {
-  "an undeclared table": [
-    /"list" reads the table teams without declaring that.*PgCache\.reads/,
-    (db) => listBy(select(db, "select users.name from users join teams on teams.name = team where id = ?"))(1)
-  ],
-  "a wrong where": wrongWhere,
-  "an ignored column": [
-    /"list" reads the ignored column views of the table posts/,
-    (db) => listBy(select(db, "select views as name from posts where author = ?"), () => [posts.all])(1)
-  ],
-  "a wrong where in a query inside another": [
-    wrongWhere[0],
-    (db) => listBy(() => Effect.as(wrongWhere[1](db), []), undefined, { name: "outer" })(1)
-  ]
-}
+const ignoredColumn: Mistake = [
+  /"list" reads the ignored column views of the table posts/,
+  (db) => listBy(select(db, "select views as name from posts where author = ?"), () => [posts.all])(1)
+]
 
-const others: Record<string, Mistake> = {
-  "a table that the layer lacks": [
-    /"list" names the table "teams", which the layer lacks/,
+const mistakes: Record<string, Mistake> = {
+  "an ignored column": ignoredColumn,
+  "a mistake in a query inside another": [
+    ignoredColumn[0],
+    (db) => listBy(() => Effect.as(ignoredColumn[1](db), []), undefined, { name: "outer" })(1)
+  ],
+  "a declared table that the layer lacks": [
+    /"list" cannot be cached, because it reads the table "teams", which the layer lacks/,
     (db) => listBy(select(db, "select name from teams"), () => [PgCache.table("teams").all])(1)
   ],
-  "a user from the context": [
-    /"list" has served a value that differs from a fresh load.*user from the context/,
+  "an undeclared table that the layer lacks": [
+    /"list" cannot be cached, because it reads the table \S*teams, which the layer lacks/,
+    (db) => listBy(select(db, "select users.name from users join teams on teams.name = team where id = ?"))(1)
+  ],
+  "a user from a closure, also without a schema": [
+    /"own" has served a value that differs from a fresh load.*\$\[0\].*closure/,
     (db) => {
-      const own = listBy(
-        () => Effect.flatMap(CurrentUser, select(db, ofUser)),
-        () => [users.all]
-      )
-      return Effect.forEach([1, 2], (user) => Effect.provideService(own(0), CurrentUser, user))
+      let user = 0
+      const own = PgCache.query("own", () => select(db, ofUser)(user))
+      return Effect.forEach([1, 2], (id) => Effect.suspend(() => ((user = id), own())))
     }
+  ],
+  "Date.now() in a query without a ttl": [
+    /"late" reads the clock by Date/,
+    (db) => PgCache.query("late", () => Effect.map(select(db, ofUser)(1), () => Date.now() > 0))()
+  ],
+  "new Date() in a query without a ttl": [
+    /"late" reads the clock by Date/,
+    (db) => PgCache.query("late", () => Effect.map(select(db, ofUser)(1), () => new Date() > new Date(0)))()
   ],
   "a missing migration": [
     /"list" cannot be cached, because the schema "ghostdb_log" has no log.*PgCache\.migration/,
@@ -82,19 +84,28 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       Effect.map(
         on("Drizzle on pg", (pool) => pool)((db) => listBy(select(db, ofUser))(1)),
         ({ log, ofReads }) =>
-          assert.match(ofReads + log, /has sent no statement that the audit can see.*PgCache\.driver/)
+          assert.match(ofReads + log, /has (?:sent|shown) no statement.*PgCache\.driver/)
       )
     )
 
     for (const [name, audited] of Object.entries({ "Effect SQL": onEffectSql, "Drizzle on pg": on("Drizzle on pg") })) {
-      for (const [mistake, [report, program]] of Object.entries({ ...inStatements, ...others }))
+      for (const [mistake, [report, program]] of Object.entries(mistakes))
         it.effect(`on ${name} finds ${mistake}`, () => Effect.map(audited(program), isFound(report)))
     }
 
-    for (const name of Object.keys(libraries).filter((name) => name !== "Drizzle on pg"))
-      it.effect(`on ${name} finds a wrong where`, () => Effect.map(on(name)(wrongWhere[1]), isFound(wrongWhere[0])))
+    for (const name of Object.keys(libraries))
+      it.effect(`on ${name} finds a table that reads lacks`, () => Effect.map(on(name)(forgottenTable[1]), isFound(forgottenTable[0])))
 
-    const untracked = /"list" runs inside a transaction that is not tracked.*Transactions\.drizzle/
+    it.effect("finds nothing in a wrong reads on Effect SQL, or in a query without one, and restores Date", () => {
+      const original = Date
+      const bare = (db: Library) => Effect.replicateEffect(PgCache.query("bare", select(db, ofUser))(1), 2)
+      return Effect.map(
+        onEffectSql((db) => Effect.andThen(forgottenTable[1](db), bare(db))),
+        (verdict) => assert.deepStrictEqual([verdict, Date], [{ ofReads: "", ofEnd: "", log: [] }, original])
+      )
+    })
+
+    const untracked = /"list" cannot be cached, because it runs inside a transaction that is not tracked.*Transactions\.drizzle/
     for (const name of Object.keys(libraries)) {
       it.effect.each(["a load", "a hit"])(`on ${name} finds %s in an untracked transaction`, (kind) =>
         on(name)((db) => {
@@ -106,8 +117,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     it.effect("raises a finding that a server has caught when the layer closes", () =>
       Effect.map(
-        onEffectSql((db) => Effect.exit(wrongWhere[1](db))),
-        ({ ofEnd, ofReads }) => assert.deepStrictEqual([ofReads, wrongWhere[0].test(ofEnd)], ["", true])
+        onEffectSql((db) => Effect.exit(ignoredColumn[1](db))),
+        ({ ofEnd, ofReads }) => assert.deepStrictEqual([ofReads, ignoredColumn[0].test(ofEnd)], ["", true])
       )
     )
 

@@ -54,8 +54,8 @@ const harmless = {
   "their entries into one namespace": (read: Read) => GhostDB.withNamespace(read, "tenant")
 }
 
-/** The ways in which a caller has something whose end nobody could see. */
-const opaque = {
+/** The ways in which a caller has something that may close. */
+const unread = {
   "a user's record": (read: Read) => Effect.provideService(read, User, { id: 1 }),
   "a proxy": (read: Read) => Effect.provideService(read, User, new Proxy({ id: 1 }, {})),
   "the name of a folder": (read: Read) => Effect.provideService(read, Folder, crypto.randomUUID()),
@@ -119,16 +119,22 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       })
     }
 
-    for (const [what, around] of Object.entries(opaque)) {
-      test(`ends if each caller has ${what} of its own`, function* () {
+    for (const [what, around] of Object.entries(unread)) {
+      test(`goes on if each caller has ${what} of its own, which it does not read`, function* () {
         const query = yield* gated
-        const first = yield* Effect.forkChild(around(query.nameOf(1)))
-        yield* until(() => query.state.loads === 1)
-        const second = yield* forkConfirmed(around(query.nameOf(1)))
-        yield* Effect.all([Fiber.interrupt(first), until(() => query.state.loads === 2), query.gate.open])
-        assert.strictEqual(yield* Fiber.join(second), "Ada")
+        assert.deepStrictEqual(yield* handOver(query, () => around(query.nameOf(1))), ["Ada", "Ada"])
+        assert.strictEqual(query.state.loads, 1)
       })
     }
+
+    test("ends when it reads a service of that caller's only after that", function* () {
+      const query = yield* gated
+      const load = (id: number) =>
+        Effect.flatMap(query.load(id), () => Effect.flatMap(Folder, (folder) => (folder === "1" ? Effect.never : Effect.succeed(folder))))
+      const [nameOf, folders] = [PgCache.query("late", load, ofUser), ["1", "2", "2"]]
+      const read = () => Effect.provideService(nameOf(1), Folder, folders.shift()!)
+      assert.deepStrictEqual(yield* handOver(query, read), ["2", "2"])
+    })
 
     test("gives nobody its failure", function* () {
       const query = yield* gated

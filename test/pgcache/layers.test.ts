@@ -18,10 +18,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         yield* run("update users set name = 'Ann' where id = 1")
         assert.deepStrictEqual(yield* readBoth, ["Ann", "Bob"])
         assert.deepStrictEqual(loads, [1, 2, 1])
-        const { bytes, ...counts } = yield* inProcess(PgCache.stats)
+        const { bytes, queries, ...counts } = yield* inProcess(PgCache.stats)
         const missReasons = { absent: 2, invalidated: 1 }
         assert.deepStrictEqual(counts, { hits: 1, misses: 3, missReasons, loads: 3, confirmations: 4 })
         assert.isAbove(bytes, 0)
+        assert.deepStrictEqual(queries, [{ query: "name", hits: 1, loads: 3, notStored: {}, wholeTables: [], endedBy: "users" }])
       }).pipe(isolated)
     )
 

@@ -43,7 +43,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           assert.deepStrictEqual([yield* readTwice, loadsOfAda()], [["Ann", "Ann"], 6])
           yield* db.run(rename("Amy"))
           assert.deepStrictEqual([yield* readTwice, loadsOfAda()], [["Amy", "Amy"], 7])
-          assert.deepStrictEqual(lines, [])
+          assert.lengthOf(lines, 1)
+          assert.match(lines[0]!.text, /has shown no statement.*PgCache\.driver/)
         }).pipe(Effect.scoped, Effect.provide(logger))
       })
     }

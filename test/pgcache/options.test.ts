@@ -22,7 +22,7 @@ declare const driver: PgCache.Driver
 
 const refused = {
   "the layer is missing": ["Effect.runPromise(count(1))", "PgCache"],
-  "reads is missing": [`PgCache.query("q", find, base)`, "Property 'reads' is missing"],
+  "a query without options gets another argument": [`PgCache.query("q", find)("1")`, "not assignable"],
   "it names no rows": [`PgCache.query("q", find, { ...base, reads: () => [] })`, "Source has 0 element(s)"],
   "an option is a store's": [`PgCache.query("q", find, { ...options, staleFor: "1 hour" })`, "only stores"],
   "such an option was made elsewhere": [
@@ -92,11 +92,9 @@ it.each(optionNames().filter((name) => !["ttl", "version", "audit"].includes(nam
 
 it.each([
   [{ tll: 1 }, "no option tll"],
-  [{ ttl: undefined }, "ttl is required"],
   [{ ttl: "soon" }, "soon"],
-  [{ reads: undefined }, "reads is required"],
-  [{ args: undefined }, "args is the Schema"],
-  [{ schema: undefined }, "schema is required"],
+  [{ reads: [] }, "reads is a function"],
+  [{ args: 1 }, "args is the Schema"],
   [{ local: 1 }, "local is true or false"],
   [{ audit: 0.1 }, "audit is true or false"],
   [{ version: "" }, "version is"]

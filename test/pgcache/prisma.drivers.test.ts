@@ -2,7 +2,7 @@
 // @ts-nocheck: The package is not installed where the types are checked.
 import { existsSync } from "node:fs"
 import { assert, describe, layer, vi } from "@effect/vitest"
-import { Cause, Effect } from "effect"
+import { Effect } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Postgres from "../support/postgres.ts"
@@ -53,15 +53,18 @@ describe.skipIf(!Postgres.isInstalled || !isInstalled)("PgCache beside Prisma 8"
       }).pipe(Effect.scoped)
     )
 
-    it.effect("on a wrapped pool shows its queries to an audit", () =>
+    it.effect("on a wrapped pool shows its queries, so that it needs no reads", () =>
       Effect.gen(function* () {
         const pool = yield* drivers.pg
         const db = yield* prismaOn(PgCache.driver(pool))
-        const audited = Effect.provide(PgCache.layer([users], { driver: yield* secondPool(pool), audit: true }))
+        const inProcess = yield* start(PgCache.layer([users], { driver: yield* secondPool(pool) }))
+        // The first query starts Prisma's engine.
         yield* find(db, 1)
-        assert.deepStrictEqual(yield* audited(listBy((id) => find(db, id))(1)), ["Ada"])
-        const failure = yield* Effect.flip(Effect.sandbox(audited(listBy((id) => find(db, id + 1))(1))))
-        assert.match(Cause.pretty(failure), /reads rows of the table users that its where on id does not name/)
+        const nameOf = PgCache.query("name", (id: number) => find(db, id))
+        const both = inProcess(Effect.all([nameOf(1), nameOf(2)], { concurrency: 2 }))
+        yield* Effect.all([both, both, rename(db, "Ann")])
+        assert.deepStrictEqual(yield* both, [["Ann"], ["Bob"]])
+        assert.include(yield* inProcess(PgCache.stats), { hits: 3, loads: 3 })
       }).pipe(Effect.scoped)
     )
   })

@@ -59,10 +59,12 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       "has its value, its tags, its epoch, its snapshot, its expiry and its versions",
       Effect.gen(function* () {
         yield* (yield* processOf())(Effect.provideService(nameOf(1), Clock.Clock, at(1000)))
-        const { epoch, schema, snapshot, ...rest } = yield* stored
+        const { context, epoch, schema, services, snapshot, ...rest } = yield* stored
         assert.match(`${epoch} ${snapshot} ${schema}`, /^[\da-f]{16} \d+:\d+:[\d,]* \w+$/)
         const tags = ["outbox-table:users/", "outbox-table:users/id", "outbox-table:users/id=1"]
-        assert.deepStrictEqual(rest, { value: "Ada", tags, expiresAt: future + 3_601_000, version: "release 1" })
+        assert.match(`${services} ${context}`, /effect\/sql\/SqlClient [\da-f]{64}$/)
+        assert.deepStrictEqual(rest.tags.slice(0, 3), tags)
+        assert.deepStrictEqual({ ...rest, tags }, { value: "Ada", tags, expiresAt: future + 3_601_000, version: "release 1" })
       })
     )
 

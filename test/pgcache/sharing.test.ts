@@ -1,4 +1,5 @@
 /** How the callers of one key share a load. */
+import { AsyncLocalStorage } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Exit, Fiber, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
@@ -18,8 +19,17 @@ const concurrently = <A, E, R>(count: number, read: Effect.Effect<A, E, R>) =>
 
 class Own extends Context.Service<Own, () => void>()("test/sharing/Own") {}
 
-/** Gives a read a service of its own, so that its load must end with it. */
-const withOwn = <A, E, R>(read: Effect.Effect<A, E, R>) => Effect.provideService(read, Own, () => {})
+const storage = new AsyncLocalStorage<object>()
+
+/** Gives a read a store of its own, so that its load must end with it. */
+const withOwn = <A, E, R>(read: Effect.Effect<A, E, R>) =>
+  Effect.flatMap(Effect.context<R>(), (context) =>
+    Effect.acquireUseRelease(
+      Effect.sync(() => storage.run({}, () => Effect.runForkWith(context)(read))),
+      Fiber.join,
+      Fiber.interrupt
+    )
+  )
 
 /** A query whose loads read the row, and then end as `ends` says. `state.ended` lists the interrupted ones. */
 const scripted = (...ends: ReadonlyArray<Effect.Effect<unknown, string>>) => {
@@ -225,7 +235,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       assert.deepStrictEqual([(yield* Fiber.join(all)).filter(Exit.isFailure).length, state.loads], [1, 2])
     })
 
-    test("take no failure of a load that has had other services", function* () {
+    test("take no failure of a load that has had other stores", function* () {
       const gate = yield* Latch.make()
       const { nameOf, state } = scripted(Effect.andThen(gate.await, Effect.fail("aborted")), Effect.fail("aborted"))
       const read = Effect.suspend(() => Effect.exit(withOwn(nameOf(1))))

@@ -185,7 +185,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const query = PgCache.query("q", findName, { ...ofUser, reads: () => [users.all, PgCache.table("teams").all] })
         yield* Effect.andThen(query(1), query(1))
         assert.include(yield* PgCache.stats, { hits: 0, loads: 2 })
-        assert.lengthOf(logged("the layer lacks the table"), 1)
+        assert.lengthOf(logged("which the layer lacks"), 1)
       }))
 
     test("is invalidated for a text that the driver has to make well-formed", () =>

@@ -41,5 +41,6 @@ export type Observer = <A, E, R>(
 export const { observers, seen } = perProcess("DerivedRows/1", () => ({
   /** By the context of each client that has an outbox with declared tables. */
   observers: new WeakMap<object, Observer>(),
+  /** It has only the loads of audited clients. */
   seen: new WeakMap<Dependencies, Seen>()
 }))

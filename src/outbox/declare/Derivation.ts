@@ -39,7 +39,8 @@ const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): De
 const observer: DerivedRows.Observer = (load, addsRows, effect) =>
   Effect.suspend(() => {
     const { context } = load.backend
-    if (!load.holder.holdsTags && Audited.auditedOf(context) === undefined) return effect
+    const isAudited = Audited.auditedOf(context) !== undefined
+    if (!isAudited && !(addsRows && load.holder.holdsTags)) return effect
     const [recording, begun] = [new Recording([]), Array.from(outboxesOf(context), (begin) => begin())]
     return Effect.flatMap(Effect.exit(Observe.statements(load, recording, effect)), (exit) => {
       const [{ statements }, declared] = [recording, [...(load.tables ?? [])]]
@@ -50,7 +51,7 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
         all === undefined ? Effect.forEach(begun, (finish) => finish(statements)) : Effect.succeed(all)
       )
       const ask = Effect.map(derived, (all) => all.map(foundOf))
-      DerivedRows.seen.set(load, { declared, hasStatements: statements.length > 0, isInTransaction, ask })
+      if (isAudited) DerivedRows.seen.set(load, { declared, hasStatements: statements.length > 0, isInTransaction, ask })
       const isInterrupted = Exit.hasInterrupts(exit)
       if (!addsRows || declared.length === 0 || statements.length === 0 || isInTransaction || isInterrupted) return exit
       return Effect.flatMap(derived, (answers) => {

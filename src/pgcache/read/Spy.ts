@@ -117,7 +117,7 @@ export class Spy {
   readonly read = new Map<string, string>()
   readsRandom = false
   /** Is told of each further service. */
-  onRead: (() => void) | undefined
+  onRead: ((name: string) => void) | undefined
   readonly #caller: Context.Context<never>
   readonly #waits: Waits.Waits
   /** The step in which the services were last copied, until a fiber has taken that copy on. */
@@ -180,7 +180,7 @@ export class Spy {
 
   #note(key: Context.Key<never, unknown>): void {
     this.read.set(key.key, Services.printOf(this.#caller, key))
-    this.onRead?.()
+    this.onRead?.(key.key)
   }
 
   #isCopying(): boolean {

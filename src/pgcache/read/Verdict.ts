@@ -88,7 +88,6 @@ const adopt = <A, E, R>(
 const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, hasFailed: boolean): boolean => {
   const [{ query }, { refusal, statements }] = [call, recording]
   const changed = load.spy?.end()
-  query.services.learn(load.spy?.read.keys() ?? [], call.context)
   call.refresh()
   if (changed !== undefined) load.refuse(Refusal.make("mutated", `the service ${shown(changed)}`))
   if (!query.hasArgs && !call.hasSameArguments()) load.refuse(Refusal.make("mutated", "an argument"))
@@ -121,7 +120,10 @@ export const observed = <A, E, R>(
   const run = Observe.inOwnFiber(load, recording, effect, (context) => {
     const spy = new Spies.Spy(context, waits)
     load.spy = spy
-    spy.onRead = () => load.onRead?.()
+    spy.onRead = (name) => {
+      query.services.learn([name], context)
+      load.onRead?.()
+    }
     if (!Spies.works()) spy.readAll()
     return Observe.instrumented(Spies.works() ? spy.around(context) : context)
   })

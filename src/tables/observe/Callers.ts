@@ -36,6 +36,8 @@ export const isOwn = (storage: unknown): boolean => storage === shared.storage
 export const register = (load: EnclosingLoads.Load, recording: Recording): void =>
   void shared.recordings.set(load, recording)
 
+export const unregister = (load: EnclosingLoads.Load): void => void shared.recordings.delete(load)
+
 /** Calls a function so that its promises belong to these loads. */
 export const within = <A>(loads: EnclosingLoads.Loads, f: () => A): A => {
   if (!shared.hasDrivers) return f()

@@ -61,16 +61,13 @@ const watch = (statement: object, source: Source): boolean => {
 /** The transactions by their connections, each with the client's service for its outermost level. */
 const transactions = new WeakMap<object, { readonly level: object; readonly transaction: Transaction }>()
 
-/** The contexts in which the loads have begun. */
-const starts = new WeakMap<Recording, Context.Context<never>>()
-
 const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: ReadonlyArray<Recording>) => {
   const levelIn = (context = Context.empty()) => Context.getOrUndefined(context, sql.transactionService)
   const level = levelIn(fiber.context)
   if (level === undefined) return undefined
   const [connection, depth] = level
   const ownersAmong = (all: ReadonlyArray<Recording>): ReadonlyArray<Recording> =>
-    all.flatMap((one) => (levelIn(starts.get(one)) === undefined ? one : ownersAmong(one.outer)))
+    all.flatMap((one) => (levelIn(one.context) === undefined ? one : ownersAmong(one.outer)))
   let known = transactions.get(connection)
   const isKnown = depth === 0 ? known?.level === level : known?.transaction.owners.some(({ isOpen }) => isOpen)
   if (known === undefined || isKnown !== true) {
@@ -186,9 +183,6 @@ const wrapped = <A extends object>(outer: A, wrap: (outer: A) => A): A => {
 /** The user's own transformer, if this is one or wraps one. */
 export const usersOf = (transformer: unknown): unknown =>
   transformer === observed ? undefined : (instruments.get(Object(transformer)) ?? transformer)
-
-export const onStart = (recording: Recording, context: Context.Context<never>): void =>
-  void starts.set(recording, context)
 
 /** A context in which the statements are observed. Where tracing is off, nobody else hears of their spans. */
 export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> => {

@@ -13,6 +13,12 @@ import * as Waits from "./Waits.ts"
 export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> =>
   Waits.supervised(Time.instrumented(EffectSql.instrumented(context)))
 
+const close = (load: EnclosingLoads.Load, recording: Recording) =>
+  Effect.sync(() => {
+    recording.close()
+    Callers.unregister(load)
+  })
+
 /**
  * Runs an effect for `load` in a fiber of its own, since only a new fiber takes on a supervisor and a store of an
  * `AsyncLocalStorage`. `contextOf` gives its context, and must add the instruments.
@@ -26,14 +32,14 @@ export const inOwnFiber = <A, E, R>(
   let child: Fiber.Fiber<A, E> | undefined
   const joined = Effect.contextWith((context: Context.Context<R>) => {
     Callers.register(load, recording)
-    EffectSql.onStart(recording, context)
+    recording.context = context
     child = Callers.within([load], () => Effect.runForkWith(contextOf(context))(effect))
     return Fiber.join(child)
   })
   return Effect.onExit(joined, () =>
     child === undefined || child.pollUnsafe() !== undefined
-      ? Effect.sync(() => recording.close())
-      : Effect.map(Fiber.interrupt(child), () => recording.close())
+      ? close(load, recording)
+      : Effect.andThen(Fiber.interrupt(child), close(load, recording))
   )
 }
 
@@ -44,9 +50,10 @@ export const statements = <A, E, R>(
   effect: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
   if (Callers.hasDrivers()) return inOwnFiber(load, recording, effect, EffectSql.instrumented)
-  Callers.register(load, recording)
-  return Effect.ensuring(
-    Effect.updateContext(effect, EffectSql.instrumented<R>),
-    Effect.sync(() => recording.close())
-  )
+  const observed = Effect.updateContext(effect, (context: Context.Context<R>) => {
+    Callers.register(load, recording)
+    recording.context = context
+    return EffectSql.instrumented(context)
+  })
+  return Effect.ensuring(observed, close(load, recording))
 }

@@ -1,4 +1,5 @@
 /** What one run of a load has been seen to do: the statements that it has sent, and whatever casts doubt on its result. */
+import type * as Context from "effect/Context"
 import * as Fiber from "effect/Fiber"
 import * as Watched from "../../cache/context/Watched.ts"
 import * as Refusal from "../Refusal.ts"
@@ -55,7 +56,11 @@ const copyOf = (value: unknown): unknown => {
 export class Recording {
   /** Those of the loads that this one is a part of. */
   readonly outer: ReadonlyArray<Recording>
-  statements: Array<Sent> = []
+  readonly statements: Array<Sent> = []
+  /** The context in which the load has begun, until it ends. */
+  context: Context.Context<never> | undefined
+  /** Counts the begin and the end of what explains a wait, if its waits are watched. */
+  waits: { count(by: 1 | -1): void } | undefined
   refusal: Refusal.Refusal | undefined
   isOpen = true
   /** How many of its statements have no answer yet. */
@@ -98,6 +103,7 @@ export class Recording {
   close(): void {
     if (this.unanswered > 0) this.refuse("failed_statement")
     this.isOpen = false
+    this.context = undefined
   }
 
   /** Whether it is one of a transaction's owners, or inside one. It marks the loads in between. */

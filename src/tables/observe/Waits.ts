@@ -81,31 +81,35 @@ interface Runner {
   awaitsPromise: boolean
 }
 
-const { byRecording, runners } = perProcess("Observe/1/waits", () => ({
-  byRecording: new WeakMap<Recording, Waits>(),
-  runners: new WeakMap<object, Runner>()
-}))
+const runners = perProcess("Observe/1/runners", () => new WeakMap<object, Runner>())
 
 /** Begins to watch the waits of a load. Its fibers must have the {@link supervised} context. */
-export const watch = (recording: Recording): Waits => byRecording.getOrInsert(recording, new Waits(recording))
+export const watch = (recording: Recording): Waits => {
+  const waits = new Waits(recording)
+  recording.waits = waits
+  return waits
+}
 
 const areOwn = (awaited: object, waits: Waits): boolean =>
   (Array.isArray(awaited) || awaited instanceof Set ? [...awaited] : [awaited]).every(
-    (fiber) => runners.get(fiber)?.waits === waits
+    (fiber) => runners.get(fiber)?.waits === waits || (Fiber.isFiber(fiber) && fiber.pollUnsafe() !== undefined)
   )
 
 const supervisor: Supervisor.Supervisor = {
   onStart: (fiber, parent) => {
     const starter = runners.get(parent ?? Fiber.getCurrent() ?? fiber)
     const [recording] = parent === undefined ? Callers.recordingsOf(EnclosingLoads.of(fiber)) : []
-    const waits = recording === undefined ? starter?.waits : byRecording.get(recording)
-    if (waits?.recording.isOpen !== true) return
+    const waits = recording === undefined ? starter?.waits : recording.waits
+    if (!(waits instanceof Waits) || !waits.recording.isOpen) return
     const excuses = starter?.waits === waits ? starter.excuses : 0
     runners.set(fiber, { waits, excuses, events: waits.events, awaitsPromise: false })
     waits.fibers.add(fiber)
     waits.onFiber?.(fiber)
   },
-  onEnd: (fiber) => void runners.get(fiber)?.waits.fibers.delete(fiber),
+  onEnd: (fiber) => {
+    runners.get(fiber)?.waits.fibers.delete(fiber)
+    runners.delete(fiber)
+  },
   onBlock: (fiber, awaited) => {
     const runner = runners.get(fiber)
     if (runner === undefined || runner.excuses > 0 || !runner.waits.recording.isOpen) return
@@ -165,7 +169,7 @@ export const excused = <A, E, R>(effect: Effect.Effect<A, E, R>, isIdle = false)
 
 /** Says that a wrapped driver works for these loads, until the result is called. */
 export const onDriver = (recordings: ReadonlyArray<Recording>): (() => void) => {
-  let all = recordings.flatMap((recording) => byRecording.get(recording) ?? [])
+  let all = recordings.flatMap(({ waits }) => waits ?? [])
   for (const waits of all) waits.count(1)
   return () => {
     for (const waits of all) waits.count(-1)

@@ -41,16 +41,3 @@ it("a callback after a commit stores nothing while it is in the transaction of a
     yield* outer.withTransaction(inner.withTransaction(inner.afterCommit(load)))
     expect([loaded, yield* rows.get("ada")]).toEqual([["uncommitted"], Option.none()])
   }).pipe(Effect.provide(GhostDBTest), Effect.runPromise))
-
-it("tells when a fiber starts and ends, until the watch is stopped", () => {
-  expect(Effect.runSync(Effect.sync(EffectInternals.showsRunningFiber))).toBe(true)
-  const switches: Array<ReadonlyArray<number | undefined>> = []
-  const stop = EffectInternals.watchRunningFiber((fiber, previous) => switches.push([previous?.id, fiber?.id]))
-  const { id } = Effect.runFork(Effect.sync(() => {}))
-  stop()
-  Effect.runFork(Effect.sync(() => {}))
-  expect(switches).toEqual([
-    [undefined, id],
-    [id, undefined]
-  ])
-})

@@ -203,7 +203,7 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
       )
     )
 
-    it.effect("it says so if it cannot repeat a query", () =>
+    it.effect("it says so if the driver does not show a query's text", () =>
       audited((log) =>
         Effect.gen(function* () {
           const pool = Outbox.driver(yield* start(drivers["a Pool of pg"], Effect.succeed))

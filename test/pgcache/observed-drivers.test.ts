@@ -1,0 +1,139 @@
+/** Queries without options on wrapped drivers: their libraries, their transactions, and the state of their connections. */
+// @ts-nocheck: These tests call several drivers by their shapes.
+import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Logger } from "effect"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { limits } from "../../src/pgcache/read/Sources.ts"
+import { exec, pgPool } from "../outbox/drivers/support.ts"
+import { isInstalled } from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { bare, isHit, lastStats } from "./bare.ts"
+import { drivers, libraries, promised, secondPool } from "./libraries.ts"
+import { serverLayer, users } from "./support.ts"
+
+const ofAda = "select name from users where id = 1"
+
+const other = "create schema b; create table b.users (id int, name text); insert into b.users values (1, 'Other')"
+
+/** Runs a test with a driver, and with a layer on a second one. */
+const on = (connect, body) => () =>
+  Effect.gen(function* () {
+    const raw = yield* connect
+    yield* Effect.provide(Effect.gen(() => body(PgCache.driver(raw), raw)), PgCache.layer([users], { driver: yield* secondPool(raw) }))
+  }).pipe(Effect.scoped, Effect.provide(Logger.layer([])))
+
+const nameBy = (pool) => promised(async () => (await pool.query(ofAda)).rows[0]?.name)
+
+/** A pool of one connection to the same database. */
+const single = ({ options }) => Effect.map(pgPool(options.connectionString, { max: 1 }), PgCache.driver)
+
+describe.skipIf(!isInstalled)("with PostgreSQL", () => {
+  layer(serverLayer, { excludeTestServices: true })("a query without options", (it) => {
+    for (const [name, { connect, use }] of Object.entries(libraries)) {
+      it.effect(
+        `on ${name} has hits, also with its own transaction, and stores nothing of its caller's`,
+        on(connect, function* (driver) {
+          const db = use(driver)
+          const find = Effect.map(db.run(ofAda), ([row]) => row.name)
+          for (const body of [find, db.transaction(find), db.untracked(find)]) {
+            const read = bare(() => body)()
+            yield* Effect.all([db.run("update users set name = 'Ada' where id = 1"), read, db.run("update users set name = 'B' where id = 2")])
+            assert.isTrue(yield* isHit(read))
+            assert.strictEqual(yield* Effect.andThen(db.run("update users set name = 'Ann' where id = 1"), read), "Ann")
+          }
+          // PGlite's only connection could not confirm.
+          if (name.includes("PGlite")) return
+          const read = bare(() => find)()
+          const undone = db.untracked(Effect.flatMap(Effect.andThen(db.run("update users set name = 'Nobody'"), read), Effect.fail))
+          assert.deepStrictEqual([yield* Effect.flip(undone), yield* read], ["Nobody", "Ann"])
+          assert.deepStrictEqual((yield* lastStats).notStored, { transaction: 1 })
+        })
+      )
+    }
+
+    it.effect(
+      "on postgres.js finds the rows of a template, and copies its result",
+      on(drivers.postgresJs, function* (sql) {
+        const read = bare(() => promised(() => sql`select ${sql("name")} from users where id in ${sql([1, 2])}`))()
+        yield* Effect.all([read, promised(() => sql`update users set name = 'C' where id = 3`)])
+        assert.deepStrictEqual([yield* isHit(read), (yield* read).count], [true, 2])
+        yield* promised(() => sql`update users set name = 'B' where id = 2`)
+        assert.isFalse(yield* isHit(read))
+      })
+    )
+
+    it.effect(
+      "is not stored if it also asks a pool that is not wrapped",
+      on(drivers.pg, function* (pool, raw) {
+        const ways = [
+          promised(async () => [await pool.query(ofAda), await raw.query(ofAda)].length),
+          promised(async () => [await raw.query(ofAda), await pool.query(ofAda)].length),
+          Effect.all([nameBy(pool), nameBy(raw)], { concurrency: 2 })
+        ]
+        for (const body of ways) {
+          yield* bare(() => body)()
+          assert.deepStrictEqual((yield* lastStats).notStored, { unseen: 1 })
+        }
+      })
+    )
+
+    it.effect(
+      "follows each change of a connection's state, and has hits again when that is undone",
+      on(drivers.pg, function* (_, raw) {
+        yield* promised(() => exec(raw, `${other}; create function enter(text) returns text language sql as $$ select set_config('search_path', $1, false) $$`))
+        const changes = [
+          ["set search_path = b", "reset search_path"],
+          ["select set_config('search_path', 'b', false)", "discard all"],
+          ["select enter('b')"],
+          ["create temp table users as select 1 as id, 'Other' as name"],
+          ["begin; update users set name = 'Other'", "rollback"]
+        ]
+        for (const [change, undo] of changes) {
+          const pool = yield* single(raw)
+          const read = bare(() => nameBy(pool))()
+          yield* until(change, isHit(read))
+          yield* promised(() => pool.query(change))
+          assert.deepStrictEqual([yield* read, yield* isHit(read)], ["Other", false], change)
+          if (undo === undefined) continue
+          yield* promised(() => pool.query(undo))
+          assert.deepStrictEqual([yield* read, yield* isHit(read)], ["Ada", true], undo)
+        }
+      })
+    )
+
+    it.effect(
+      "has hits with settings of the pool's own, but not with those of each checkout",
+      on(drivers.pg, function* (_, raw) {
+        yield* promised(() => exec(raw, other))
+        const [constant, byTenant, tenant] = [yield* single(raw), yield* single(raw), { schema: "public" }]
+        constant.on("connect", (client) => client.query("set time zone 'UTC'"))
+        byTenant.on("acquire", (client) => client.query(`set search_path = ${tenant.schema}`))
+        const [one, two] = [constant, byTenant].map((pool) => bare(() => nameBy(pool))())
+        assert.deepStrictEqual([yield* one, yield* two, yield* isHit(one)], ["Ada", "Ada", true])
+        tenant.schema = "b"
+        assert.strictEqual(yield* two, "Other")
+      })
+    )
+
+    it.effect("is not stored from another database, and ends when its pool has moved to one", () =>
+      Effect.gen(function* () {
+        const { interval } = limits
+        yield* Effect.acquireRelease(
+          Effect.sync(() => Object.assign(limits, { interval: 10 })),
+          () => Effect.sync(() => Object.assign(limits, { interval }))
+        )
+        const elsewhere = yield* drivers.pg
+        yield* promised(() => exec(elsewhere, "update users set name = 'Other'"))
+        yield* on(drivers.pg, function* (_, raw) {
+          const pool = yield* single(raw)
+          const read = bare(() => nameBy(pool))()
+          yield* until(isHit(read))
+          pool.options.connectionString = elsewhere.options.connectionString
+          yield* promised(async () => (await pool.connect()).release(true))
+          yield* until(Effect.map(read, (name) => name === "Other"))
+          assert.deepStrictEqual([yield* isHit(read), Object.keys((yield* lastStats).notStored).at(-1)], [false, "elsewhere"])
+        })()
+      }).pipe(Effect.scoped)
+    )
+  })
+})
