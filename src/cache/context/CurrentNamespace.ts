@@ -1,4 +1,5 @@
 /** The namespace that a fiber has entered or inherited. `Namespaces.ts` decides whether a call really uses it. */
+import type * as Fiber from "effect/Fiber"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Owners from "./Owners.ts"
 
@@ -9,8 +10,6 @@ export interface Namespace {
   readonly loads: ReadonlyArray<unknown>
   /** True if the user has chosen it, by `withNamespace` or `withoutNamespace`. */
   readonly isChosen?: boolean
-  /** This is true for {@link ambiguousOutside}. */
-  readonly writesOutside?: boolean
 }
 
 export const outside: Namespace = { owner: Owners.nobody, loads: [] }
@@ -19,16 +18,13 @@ export const outside: Namespace = { owner: Owners.nobody, loads: [] }
 export const ambiguous: Namespace = { owner: Owners.everybody, loads: [] }
 
 /**
- * The namespace of a fiber that runs a batch of requests whose first caller has no namespace. Other callers in the
- * batch may be tenants, so its reads are ambiguous. Its writes are not refused but run outside any namespace, because
- * the batch may just as well have no tenant at all.
- */
-export const ambiguousOutside: Namespace = { ...ambiguous, writesOutside: true }
-
-/**
  * The namespace of the current fiber. A fiber that is given a context from another namespace is in both
  * namespaces, and counts as `ambiguous` if their owners differ.
  */
 export const local = Fibers.inherited<Namespace | undefined>("effect-ghostdb/Namespace/1", undefined, (all) =>
   all.every(({ owner }) => owner === all[0]?.owner) ? all[0] : ambiguous
 )
+
+/** Whether a fiber is in the namespace of a tenant, or of several. */
+export const hasTenant = (fiber: Fiber.Fiber<unknown, unknown>): boolean =>
+  (local.of(fiber)?.owner ?? Owners.nobody) !== Owners.nobody

@@ -1,23 +1,27 @@
 /** Runs effects in a namespace, and tells a store which tenant its caller works for. */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./CurrentNamespace.ts"
+import { illegal } from "../../core/model/shown.ts"
+import { ambiguous, local, type Namespace, outside } from "./CurrentNamespace.ts"
 import * as Frames from "./Frames.ts"
+import * as JoinedBatches from "./JoinedBatches.ts"
 import * as Owners from "./Owners.ts"
-import * as Resolvers from "./Resolvers.ts"
 import * as Watched from "./Watched.ts"
 
 export type { Namespace } from "./CurrentNamespace.ts"
 
-/** The namespace in which a fiber reads. */
+/** The namespace in which a fiber uses the cache. */
 export const ofReader = (fiber: Fiber.Fiber<unknown, unknown>): Namespace => {
-  const entered = local.of(fiber) ?? outside
-  if (entered.owner === Owners.everybody || !Resolvers.mayServeOthers(fiber, entered)) return entered
-  return entered.owner === Owners.nobody ? ambiguousOutside : ambiguous
+  const entered = local.of(fiber)
+  if (entered?.owner === Owners.everybody) return entered
+  return JoinedBatches.mayServeOthers(fiber, entered) ? ambiguous : (entered ?? outside)
 }
 
-/** The namespace in which a caller writes, given the namespace in which it reads. */
-export const forWrites = (namespace: Namespace): Namespace => (namespace.writesOutside === true ? outside : namespace)
+/** The refusal of a write whose tenant is unknown. `what` says what the caller does. */
+export const ambiguousWrite = (what: string): Error =>
+  illegal(
+    `${what} by a caller that may work for several namespaces, as a resolver does: wrap the resolver in Resolver.forCallers, or call GhostDB.withNamespace or withoutNamespace there`
+  )
 
 /** Whether a caller outside any namespace has left its namespace on purpose. */
 export const isLeft = ({ isChosen }: Namespace): boolean => isChosen === true
@@ -35,6 +39,7 @@ export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E
  */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
+    if (owner !== Owners.nobody) JoinedBatches.watch()
     const outer = local.of(fiber)
     // Loads are recorded as having chosen the namespace themselves only if the owner changes. A load that names its
     // caller's own tenant has probably got that name from its caller.

@@ -8,7 +8,6 @@ import * as Effect from "effect/Effect"
 import * as Clocks from "../../core/runtime/Clocks.ts"
 import * as CurrentNamespace from "./CurrentNamespace.ts"
 import * as Frames from "./Frames.ts"
-import * as Owners from "./Owners.ts"
 import type { AnyFiber } from "./Watched.ts"
 import * as Watched from "./Watched.ts"
 
@@ -16,15 +15,11 @@ import * as Watched from "./Watched.ts"
  * Whether a fiber may run a batch that has begun outside the load or the namespace that it has `entered`, if any. A
  * batch has no marks if its first caller is not watched, and only its scheduler is a sign of it then.
  */
-const mayBeBatch = (fiber: AnyFiber, mark: Watched.Mark, entered: object | undefined) =>
-  fiber.getRef(mark) || (Watched.hasScheduler(fiber.context) && (entered === undefined || !Watched.isWatched(fiber)))
+export const looksLikeBatch = (fiber: AnyFiber, entered: object | undefined): boolean =>
+  Watched.hasScheduler(fiber.context) && (entered === undefined || !Watched.isWatched(fiber))
 
-const mayServeLoads = (fiber: AnyFiber) => mayBeBatch(fiber, Watched.ForOtherLoads, Frames.innermost.of(fiber))
-
-const mayServeTenants = (fiber: AnyFiber) =>
-  mayBeBatch(fiber, Watched.ForOtherTenants, CurrentNamespace.local.of(fiber))
-
-const hasNamespace = (fiber: AnyFiber) => (CurrentNamespace.local.of(fiber)?.owner ?? Owners.nobody) !== Owners.nobody
+const mayServeLoads = (fiber: AnyFiber) =>
+  fiber.getRef(Watched.ForOtherLoads) || looksLikeBatch(fiber, Frames.innermost.of(fiber))
 
 interface Callers {
   readonly frame: Frames.Frame | undefined
@@ -36,37 +31,33 @@ const summaries = new WeakMap<ReadonlyArray<AnyFiber>, Callers>()
 const callersOf = (requesters: ReadonlyArray<AnyFiber>): Callers =>
   summaries.getOrInsertComputed(requesters, () => {
     const frames = [...new Set(requesters.flatMap((fiber) => Frames.innermost.of(fiber) ?? []))]
-    return { frame: frames.length === 0 ? undefined : Frames.join(frames), hasTenant: requesters.some(hasNamespace) }
+    return {
+      frame: frames.length === 0 ? undefined : Frames.join(frames),
+      hasTenant: requesters.some(CurrentNamespace.hasTenant)
+    }
   })
 
-/** Whether the fiber may run a batch with requests from other namespaces than that of its context. */
-export const mayServeOthers = (fiber: AnyFiber, { owner }: CurrentNamespace.Namespace): boolean => {
-  const isOutside = owner === Owners.nobody
-  // A tenant's batch may have callers without a namespace, whom nobody watches.
-  if (!isOutside && fiber.getRef(Watched.ForOtherTenants)) return true
-  return Watched.hasScheduler(fiber.context) && callersOf(Watched.requesters()).hasTenant && mayServeTenants(fiber)
-}
+/** Whether a tenant has joined some batch, or may be filling one in this very step. */
+export const isTenantAsking = (): boolean =>
+  callersOf(Watched.requesters()).hasTenant || Watched.runsInside(CurrentNamespace.hasTenant)
 
 /** The frame of all loads that the fiber may work for. */
 export const frameOf = (fiber: AnyFiber): Frames.Frame | undefined => {
   const own = Frames.innermost.of(fiber)
-  if (!Watched.hasScheduler(fiber.context)) return own
+  if (Watched.isIdle() || !Watched.hasScheduler(fiber.context)) return own
   const { frame } = callersOf(Watched.requesters())
   if (frame === undefined || !mayServeLoads(fiber)) return own
   return own === undefined || frame.joins?.includes(own) === true ? frame : Frames.join([own, frame])
 }
 
 /**
- * Whether a fiber must yield before it asks whom it works for. A batch that is full, or has no delay, starts inside the
+ * Whether a fiber must yield before it asks which loads it works for. A batch that is full, or has no delay, starts inside the
  * step of its last caller, who does not count as waiting until that step has ended.
  */
 const mustYield = (fiber: AnyFiber): boolean => {
   if (!Watched.isAnyAwake() || !Watched.hasScheduler(fiber.context)) return false
   const own = Frames.innermost.of(fiber)
-  const [forLoads, forTenants] = [mayServeLoads(fiber), !hasNamespace(fiber) && mayServeTenants(fiber)]
-  const isUnknown = (other: AnyFiber) =>
-    (forLoads && (Frames.innermost.of(other) ?? own) !== own) || (forTenants && hasNamespace(other))
-  return (forLoads || forTenants) && Watched.runsInside(isUnknown)
+  return mayServeLoads(fiber) && Watched.runsInside((other) => (Frames.innermost.of(other) ?? own) !== own)
 }
 
 /** Like `Effect.withFiber`, for a function that asks whom its fiber works for. */

@@ -12,6 +12,7 @@ import * as Supervisor from "effect/Supervisor"
 import { perProcess } from "../../core/model/perProcess.ts"
 import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as CurrentNamespace from "./CurrentNamespace.ts"
 
 export type AnyFiber = Fiber.Fiber<unknown, unknown>
 
@@ -26,8 +27,12 @@ export const ForOtherLoads: Mark = Fibers.reference("effect-ghostdb/ForOtherLoad
 /** The namespace of the context is only that of the batch's first caller. */
 export const ForOtherTenants: Mark = Fibers.reference("effect-ghostdb/ForOtherTenants", false)
 
-const marked = (context: Context.Context<never>) =>
-  [InBatch, ForOtherLoads, ForOtherTenants].reduce((context, mark) => Context.add(context, mark, true), context)
+/** The context of a batch with its marks. If it has no tenant, `JoinedBatches.ts` decides on the last of them. */
+const marked = (batch: AnyFiber) =>
+  [InBatch, ForOtherLoads, ...(CurrentNamespace.hasTenant(batch) ? [ForOtherTenants] : [])].reduce(
+    (context, mark) => Context.add(context, mark, true),
+    batch.context
+  )
 
 const haveSameServices = ({ mapUnsafe: one }: Context.Context<never>, { mapUnsafe: other }: Context.Context<never>) =>
   one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
@@ -48,6 +53,10 @@ class Watcher implements Supervisor.Supervisor {
   /** The context of a batch's fiber that has just been cut short. */
   #interrupted: Context.Context<never> | undefined = undefined
 
+  get isIdle(): boolean {
+    return this.awake.size + this.#unexamined.size + this.#requesters.size === 0
+  }
+
   /** The list stays the same object until it changes. */
   requesters(): ReadonlyArray<AnyFiber> {
     if (!EffectInternals.showsRequests()) return [...this.awake, ...this.#unexamined]
@@ -67,14 +76,15 @@ class Watcher implements Supervisor.Supervisor {
    * A batch has no parent, and starts with a copy of its first caller's context, to which that caller's scheduler is
    * added. When a later request fills it, its fiber is interrupted, and another starts with such a copy.
    */
-  #beginsBatch({ context }: AnyFiber): boolean {
+  #beginsBatch(fiber: AnyFiber): boolean {
+    const { context } = fiber
     const starter = Fiber.getCurrent()
     if (starter === undefined || starter.context === context || !hasScheduler(context)) return false
     if (haveSameServices(context, Context.add(starter.context, Scheduler.Scheduler, starter.cache.scheduler))) {
       this.announce(starter)
       return true
     }
-    return this.#interrupted !== undefined && haveSameServices(marked(context), this.#interrupted)
+    return this.#interrupted !== undefined && haveSameServices(marked(fiber), this.#interrupted)
   }
 
   announce(fiber: AnyFiber): void {
@@ -82,7 +92,7 @@ class Watcher implements Supervisor.Supervisor {
   }
 
   onStart(fiber: AnyFiber, parent: AnyFiber | undefined): void {
-    if (parent === undefined && this.#beginsBatch(fiber)) fiber.setContext(marked(fiber.context))
+    if (parent === undefined && this.#beginsBatch(fiber)) fiber.setContext(marked(fiber))
     this.#interrupted = undefined
     this.awake.add(fiber)
   }
@@ -105,7 +115,7 @@ class Watcher implements Supervisor.Supervisor {
   }
 }
 
-const watcher = perProcess("Watched/1/watcher", () => new Watcher())
+const watcher = perProcess("Watched/2/watcher", () => new Watcher())
 
 const withWatcher = (supervisor: Supervisor.Supervisor | undefined): Supervisor.Supervisor =>
   supervisor === undefined || supervisor === watcher ? watcher : Supervisor.combine(supervisor, watcher)
@@ -146,6 +156,9 @@ export const announceRequest = (): void => {
   const fiber = Fiber.getCurrent()
   if (fiber !== undefined) watcher.announce(fiber)
 }
+
+/** Whether there can be no {@link requesters}. This is cheap enough for each hit. */
+export const isIdle = (): boolean => watcher.isIdle
 
 /** Whether any watched fiber is running or ready to. */
 export const isAnyAwake = (): boolean => watcher.awake.size > 0

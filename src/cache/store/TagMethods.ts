@@ -10,7 +10,7 @@ import * as Namespaces from "../context/Namespaces.ts"
 import * as Owners from "../context/Owners.ts"
 import type { Caller } from "../lookup/Caller.ts"
 import { keepsStale } from "../options/checkOptions.ts"
-import type { ExpireOptions } from "../options/StoreOptions.ts"
+import type { ExpireOptions, Expiry, StoreKeyOptions } from "../options/StoreOptions.ts"
 import * as AfterWrite from "../removals/AfterWrite.ts"
 import type { Operations } from "./Operations.ts"
 import * as Rule from "./TransactionRule.ts"
@@ -33,8 +33,17 @@ const versionsOf = (given: Iterable<string>): KeysOf => {
  * Makes the methods that invalidate by tags. They need no namespace, since a caller outside any namespace reaches all
  * tenants.
  */
-export const make = <Self>(enter: Enter<Self>, usual: Operations, options: Rule.Options) => {
-  const ownerOf = (caller: Caller) => Namespaces.forWrites(caller.namespace).owner
+export const make = <Self>(
+  enter: Enter<Self>,
+  usual: Operations,
+  options: Rule.Options & Pick<StoreKeyOptions<Expiry>, "namespace">
+) => {
+  const ownerOf = ({ namespace: { owner } }: Caller) => {
+    // The versions of all tenants would end the written values of those who have asked for nothing.
+    if (owner === Owners.everybody && options.namespace !== "common")
+      throw Namespaces.ambiguousWrite("a tag or a store is expired")
+    return owner
+  }
   const backendOf = (service: GhostDBService) => {
     const backend = Service.backendOf(service)
     backend.context.distrust?.use()

@@ -11,6 +11,7 @@ import * as Predicate from "effect/Predicate"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import type * as Supervisor from "effect/Supervisor"
+import { perProcess } from "../model/perProcess.ts"
 import * as Probes from "./Probes.ts"
 
 /** The oldest version of Effect that this package supports. */
@@ -64,6 +65,48 @@ export const showsRequests: () => boolean = Probes.once(() => {
 /** Whether a fiber waits in `Effect.request`. {@link showsRequests} must hold. */
 export const awaitsRequest = (fiber: object): boolean => cancellerOf(fiber) === ofRequests
 
+/** The outermost continuation of a waiting fiber, if that is the function of a `flatMap`. */
+const lastStepOf = (fiber: object): { payload: (value: unknown) => unknown } | undefined => {
+  const stack: unknown = Reflect.get(fiber, "_stack")
+  return Array.isArray(stack) && typeof stack[0]?.payload === "function" ? stack[0] : undefined
+}
+
+/** The source of the function that runs a batch after its delay. */
+let ofDelays: string | undefined
+
+const hookedDelays = new WeakSet<object>()
+
+/**
+ * Whether a fiber waits out the delay of a batch. If so, the first `f` for it is called when the delay is over, before
+ * the resolver runs. {@link showsBatches} must hold.
+ */
+export const afterDelayOfBatch = <F extends object>(fiber: F, f: (fiber: F) => void): boolean => {
+  const step = lastStepOf(fiber)
+  if (step === undefined) return false
+  if (hookedDelays.has(step)) return true
+  const run = step.payload
+  if (String(run) !== ofDelays) return false
+  hookedDelays.add(step)
+  step.payload = (value) => {
+    f(fiber)
+    return run(value)
+  }
+  return true
+}
+
+/** Whether {@link afterDelayOfBatch} works. */
+export const showsBatches: () => boolean = Probes.once(() => {
+  const events: Array<string> = []
+  const delay = Effect.withFiber((fiber) => {
+    ofDelays = String(lastStepOf(fiber)?.payload)
+    afterDelayOfBatch(fiber, () => events.push("delayed"))
+    return Effect.void
+  })
+  const resolver = RequestResolver.fromFunction<Request.Request<void>>(() => void events.push("resolved"))
+  Effect.runFork(Effect.request(Request.of<Request.Request<void>>()(), RequestResolver.setDelayEffect(resolver, delay)))
+  return events.join() === "delayed,resolved"
+})
+
 // Forks
 
 /** The running children of a fiber, which only a private member tells at once. Without that, it gives undefined. */
@@ -82,21 +125,32 @@ export const showsRunningFiber = (): boolean => {
   return fiber !== undefined && Reflect.get(globalThis, runningKey) === fiber
 }
 
+type OnSwitch = (fiber: Running, previous: Running) => void
+
 /**
  * Calls `onSwitch` whenever any fiber starts, resumes or pauses, until the returned function is called. Effect has no
- * hook for that, but it writes the running fiber into a global, which gets a setter. A later call replaces the listener.
+ * hook for that, but it writes the running fiber into a global, which gets a setter. A function listens at most once.
  */
-export const watchRunningFiber = (onSwitch: (fiber: Running, previous: Running) => void): (() => void) => {
+export const watchRunningFiber = (onSwitch: OnSwitch): (() => void) => {
+  const switches = perProcess("EffectInternals/1/switches", (): { listeners: ReadonlyArray<OnSwitch> } => ({
+    listeners: []
+  }))
   const define = (member: PropertyDescriptor) =>
     void Object.defineProperty(globalThis, runningKey, { ...member, configurable: true, enumerable: true })
-  let running: Running = Fiber.getCurrent()
-  const set = (fiber: Running) => {
-    const previous = running
-    running = fiber
-    onSwitch(fiber, previous)
+  if (switches.listeners.length === 0) {
+    let running: Running = Fiber.getCurrent()
+    const set = (fiber: Running) => {
+      const previous = running
+      running = fiber
+      for (const listener of switches.listeners) listener(fiber, previous)
+    }
+    define({ get: () => running, set })
   }
-  define({ get: () => running, set })
-  return () => define({ value: running, writable: true })
+  if (!switches.listeners.includes(onSwitch)) switches.listeners = [...switches.listeners, onSwitch]
+  return () => {
+    switches.listeners = switches.listeners.filter((listener) => listener !== onSwitch)
+    if (switches.listeners.length === 0) define({ value: Fiber.getCurrent(), writable: true })
+  }
 }
 
 // Deferreds
@@ -240,10 +294,10 @@ const probeTransaction = async (): Promise<boolean> => {
 /** Runs all probes of Effect's undocumented behaviour, and calls `report` for each that fails. */
 export const check = async (report: (missing: Probes.Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
-  if (!showsRequests()) {
+  if (!showsRequests() || !showsBatches()) {
     lacks(
       "the members supervisor and _stack of a fiber",
-      "a resolver without Resolver.forCallers gives its tags to all running loads, and has no hits while a tenant is served"
+      "a resolver without Resolver.forCallers gives its tags to all running loads, and neither hits nor writes while a tenant is served"
     )
   }
   if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")

@@ -74,14 +74,15 @@ export const byStorage = (): Tracker | undefined => {
   let outer: Origin | undefined
   let stopWatching = () => {}
   const enter = (fiber: Origin["fiber"] | undefined) => storage.enterWith(fiber ? { fiber, begun } : outer)
+  const onSwitch = (fiber: Origin["fiber"] | undefined, previous: Origin["fiber"] | undefined) => {
+    if (previous === undefined) outer = storage.getStore()
+    enter(fiber)
+  }
   return {
     begin: (loads) => {
       begun++
       for (const load of loads) numbers.set(load, begun)
-      stopWatching = EffectInternals.watchRunningFiber((fiber, previous) => {
-        if (previous === undefined) outer = storage.getStore()
-        enter(fiber)
-      })
+      stopWatching = EffectInternals.watchRunningFiber(onSwitch)
       enter(Fiber.getCurrent())
     },
     stop: () => {

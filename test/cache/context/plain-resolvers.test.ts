@@ -1,5 +1,18 @@
 /** A resolver without `Resolver.forCallers` that reads a store, in each way to run a program and to write a resolver. */
-import { Context, Effect, Fiber, Layer, ManagedRuntime, Request, RequestResolver, Scheduler, Schema } from "effect"
+import {
+  Context,
+  Deferred,
+  Effect,
+  Exit,
+  Fiber,
+  Layer,
+  ManagedRuntime,
+  Option,
+  Request,
+  RequestResolver,
+  Scheduler,
+  Schema
+} from "effect"
 import { TestClock } from "effect/testing"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -11,6 +24,7 @@ class Pool extends Context.Service<Pool, string>()("Pool") {}
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour", tags: (_, id) => [`user:${id}`] })
 const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour" })
+const counters = GhostDB.store("counter", Schema.String, { ttl: "1 hour", tags: ["counters"], clearable: true })
 const users = Outbox.table("users", { id: "integer" })
 
 type Run = <A, E>(program: Effect.Effect<A, E, GhostDB>) => Promise<A>
@@ -83,6 +97,25 @@ describe.each(Object.entries(runs))("with %s", (_, run) => {
       )
     )
 
+    it.each(["nobody", "initech"])("changes nobody's counter while it serves a tenant, if %s is the first", (first) =>
+      run(
+        Effect.gen(function* () {
+          const cache = yield* counters.bound
+          const as = (tenant: string) =>
+            tenant === "nobody" ? GhostDB.withoutNamespace : GhostDB.withNamespace(tenant)
+          const tenants = ["nobody", "acme", "globex"]
+          for (const tenant of tenants) yield* as(tenant)(cache.put("7", "41"))
+          for (const write of [cache.put("7", "1"), cache.delete("7"), cache.expireTags(["counters"]), cache.clear]) {
+            const ask = resolverOf(2, isFilled, () => wrap(Effect.as(Effect.orDie<unknown, unknown, never>(write), "")))
+            const asks = [first === "nobody" ? ask("7") : as(first)(ask("7")), as("acme")(ask("7"))]
+            const exits = yield* Effect.forEach(asks, Effect.exit, together)
+            expect(exits.map(String)).toEqual(asks.map(() => expect.stringContaining("Resolver.forCallers")))
+          }
+          for (const tenant of tenants) expect(yield* as(tenant)(cache.get("7"))).toEqual(Option.some("41"))
+        })
+      )
+    )
+
     it.each(["a load", "a caller outside loads"])("gives its tags to each load, if %s is the first", (first) =>
       run(
         Effect.gen(function* () {
@@ -100,6 +133,29 @@ describe.each(Object.entries(runs))("with %s", (_, run) => {
       )
     )
   })
+
+  it("a resolver that has missed a counter for a tenant's sake does not write it after answering that tenant", () =>
+    run(
+      Effect.gen(function* () {
+        const cache = yield* counters.bound
+        yield* cache.put("7", "41")
+        const written = yield* Deferred.make<Exit.Exit<unknown, unknown>>()
+        const counting = RequestResolver.make<NameOf>(
+          Effect.fnUntraced(function* (entries) {
+            const count = Option.getOrElse(yield* Effect.orDie(cache.get("7")), () => "0")
+            for (const entry of entries) yield* Request.succeed(entry, count)
+            yield* Deferred.succeed(written, yield* Effect.exit(cache.put("7", `${Number(count) + 1}`)))
+          })
+        )
+        // A service that the delay provides to itself is taken away again before the batch runs.
+        const delay = Effect.provideService(Effect.yieldNow, Pool, "delay")
+        const resolver = RequestResolver.setDelayEffect(counting, delay)
+        const ask = Effect.request(new NameOf({ id: "7", tenant: "" }), resolver)
+        yield* Effect.all([ask, GhostDB.withNamespace("acme")(ask)], together)
+        expect(Exit.hasDies(yield* Deferred.await(written))).toBe(true)
+        expect(yield* cache.get("7")).toEqual(Option.some("41"))
+      })
+    ))
 
   it("dependsOn in a resolver reaches each load", () =>
     run(
@@ -145,6 +201,21 @@ describe.each(Object.entries(runs))("with %s", (_, run) => {
       })
     )
   )
+
+  it("a tenant in another caller's batch costs ordinary callers no read and no write", () =>
+    run(
+      Effect.gen(function* () {
+        const ask = Effect.request(new NameOf({ id: "1", tenant: "" }), idle)
+        yield* counters.put("7", "41")
+        for (const asking of [ask, GhostDB.withNamespace("acme")(ask)])
+          yield* Effect.forkChild(asking, { startImmediately: true })
+        const count = Effect.flatMap(counters.get("7"), (old) =>
+          counters.put("7", `${Number(Option.getOrThrow(old)) + 1}`)
+        )
+        yield* Effect.andThen(count, Effect.flatMap(Effect.forkDetach(count), Fiber.join))
+        expect(yield* counters.get("7")).toEqual(Option.some("43"))
+      })
+    ))
 
   it("a load that waits for no resolver gets no tags from one", () =>
     run(

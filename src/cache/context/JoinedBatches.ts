@@ -1,0 +1,43 @@
+/**
+ * Marks a resolver's batch that a tenant may have joined, although its first caller has no namespace. No supervisor
+ * hears of such a batch, so this module looks at each fiber that resumes, from the first tenant of a process on.
+ *
+ * The mark is decided once, when the batch takes no more requests. If it were decided for each call, a resolver could
+ * miss a counter while the tenant waits, answer the tenant, and then overwrite the counter.
+ */
+import * as Context from "effect/Context"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
+import * as Resolvers from "./Resolvers.ts"
+import type { AnyFiber } from "./Watched.ts"
+import * as Watched from "./Watched.ts"
+
+const close = (batch: AnyFiber): void => {
+  if (Resolvers.isTenantAsking()) batch.setContext(Context.add(batch.context, Watched.ForOtherTenants, true))
+}
+
+/** A caller who fills a batch interrupts the fiber of its delay, and starts another in the same step. */
+let filler: { readonly id: number; readonly step: number } | undefined
+
+const onSwitch = (fiber: AnyFiber | undefined, previous: AnyFiber | undefined): void => {
+  if (fiber === undefined || !Watched.hasScheduler(fiber.context)) return
+  if (fiber.currentOpCount === 0) {
+    if (previous !== undefined && previous.id === filler?.id && previous.currentOpCount === filler.step) close(fiber)
+  } else if (EffectInternals.afterDelayOfBatch(fiber, close) && previous !== undefined) {
+    filler = { id: previous.id, step: previous.currentOpCount }
+  }
+}
+
+/** Whether this version of Effect lets batches be marked. It is undefined until there is a tenant. */
+let canMark: boolean | undefined
+
+/** Begins to watch for good. This must be called in a fiber. */
+export const watch = (): void => {
+  if (canMark !== undefined) return
+  canMark = EffectInternals.showsBatches() && EffectInternals.showsRunningFiber()
+  if (canMark) EffectInternals.watchRunningFiber(onSwitch)
+}
+
+/** Whether a fiber may run a batch with requests from other namespaces than that of its context. */
+export const mayServeOthers = (fiber: AnyFiber, entered: object | undefined): boolean =>
+  fiber.getRef(Watched.ForOtherTenants) ||
+  (canMark === false && Resolvers.looksLikeBatch(fiber, entered) && Resolvers.isTenantAsking())
