@@ -26,7 +26,8 @@ export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyK
     if (typeof part === "string") bytes += sizes.string + part.length
     else if (typeof part === "bigint") bytes += sizes.object
     else if (typeof part === "function") bytes += sizes.closure
-    else if (part instanceof Date) bytes += sizes.opaque
+    // A shared date has members that hide its setters.
+    else if (part instanceof Date) bytes += Object.isFrozen(part) ? 2 * sizes.opaque : sizes.opaque
     else if (typeof part === "object" && part !== null) visited.add(part)
   }
   add(value)

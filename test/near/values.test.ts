@@ -1,10 +1,11 @@
 /** How long a near cache holds values, and whether its callers share them. */
-import { describe, expect, it } from "@effect/vitest"
-import { DateTime, Effect, Layer, Option, Schema, SchemaGetter } from "effect"
+import { assert, describe, expect, it } from "@effect/vitest"
+import { DateTime, Effect, HashMap, Layer, Option, Result, Schema, SchemaGetter } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { backendOf } from "../../src/core/backend/Service.ts"
 import { freezeData } from "../../src/core/model/JsonValue.ts"
+import * as DecodedSize from "../../src/near/DecodedSize.ts"
 import { ownPrefix } from "../redis/observed.ts"
 import { isInstalled } from "../redis/programs.ts"
 import { shared } from "../redis/shared.ts"
@@ -78,6 +79,84 @@ describe("a near cache", () => {
     }).pipe(Effect.provide(near({ shareValues: true })))
   )
 
+  class Author extends Schema.Class<Author>("Author")({ name: Schema.String, seen: Schema.Date }) {}
+
+  /** Reads a value from memory, lets a caller try to change it, and reads it again. */
+  const afterChange = <A>(schema: Schema.Codec<A, unknown>, make: () => A, change: (value: A) => unknown) =>
+    Effect.gen(function* () {
+      const store = GhostDB.store("shared", schema, { ttl: 60 })
+      const read = store.getOrElse("a", Effect.sync(make))
+      const held = yield* Effect.andThen(Effect.replicateEffect(read, 2), read)
+      const isRefused = Result.isFailure(Result.try(() => change(held)))
+      const later = yield* read
+      assert.deepStrictEqual(later, make())
+      return { isRefused, isShared: later === held }
+    }).pipe(Effect.provide(near({ shareValues: true })))
+
+  const epoch = () => new Date(0)
+  const author = () => new Author({ name: "Ann", seen: epoch() })
+
+  it.effect.each([
+    ["a date", afterChange(Schema.Date, epoch, (date) => date.setUTCFullYear(2000))],
+    ["a class", afterChange(Author, author, (one) => Object.assign(one, { name: "Bea" }))],
+    ["a date in a class", afterChange(Author, author, ({ seen }) => seen.setTime(1))],
+    [
+      "a set",
+      afterChange(
+        Schema.ReadonlySet(Schema.Int),
+        () => new Set([1]),
+        (set) => set instanceof Set && set.add(2)
+      )
+    ],
+    [
+      "a map",
+      afterChange(
+        Schema.ReadonlyMap(Schema.Int, Schema.Int),
+        () => new Map([[1, 1]]),
+        (map) => map instanceof Map && map.clear()
+      )
+    ],
+    [
+      "an option",
+      afterChange(
+        Schema.Option(Schema.Date),
+        () => Option.some(epoch()),
+        Option.map((date) => date.setTime(1))
+      )
+    ],
+    [
+      "a hash map",
+      afterChange(
+        Schema.HashMap(Schema.Int, Author),
+        () => HashMap.make([1, author()]),
+        HashMap.forEach(({ seen }) => void seen.setTime(1))
+      )
+    ]
+  ] as const)("with shareValues shares %s, which nobody can change", ([, outcome]) =>
+    Effect.map(outcome, (found) => expect(found).toEqual({ isRefused: true, isShared: true }))
+  )
+
+  it.effect.each([
+    [
+      "bytes",
+      afterChange(
+        Schema.Uint8Array,
+        () => Uint8Array.of(1),
+        (bytes) => bytes.fill(2)
+      )
+    ],
+    [
+      "URL",
+      afterChange(
+        Schema.URL,
+        () => new URL("file:///a"),
+        (url) => Object.assign(url, { pathname: "/b" })
+      )
+    ]
+  ] as const)("with shareValues gives each caller its own %s", ([, outcome]) =>
+    Effect.map(outcome, (found) => expect(found).toEqual({ isRefused: false, isShared: false }))
+  )
+
   // The lists of `Schema.Data` are of this kind: they store their hash in themselves when they are first compared.
   it("with shareValues does not freeze a list that has a class of its own", () => {
     class Row extends Array<number> {}
@@ -118,8 +197,7 @@ describe("the bytes of a shared value", () => {
     Date: (number) => new Date(number),
     DateTime: (number) => DateTime.makeUnsafe(1.7e12 + number),
     "Date in an Option": (number) => Option.some(new Date(number)),
-    Map: (number) => new Map([[number, number]]),
-    Uint8Array: () => new Uint8Array(100)
+    Map: (number) => new Map([[number, number]])
   }
   for (const [name, decode] of Object.entries(items))
     it.effect(`count each ${name} that a number decodes to`, () =>
@@ -129,6 +207,8 @@ describe("the bytes of a shared value", () => {
         expect(perItem).toBeGreaterThan(60)
       })
     )
+
+  it("include the content of bytes", () => expect(DecodedSize.of([new Uint8Array(100)], 16)).toBeGreaterThan(160))
 
   it.effect("are those of its JSON for plain data", () =>
     Effect.map(hold(Number), (held) => expect(held).toEqual({ isShared: true, perItem: 16 }))

@@ -1,7 +1,7 @@
 /**
  * Finds a caller on an audited client who changes a value that a near cache shares. The first reads of a key get copies,
- * and few tests read more often. So each copy is frozen as the shared value will be, and what cannot be frozen is
- * compared at the end of the test.
+ * and few tests read more often. So the plain data of each copy is frozen, and its instances are compared at the end
+ * of the test.
  */
 
 import * as Effect from "effect/Effect"
@@ -119,4 +119,4 @@ const changesOf = <A, R>(entries: Entries<A, R>, value: A, original: A) => {
 const describe = <A, R>({ name }: Entries<A, R>, key: string, paths: ReadonlyArray<string>): string =>
   `GhostDB audit: a caller has changed a shared value of the store ${shown(name.text)}, for ${ReservedKeys.describe(key, true)}, ` +
   `at ${[...new Set(paths)].join(", ")}. With shareValues, all callers get the same value once it is in memory, ` +
-  "so that change throws or reaches the others. Change a copy, or leave out shareValues."
+  "so that change throws. Change a copy, or leave out shareValues."

@@ -5,14 +5,14 @@ import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import type { CommandError } from "../../core/backend/Backend.ts"
 import { originOf } from "../../core/backend/Origins.ts"
-import * as JsonValue from "../../core/model/JsonValue.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
+import * as Frozen from "../codec/Frozen.ts"
 import * as RoundTrip from "../codec/RoundTrip.ts"
 import * as ValueCodec from "../codec/ValueCodec.ts"
 import * as Changes from "../context/Changes.ts"
 import * as Databases from "../entry/Databases.ts"
 import type { Entries } from "../entry/Entries.ts"
-import { type Found, isNothing, nothing, type StoredEntry } from "../entry/EntryFormat.ts"
+import { type Found, holdsWrittenVersion, isNothing, nothing, type StoredEntry } from "../entry/EntryFormat.ts"
 import * as Freshness from "../entry/Freshness.ts"
 import type { MissReason } from "../stats/Reasons.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
@@ -97,8 +97,13 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
       return way === "many" && settings.absenceLifetime > 0 ? { _tag: "Absence", found } : unusable(found, "negative")
     case "Broken":
       return undecodable(call, found, freshness.error)
-    case "Expired":
-      return unusable(found, reasonOfEnded(found), freshness.entry)
+    case "Expired": {
+      const miss = unusable(found, reasonOfEnded(found), freshness.entry)
+      // A store without a version would replace all versions, and a written one may be another store's only copy.
+      return call.entries.format.version === undefined && holdsWrittenVersion(found.json)
+        ? { ...miss, keepsEntry: true }
+        : miss
+    }
   }
 }
 
@@ -196,10 +201,8 @@ const decode = <A, R>(
 ): Effect.Effect<A, Schema.SchemaError, R> => {
   const value = entries.decode(json)
   // A schema that runs effects may decode differently for each caller, so only a value that is there at once is shared.
-  if (decoded !== undefined && Eager.isSuccess(value)) {
-    JsonValue.freezeData(value.value)
-    if (decoded.makeRoom(value.value)) Object.assign(decoded, { store: entries.decode, value: value.value })
-  }
+  if (decoded !== undefined && Eager.isSuccess(value) && Frozen.freeze(value.value) && decoded.makeRoom(value.value))
+    Object.assign(decoded, { store: entries.decode, value: value.value })
   return value
 }
 

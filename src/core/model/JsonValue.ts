@@ -12,8 +12,8 @@ export const freeze = (json: Json): void => {
 }
 
 /**
- * Freezes a decoded value that several callers share: its arrays and plain objects. It leaves instances of classes
- * alone, because Effect's own classes fill in members lazily, such as their hash.
+ * Freezes the arrays and plain objects of a decoded value. It leaves instances of classes alone, because Effect's own
+ * classes fill in members lazily.
  */
 export const freezeData = (value: unknown): void => {
   const open = [value]
