@@ -18,6 +18,7 @@ import type { Json } from "../../core/model/Json.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as SchemaKey from "../codec/SchemaKey.ts"
 import type { Fill } from "../flight/Fill.ts"
+import * as ArgumentOrder from "../keys/ArgumentOrder.ts"
 import type { Name } from "../stats/StoreStats.ts"
 import * as Warnings from "../Warnings.ts"
 import {
@@ -63,14 +64,23 @@ const formatOf = (version: () => string, otherwise?: (json: Json) => StoredEntry
 /** An automatic version has 32 bits in base 36. One in 90,000 is shorter, as names that users choose often are. */
 const automaticName = /^[\da-z]{4,7}$/
 
+/** How many versions were stored under a key after this one. Servers keep no order of members. */
+const rankOf = (entry: Json): number => Number(membersOf(entry).rank ?? 0)
+
 /**
- * The value that was written under another automatic version, which its reader takes if it decodes without loss. A
- * `put` leaves one version, so a key with several unmarked ones was loaded by a release that marked none.
+ * The version under a key that may have been written. A `put` leaves one version, and loads add theirs. So of several
+ * without the mark of a load, all but the oldest were loaded by a release that marked none.
  */
+const writtenVersion = (json: Json) =>
+  entriesIn(json)
+    .filter(([, entry]) => holdsWritten(entry))
+    .sort(([, one], [, other]) => rankOf(other) - rankOf(one))[0]
+
+/** The value that was written under another automatic version, which its reader takes if it decodes without loss. */
 const writtenIn = (json: Json): StoredEntry | undefined => {
-  const [only, ...others] = entriesIn(json).filter(([, entry]) => holdsWritten(entry))
-  if (only === undefined || others.length > 0 || !automaticName.test(only[0])) return undefined
-  const entry = Result.getOrUndefined(exact.read(only[1]))
+  const written = writtenVersion(json)
+  if (written === undefined || !automaticName.test(written[0])) return undefined
+  const entry = Result.getOrUndefined(exact.read(written[1]))
   return entry && { ...entry, isOfOtherVersion: true }
 }
 
@@ -90,17 +100,18 @@ const entriesIn = (json: Json) => {
 /** The format for the results of one `ArgumentOrder`. Each order is a version, so a write of the key ends them all. */
 export const ofOrder = ({ version }: Format, order: string): Format => formatOf(() => `${version?.() ?? ""}${order}`)
 
-/**
- * The other schema versions in a stored entry that expire later than `after`: a written one first, since no load would
- * bring it back, and then the most recently loaded.
- */
+/** The other schema versions in a stored entry that expire later than `after`, the latest first. */
 const othersIn = (json: Json, version: string, after: number) =>
   entriesIn(json)
-    .filter(([name]) => name !== version)
-    .map(([name, entry]) => ({ name, entry, end: expiryOf(entry), rank: Number(membersOf(entry).rank ?? 0) }))
-    .filter(({ end }) => end > Math.max(after, nothing.expiresAt))
-    .sort((one, other) => Number(holdsWritten(other.entry)) - Number(holdsWritten(one.entry)) || one.rank - other.rank)
-    .slice(0, mostOthers)
+    .filter(([name, entry]) => name !== version && expiryOf(entry) > Math.max(after, nothing.expiresAt))
+    .sort(([, one], [, other]) => rankOf(one) - rankOf(other))
+
+/** The other versions that stay beside a new one. A written one is among them, since no load would bring it back. */
+const keptOf = (json: Json, others: ReturnType<typeof othersIn>) => {
+  const [name] = writtenVersion(json) ?? []
+  const written = others.slice(mostOthers).filter(([other]) => other === name)
+  return [...others.slice(0, mostOthers - written.length), ...written]
+}
 
 /** The entry of a loaded value, with what the lookup before the load has found under its key. */
 interface Write {
@@ -115,6 +126,7 @@ interface Write {
  */
 const besideOthers = Effect.fnUntraced(function* (
   backend: Backend,
+  store: string,
   version: string,
   writes: ReadonlyArray<Write>,
   staleFor: number
@@ -125,20 +137,22 @@ const besideOthers = Effect.fnUntraced(function* (
   )
   if (keys.length === 0) return writes
   const read = Batch.zip(keys, yield* backend.getMany(keys, { fresh: true }))
-  return writes.map((write): Write => {
-    const json = read.get(write.key)
-    const others = othersIn(
-      json?._tag === "Success" && json.success._tag === "Hit" ? json.success.value : null,
-      version,
-      oldest
-    )
+  let dropsOrder = false
+  const merged = writes.map((write): Write => {
+    const found = read.get(write.key)
+    const json = found?._tag === "Success" && found.success._tag === "Hit" ? found.success.value : null
+    const others = othersIn(json, version, oldest)
     if (others.length === 0) return write
-    // Servers keep no order of members, so each version's `rank` says how many versions were written after it.
-    const ranked = others.map(({ entry, name }, at) => [name, { ...membersOf(entry), rank: at + 1 }] as const)
+    dropsOrder ||= others.filter(([name]) => ArgumentOrder.isSibling(name, version)).length > mostOthers
+    const ranked = keptOf(json, others).map(
+      ([name, entry], at) => [name, { ...membersOf(entry), rank: at + 1 }] as const
+    )
     const { "": unnamed = nothing, ...named } = Object.fromEntries(ranked)
     const value = { ...unnamed, versions: { ...named, ...versionsIn(write.entry.value) } }
     return { ...write, entry: { ...write.entry, value, ttl: ttlForServer(expiryOf(value) - oldest) } }
   })
+  if (dropsOrder) yield* Warnings.manyOrders(backend.context, store)
+  return merged
 })
 
 /**
@@ -162,7 +176,7 @@ export const store = (
   }
   const isAlone = version === undefined || writes.every(({ found }) => found === undefined)
   if (isAlone) return Effect.flatMap(put(writes), reported)
-  return Effect.flatMap(besideOthers(backend, version(), writes, staleFor), (merged) =>
+  return Effect.flatMap(besideOthers(backend, name.text, version(), writes, staleFor), (merged) =>
     Effect.flatMap(put(merged), (answers) => {
       const crowdedOut = writes.filter((write, at) => {
         const whole = merged[at] ?? write

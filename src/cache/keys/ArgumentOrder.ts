@@ -68,6 +68,9 @@ export const make = (places: () => Places): ((args: unknown) => string) => {
   }
 }
 
+/** Whether two versions of an entry are those of one schema, so that only the names of their orders differ. */
+export const isSibling = (one: string, other: string): boolean => one.split("~")[0] === other.split("~")[0]
+
 /** Gives the objects in a decoded key the order of the original's properties. A struct is decoded in its own order. */
 export const restore = (given: unknown, copy: unknown): void => {
   if (given === copy || !isObject(given) || !isObject(copy)) return

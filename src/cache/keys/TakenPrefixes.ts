@@ -18,6 +18,11 @@ const { lengths, prefixes } = perProcess("Stores/prefixes", () => ({
 /** The refusal of a key that belongs to another store. A read then goes without the cache. */
 export class ForeignKey extends Cause.IllegalArgumentError {}
 
+export const foreignKey = (owner: string): ForeignKey =>
+  new ForeignKey(
+    `a store without a prefix has got a key of ${owner}: give it a prefix of its own, or prefix: "" if it is meant to reach that store's entries`
+  )
+
 const prefixOf = (key: string): string | undefined => {
   for (const length of lengths) if (prefixes.has(key.slice(0, length))) return key.slice(0, length)
   return undefined
@@ -39,8 +44,6 @@ export const guarded = <K>(prefix: string | undefined, fix: (id: K) => Fixed<K>)
     const fixed = fix(id)
     const taken = typeof fixed.key === "string" ? prefixOf(fixed.key) : undefined
     if (taken === undefined) return fixed
-    throw new ForeignKey(
-      `a store without a prefix has got a key of the store with the prefix ${shown(taken)}: give it a prefix of its own, or prefix: "" if it is meant to reach that store's entries`
-    )
+    throw foreignKey(`the store with the prefix ${shown(taken)}`)
   }
 }

@@ -72,17 +72,40 @@ const removeOnce = Effect.fnUntraced(function* (
         ? isSpared(spare, read.success.value, now)
         : spare.since === allWritten && !fill.isFenced(key))
     if (isSettled) results.set(key, read)
-    return isSettled ? [] : { key, value: spare.envelopes?.nothing, ttl: 1 }
+    return isSettled
+      ? []
+      : { key, value: spare.envelopes?.nothing, ttl: 1, isEmpty: Result.getOrUndefined(read)?._tag === "Miss" }
   })
   const fenced = due.filter(({ key }) => fill.isFenced(key))
-  const answers = fenced.length === 0 ? undefined : yield* fill.store(fenced, { strict: true }, { holdsWrites: false })
+  const stored = fenced.length === 0 ? undefined : yield* fill.store(fenced, { strict: true }, { holdsWrites: false })
+  // Without a fence, only `add` is conditional. A wrapper may count or forward removals, so it gets one.
+  const empty = due.filter(({ isEmpty, key }) => isEmpty && !fill.isFenced(key) && backend.wrapper === undefined)
+  const added =
+    empty.length === 0
+      ? []
+      : yield* backend.add(
+          empty.map(({ key, ttl, value }) => ({ key, ttl, value })),
+          { strict: true }
+        )
+  const answers = new Map([
+    ...(stored ?? []),
+    ...Batch.zip(
+      empty.map(({ key }) => key),
+      added
+    )
+  ])
   const [again, unfenced]: [Array<string>, Array<string>] = [[], []]
   for (const { key } of due) {
-    const answer = answers?.get(key)
+    const answer = answers.get(key)
     const written = answer && Result.getOrUndefined(answer)
     if (answer !== undefined && written === "STORED") results.set(key, answer)
     // A server that is full stores nothing, but still removes.
-    else if (written === "REFUSED" || (answer === undefined && !fill.isWanted(key))) again.push(key)
+    else if (
+      written === "REFUSED" ||
+      (written === "NOT_STORED" && !fill.isFenced(key)) ||
+      (answer === undefined && !fill.isWanted(key))
+    )
+      again.push(key)
     else unfenced.push(key)
   }
   yield* removeAll(backend, unfenced, results)

@@ -77,25 +77,17 @@ const crossing = (backend: Backend, end: End): Backend => {
     })
     return Effect.zip(write, outages, { concurrent: own.length > 0 })
   }
-  const { add, count, fences, get, getMany, holds, release, base = backend } = backend
-  return withMiddleware(backend, {
-    add,
-    base,
-    count,
-    fences,
-    get,
-    getMany,
-    holds,
-    release,
-    // A `put` that reported a failure would be retried as a removal, although its value is stored.
-    put: (entries, options) =>
+  // A write that reported a failure would be retried as a removal, although its value is stored.
+  const storing =
+    (command: "put" | "add"): Backend["put"] =>
+    (entries, options) =>
       Effect.flatMap(
         beside(
           entries.map(({ key }) => key),
-          backend.put(entries, options)
+          backend[command](entries, options)
         ),
         ([results, outages]) => {
-          // A strict `put` is how a repeated removal ends an entry, and its failure is retried.
+          // A strict write is how a repeated removal ends an entry, and its failure is retried.
           if (options?.strict === true) {
             return Effect.succeed(
               results.map((result, at) => {
@@ -110,7 +102,18 @@ const crossing = (backend: Backend, end: End): Backend => {
             results
           )
         }
-      ),
+      )
+  const { count, fences, get, getMany, holds, release, base = backend } = backend
+  return withMiddleware(backend, {
+    add: (entries, options) => (options?.strict === true ? storing("add") : backend.add)(entries, options),
+    base,
+    count,
+    fences,
+    get,
+    getMany,
+    holds,
+    release,
+    put: storing("put"),
     delete: (keys, options) =>
       Effect.flatMap(beside(keys, backend.delete(keys, options)), ([own, outages]) => {
         if (outages.size === 0) return Effect.succeed(own)

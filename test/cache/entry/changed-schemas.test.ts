@@ -54,3 +54,29 @@ test("the loads of other schemas do not crowd out a written value", function* ()
     yield* storeOf({ [name]: user }).getOrElse("a", Effect.succeed({ [name]: "" }))
   assert.deepStrictEqual(yield* after.get("a"), Option.some(ann))
 })
+
+describe.each([
+  ["this release", {}],
+  ["release 0.12.0", { writtenAt: undefined }]
+])("a value that %s has put", (_, unmarked) => {
+  const Stored = Schema.Struct({ versions: Schema.Record(Schema.String, Schema.Record(Schema.String, Schema.Json)) })
+  /** Puts Ann, and adds the loads of two other schemas as release 0.12.0 does, without the mark of a load. */
+  const besideOldLoads = Effect.gen(function* () {
+    yield* before.put("a", ann)
+    const { versions } = yield* Schema.decodeUnknownEffect(Stored)(Option.getOrThrow(yield* GhostDB.get("s:a")))
+    const ranked = Object.entries(versions).map(([name, entry]) => [name, { ...entry, ...unmarked, rank: 2 }])
+    const loads = { aaaaaa: { value: bob, expiresAt: null }, zzzzzz: { value: bob, expiresAt: null, rank: 1 } }
+    yield* GhostDB.put("s:a", { failure: null, expiresAt: 0, versions: { ...loads, ...Object.fromEntries(ranked) } })
+  })
+
+  test("is not hidden by the loads of release 0.12.0, and add does not take its key", function* () {
+    yield* besideOldLoads
+    assert.deepStrictEqual([yield* after.add("a", bob), yield* after.get("a")], ["NOT_STORED", Option.some(ann)])
+  })
+
+  test("is not crowded out by them", function* () {
+    yield* besideOldLoads
+    for (const name of ["b", "c"]) yield* storeOf({ [name]: user }).getOrElse("a", Effect.succeed({ [name]: "" }))
+    assert.deepStrictEqual(yield* after.get("a"), Option.some(ann))
+  })
+})

@@ -56,8 +56,29 @@ describe.each([
 
 it.effect("other keys stay where they are, and an empty prefix reaches all", () =>
   Effect.gen(function* () {
-    yield* Effect.all([notes.put("note:7", "a note"), shared.put("ann", "her token")])
-    expect(yield* GhostDB.get("note:7")).toEqual(Option.some("a note"))
+    yield* Effect.all([notes.put("unclaimed:7", "a note"), shared.put("ann", "her token")])
+    expect(yield* GhostDB.get("unclaimed:7")).toEqual(Option.some("a note"))
     expect(yield* GhostDB.forSchema(Schema.String, { prefix: "" }).get("shared/ann")).toEqual(Option.some("her token"))
   }).pipe(Effect.provide(GhostDBTest))
 )
+
+describe.each(["server", "exact"] as const)("with the expiry %s, a session of another process's store", (expiry) => {
+  const own = GhostDB.forSchema(Schema.String, { expiry })
+  const key = "elsewhere:ann"
+  const session = { failure: null, expiresAt: 0, versions: { "1": { value: "her token", expiresAt: null } } }
+  const refusal = expect.stringContaining("give it a prefix of its own")
+
+  it.effect.each<readonly [string, ReturnType<Call>, unknown]>([
+    ["put", own.put(key, "a note"), refusal],
+    ["putMany", own.putMany([[key, "a note"]]), refusal],
+    ["refresh", own.refresh(key, note), refusal],
+    ["add", own.add(key, "a note"), "NOT_STORED"],
+    ["getOrElse", own.getOrElse(key, note), "a note"]
+  ])("outlives %s", ([, call, expected]) =>
+    Effect.gen(function* () {
+      yield* GhostDB.put(key, session)
+      expect(yield* Effect.catchDefect(call, (defect) => Effect.succeed(String(defect)))).toEqual(expected)
+      expect(yield* GhostDB.get(key)).toEqual(Option.some(session))
+    }).pipe(Effect.provide(GhostDBTest))
+  )
+})

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger, Option, Schema } from "effect"
 import { TestClock } from "effect/testing"
 import { GhostDB, GhostDBMemory, GhostDBTest, TestCluster, Transactions } from "../../../src/index.ts"
+import { afterGet, tapped } from "../../support/tapped.ts"
 import { untrackedTransaction } from "../../support/untracked.ts"
 
 const options = { ttl: "1 hour", tags: ["all"], clearable: true } as const
@@ -160,4 +161,14 @@ it.effect.each([
     yield* afterCommit(release, Effect.provideService(plain.add("lock", "theirs"), GhostDB, other))
     assert.deepStrictEqual(yield* plain.get("lock"), Option.some("theirs"))
   }).pipe(Effect.scoped, Effect.provide(TestCluster.layer({ nodes: 1 })), quiet)
+)
+
+it.effect("without fences, a repeat that has found its key empty spares a put that comes before its next step", () =>
+  Effect.gen(function* () {
+    const other = yield* sessions.bound
+    const login = yield* Effect.cached(other.put("a", "new"))
+    const client = yield* tapped(afterGet(() => login))
+    yield* Effect.provideService(afterFailure(sessions.delete("a"), Effect.void), GhostDB, client)
+    assert.deepStrictEqual(yield* sessions.get("a"), Option.some("new"))
+  }).pipe(Effect.scoped, Effect.provide(TestCluster.layer({ nodes: 1, emulateQuirks: true })), quiet)
 )

@@ -87,6 +87,16 @@ describe("a memoized function", () => {
       expect(yield* Effect.andThen(f.refresh(orders[0]), read)).toEqual(["5", "6"])
     }))
 
+  test("warns when a fourth order evicts the result of another", (logged) =>
+    Effect.gen(function* () {
+      const args = Schema.Tuple([Schema.ReadonlySet(Schema.String)])
+      const f = GhostDB.memoize("f", (names) => Effect.succeed([...names].join("")), { ...base, args })
+      for (const order of ["abc", "acb", "bac", "abc"]) expect(yield* f(new Set(order))).toBe(order)
+      expect(logged("orders")).toEqual([])
+      for (const order of ["cba", "cab"]) expect(yield* f(new Set(order))).toBe(order)
+      expect(logged("more than three orders")).toHaveLength(1)
+    }))
+
   test("keeps the usual version for properties in the order of their schema", () =>
     Effect.gen(function* () {
       const key = Schema.Struct({ user: Schema.Number, path: Schema.String })
