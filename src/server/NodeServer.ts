@@ -27,6 +27,8 @@ import * as RaftGroup from "./RaftGroup.ts"
 export interface NodeServerOptions extends CacheNode.CacheNodeOptions {
   /** The interface to listen on. Default: `127.0.0.1`. */
   readonly host?: string | undefined
+  /** Listens on a host that other machines can reach even if clients need not prove who they are. Default: `false`. */
+  readonly open?: boolean | undefined
   /** The TCP port; 0 lets the system choose a free one. Default: 0. */
   readonly port?: number | undefined
   /** Serves HTTPS instead of HTTP. Default: HTTP. */
@@ -49,8 +51,8 @@ export interface NodeServerTls {
 }
 
 /**
- * A server cannot listen: the port is in use or not allowed, the host is not on this machine, or a certificate is
- * invalid.
+ * A server cannot listen: the port is in use or not allowed, the host is not on this machine, a certificate is
+ * invalid, or other machines could use it without authentication.
  *
  * @category errors
  * @since 0.1.0
@@ -109,8 +111,8 @@ const stopListening = (current: SynchronizedRef.SynchronizedRef<Option.Option<Li
   ).pipe(Effect.uninterruptible)
 
 /**
- * Starts a server; the scope stops it. If other machines can reach the host, it logs a warning, because a node has no
- * access control, like GhostDB itself. Requests of web pages are rejected: any method but POST with status 405, except
+ * Starts a server; the scope stops it. If other machines can reach the host, it needs `tls.ca` or `open`, because a
+ * node has no other access control, like GhostDB itself. Requests of web pages are rejected: any method but POST with status 405, except
  * for `GET /health`, `GET /metrics` and the `GET /ping` of the Python SDK, and a request from another origin with 403.
  *
  * @example
@@ -127,12 +129,17 @@ const stopListening = (current: SynchronizedRef.SynchronizedRef<Option.Option<Li
  * @since 0.1.0
  */
 export const make = (options: NodeServerOptions = {}): Effect.Effect<NodeServer, ServeError, Scope.Scope> =>
-  Effect.tap(serve(options), ({ address }) => warnOfExposure(options.host, [address]))
+  Effect.tap(serve(options), ({ address }) =>
+    isGuarded(options) ? Effect.void : warnOfExposure(options.host, [address])
+  )
+
+const isGuarded = ({ tls }: NodeServerOptions) => tls?.ca !== undefined
 
 const serve = Effect.fnUntraced(function* (
   options: NodeServerOptions
 ): Effect.fn.Return<NodeServer, ServeError, Scope.Scope> {
   const { host = defaultHost, port: wantedPort = 0, tls } = options
+  if (!isGuarded(options)) yield* refuseExposure(options, "ask for client certificates by tls.ca")
   let address = format(host, wantedPort)
   const drops = yield* DroppedEntries.make(() => address)
   const node = yield* Effect.acquireRelease(
@@ -197,6 +204,15 @@ const serve = Effect.fnUntraced(function* (
 
 const defaultHost = "127.0.0.1"
 
+/** @internal Fails if other machines can reach a server without authentication, unless the user has chosen that. */
+export const refuseExposure = (
+  { host = defaultHost, open, port = 0 }: Pick<NodeServerOptions, "host" | "open" | "port">,
+  remedy: string
+): Effect.Effect<void, ServeError> => {
+  const cause = `other machines can reach this host, and could read and change all values: ${remedy}. If only trusted programs can reach the port, set open: true`
+  return isLoopback(host) || open === true ? Effect.void : Effect.fail(new ServeError({ host, port, cause }))
+}
+
 /** @internal Warns if other machines can reach the host. */
 export const warnOfExposure = (host = defaultHost, addresses: ReadonlyArray<string>): Effect.Effect<void> =>
   isLoopback(host)
@@ -234,9 +250,10 @@ export const cluster = Effect.fnUntraced(function* (
     Array.from({ length: nodes }, (_, index) => (port === 0 ? 0 : port + index)),
     (port) => serve({ ...rest, raftGroup, port })
   )
-  yield* warnOfExposure(
-    rest.host,
-    servers.map(({ address }) => address)
-  )
+  if (!isGuarded(rest))
+    yield* warnOfExposure(
+      rest.host,
+      servers.map(({ address }) => address)
+    )
   return servers
 })

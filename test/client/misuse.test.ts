@@ -342,9 +342,9 @@ describe("misuse", () => {
     }).pipe(Effect.provide(layer))
   })
 
-  it.effect("tls without protocol https causes a warning: requests are not encrypted", () =>
+  it.effect("tls with protocol http causes a warning: requests are not encrypted", () =>
     Effect.gen(function* () {
-      const lines = yield* loggedWith({ tls: { ca: "PEM" } })
+      const lines = yield* loggedWith({ tls: { ca: "PEM" }, protocol: "http" })
       assert.match(lines.join(), /^WARN .*GhostDB ignores the option tls, and sends without encryption/s)
       assert.deepStrictEqual(yield* loggedWith({ tls: { ca: "PEM" }, protocol: "https" }), [])
       assert.deepStrictEqual(yield* loggedWith({ tls: { ca: undefined, rejectUnauthorized: true } }), [])

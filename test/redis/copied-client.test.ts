@@ -24,16 +24,18 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
     })
   )
 
-  it.live("stays in the database of that one's options after a select, and says so", () => {
-    const { layer, lines } = recorder()
-    return Effect.gen(function* () {
+  it.live("is refused after that one's select, with a remedy that keeps the entries", () =>
+    Effect.gen(function* () {
       const { client } = yield* start(yield* freePort)
-      yield* Effect.promise(() => client.select(3))
       yield* (yield* RedisClient.make({ client, ...patient })).put("a", 1)
-      expect(yield* Effect.promise(() => client.dbsize())).toBe(0)
-      expect(lines.map(({ text }) => text).join()).toMatch(/ignores the client's select\(3\), and uses the database 0/)
-    }).pipe(Effect.provide(layer))
-  })
+      yield* Effect.promise(() => client.select(3))
+      expect(String(yield* Effect.exit(RedisClient.make({ client })))).toMatch(
+        /select\(3\).* pass client.duplicate\(\)/
+      )
+      const kept = yield* RedisClient.make({ client: client.duplicate({ lazyConnect: true }), ...patient })
+      expect(yield* kept.get("a")).toMatchObject({ value: 1 })
+    })
+  )
 
   it.live("has that one's connectionName, also where a password is needed", () =>
     Effect.gen(function* () {

@@ -26,6 +26,7 @@ describe("the options", () => {
     ["a ? in a password", { url: "redis://app:1234?s3cret@a" }, /must be escaped/],
     ["a # in a password", { url: Redacted.make("redis://app:1234#s3cret@a") }, /must be escaped/],
     ["a database that is no number", { url: "redis://a?db=s3cret" }, /url must name a server/],
+    ["tls beside a client without it", { client: new Client({ lazyConnect: true }), tls: {} }, /set tls on the client/],
     ["an invalid common option", { url: "redis://a", deadline: "0 seconds" }, /deadline must be/]
   ]
   for (const [name, options, message] of refusals) {
@@ -58,22 +59,16 @@ describe("options without effect", () => {
   const url = "redis://127.0.0.1:1"
   const tls = { ca: "PEM" }
   const at = { host: "127.0.0.1", port: 1 }
-  const server = (options: { keyPrefix?: string }) => new Client({ ...at, ...options, lazyConnect: true })
+  const server = (options: { keyPrefix?: string; tls?: object }) => new Client({ ...at, ...options, lazyConnect: true })
   for (const [name, options, expected] of [
     ["a misspelt one", { url, perfix: "shop:" }, /GhostDB ignores unknown options: perfix;/],
-    [
-      "tls without a URL that asks for it",
-      { url, tls },
-      /GhostDB ignores the option tls, and sends without encryption: .*rediss:/
-    ],
     ["a parameter of the URL", { url: `${url}?family=6` }, /ignores the parameters of the URL, except for db/],
     ["a database in the path and as a parameter", { url: `${url}/1?db=2` }, /ignores the parameters of the URL/],
-    ["an empty tls, with which ioredis would encrypt", { url, tls: {} }, /sends without encryption/],
     ["a member of tls", { url: "rediss://127.0.0.1:1", tls: { minVersion: "TLSv1.3" } }, /options: tls\.minVersion;/],
     ["none for a keyPrefix that begins the prefix", { client: server({ keyPrefix: "a:" }), prefix: "a:b:" }, undefined],
     [
       "what a client has of its own",
-      { client: server({}), cluster: true, tls, password: Redacted.make("s3cret") },
+      { client: server({ tls: {} }), cluster: true, tls, password: Redacted.make("s3cret") },
       /ignores cluster, tls, password beside the option client/
     ],
     [
@@ -269,8 +264,12 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
         const db = yield* Redis.make({ url, tls: { ca: text } })
         expect(yield* db.put("k", 1)).toBe("STORED")
       }
-      const distrusting = yield* Redis.make({ url })
-      expect(String(yield* Effect.flip(distrusting.get("k")))).toMatch(/CERT|VERIFY/)
+      const withoutScheme = url.replace("rediss:", "redis:")
+      expect(yield* (yield* Redis.make({ url: withoutScheme, tls: { ca: authority } })).put("k", 1)).toBe("STORED")
+      for (const options of [{ url }, { url: withoutScheme, tls: {} }]) {
+        const distrusting = yield* Redis.make(options)
+        expect(String(yield* Effect.flip(distrusting.get("k")))).toMatch(/CERT|VERIFY/)
+      }
     })
   )
 

@@ -3,8 +3,8 @@ import * as https from "node:https"
 import * as net from "node:net"
 import * as tls from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Logger, Random } from "effect"
-import { NodeServer } from "effect-ghostdb"
+import { Effect, Logger, Random, type Scope } from "effect"
+import { Gateway, type GhostDB, GhostDBMemory, NodeServer } from "effect-ghostdb"
 import wireRaft from "../fixtures/wire-raft.json" with { type: "json" }
 import wireV1 from "../fixtures/wire-v1.json" with { type: "json" }
 import wireV2 from "../fixtures/wire-v2.json" with { type: "json" }
@@ -343,7 +343,7 @@ describe("NodeServer", () => {
         expect(badCertificate._tag).toBe("ServeError")
         const badPort = yield* Effect.flip(NodeServer.make({ port: 65_536 }))
         expect(badPort.message).toContain("65536")
-        const elsewhere = yield* Effect.flip(NodeServer.make({ host: "192.0.2.1" }))
+        const elsewhere = yield* Effect.flip(NodeServer.make({ host: "192.0.2.1", open: true }))
         expect(elsewhere.message).toContain("EADDRNOTAVAIL")
       })
     )
@@ -442,10 +442,31 @@ describe("NodeServer", () => {
     const warning =
       "WARN GhostDB serves on a host that other machines can reach: anyone who reaches it can read and change all its values"
 
+    /** This is 127.0.0.1, in a form that is not taken for loopback. */
+    const host = "0x7f000001"
+
+    it.effect("starts only with client certificates, a gateway's token, or the option open", () =>
+      Effect.gen(function* () {
+        const unguarded = [
+          NodeServer.make({ host }),
+          NodeServer.cluster({ host, tls: serverTls }),
+          Gateway.make({ host }),
+          Gateway.make({ host, token: "" })
+        ]
+        for (const start of unguarded)
+          expect((yield* Effect.flip(Effect.asVoid<unknown, Error, GhostDB | Scope.Scope>(start))).message).toContain(
+            "set open: true"
+          )
+        expect(yield* warnings(NodeServer.make({ host, tls: { ...serverTls, ca: pem("ca.crt") } }))).toEqual([])
+        expect(yield* warnings(Gateway.make({ host, token: "s3cret" }))).toEqual([])
+        expect(yield* warnings(Gateway.make({ host, open: true }))).toEqual([warning])
+      }).pipe(Effect.provide(GhostDBMemory()))
+    )
+
     it.effect("warns once", () =>
       Effect.gen(function* () {
-        expect(yield* warnings(NodeServer.make({ host: "0.0.0.0" }))).toEqual([warning])
-        expect(yield* warnings(NodeServer.cluster({ host: "0.0.0.0" }))).toEqual([warning])
+        expect(yield* warnings(NodeServer.make({ host, open: true }))).toEqual([warning])
+        expect(yield* warnings(NodeServer.cluster({ host, open: true }))).toEqual([warning])
         expect(yield* warnings(NodeServer.cluster())).toEqual([])
         expect(yield* warnings(NodeServer.make({ host: "localhost" }))).toEqual([])
       })

@@ -2,7 +2,8 @@
 import { generateKeyPairSync } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Redacted } from "effect"
-import { Gateway, NodeServer, TestCluster } from "effect-ghostdb"
+import { Client, Gateway, NodeServer, SocketTransport, TestCluster } from "effect-ghostdb"
+import { patient } from "../support/patient.ts"
 import { recorder } from "../support/recorder.ts"
 import { standalone } from "../support/standalone.ts"
 import { pem, serverTls } from "../support/tls.ts"
@@ -36,6 +37,14 @@ describe("a node refuses, at its start and later,", () => {
     )
   }
 })
+
+it.live("a client with the option tls encrypts, although it names no protocol", () =>
+  Effect.gen(function* () {
+    const { address } = yield* NodeServer.make({ tls: serverTls })
+    const client = yield* Client.make({ nodes: [address], tls: { ca }, ...patient })
+    expect(yield* client.put("k", 1)).toBe("STORED")
+  }).pipe(Effect.provide(SocketTransport.layer))
+)
 
 describe("a gateway", () => {
   it.effect("lets nobody in by an empty token beside others", () =>

@@ -44,7 +44,7 @@ export interface TlsOptions {
 export interface GhostDBOptions {
   /** The port of nodes whose address has none. Default 7991. */
   readonly port?: number | undefined
-  /** Default `"http"`. */
+  /** Default `"http"`, or `"https"` if `tls` is set. */
   readonly protocol?: "http" | "https" | undefined
   /**
    * The number of points of a node on the ring, 1 or more. Must be the same for all clients of the cluster, so it is
@@ -103,7 +103,7 @@ export interface GhostDBOptions {
   readonly overwrites?: boolean | undefined
   /** HTTP headers that are sent with every request, for instance to an authenticating proxy. Default: none. */
   readonly headers?: Readonly<Record<string, string | Redacted.Redacted<string>>> | undefined
-  /** The TLS settings, used if `protocol` is `"https"`. Default: the system's certificate authorities. */
+  /** The TLS settings. They make `"https"` the default `protocol`. Default: the system's certificate authorities. */
   readonly tls?: TlsOptions | undefined
   /**
    * The size limit of a request. A larger one is not sent, and its command answers `NOT_STORED`. Default 4 MiB, which
@@ -343,6 +343,7 @@ export const resolve = (options: GhostDBOptions): Result.Result<Settings, string
   const settings = { ...defaults, ...given, ...Object.fromEntries(inMillis) } as Settings
   const problem = tlsProblem(settings.tls)
   if (problem !== undefined) return Result.fail(problem)
+  if (options.protocol === undefined && isTlsSet(settings.tls)) return resolve({ ...options, protocol: "https" })
   for (const [expected, ok, names] of rules) {
     for (const name of names) {
       if (ok(settings[name])) continue
@@ -408,7 +409,7 @@ export const unknownTlsOptions = (tls: TlsOptions = {}): ReadonlyArray<string> =
   )
 
 /**
- * Warnings about the options that have no effect: `tls` without `protocol: "https"`, and names that no option has, in
+ * Warnings about the options that have no effect: `tls` with `protocol: "http"`, and names that no option has, in
  * untyped code.
  *
  * @internal
@@ -417,7 +418,7 @@ export const warnings = (options: GhostDBOptions): ReadonlyArray<string> => {
   const isKnown = (name: string) => name === "nodes" || name === "changes" || Object.hasOwn(defaults, name)
   return [
     ...unknownOptions(options, isKnown),
-    ...(options.tls !== undefined && isTlsSet(options.tls) && options.protocol !== "https"
+    ...(options.tls !== undefined && isTlsSet(options.tls) && options.protocol === "http"
       ? ['GhostDB ignores the option tls, and sends without encryption: set protocol: "https" to encrypt']
       : unknownTlsOptions(options.tls))
   ]

@@ -36,7 +36,7 @@ export const missingIn = (client: Redis | Cluster): ReadonlyArray<string> => {
   // A client has the member `condition` only from its first attempt to connect on.
   return client.status !== "ready" || selectedBy(client) !== undefined
     ? []
-    : lacks("condition.select", "a database that your client has chosen by select is ignored without a warning")
+    : lacks("condition.select", "a database that your client has chosen by select is ignored, and not refused")
 }
 
 /**

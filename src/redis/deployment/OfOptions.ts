@@ -8,7 +8,7 @@ import type { Credentials } from "../connection/Connection.ts"
 import * as Cluster from "../discovery/Cluster.ts"
 import { type Address, nameOf } from "../discovery/MasterSource.ts"
 import * as Sentinels from "../discovery/Sentinels.ts"
-import { type RedisOptions, urlsOf } from "../RedisOptions.ts"
+import { plainClientProblem, type RedisOptions, urlsOf } from "../RedisOptions.ts"
 import * as ServerUrl from "../ServerUrl.ts"
 import type { Deployment } from "./Deployment.ts"
 import type { Run } from "./Login.ts"
@@ -118,7 +118,8 @@ export const resolve = (options: RedisOptions, settings: Settings): Result.Resul
   const { client, cluster = false, sentinel, url } = options
   if (client !== undefined) {
     if (url !== undefined) return Result.fail("client and url exclude each other")
-    return Result.succeed(() => OfClient.deploymentOf(client, settings))
+    const problem = plainClientProblem(client, options)
+    return problem === undefined ? Result.succeed(() => OfClient.deploymentOf(client, settings)) : Result.fail(problem)
   }
   return Result.flatMap(Result.all(urlsOf(options)), (urls): Result.Result<(run: Run) => Deployment, string> => {
     const [first] = urls
