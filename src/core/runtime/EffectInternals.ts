@@ -11,7 +11,6 @@ import * as Predicate from "effect/Predicate"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import type * as Supervisor from "effect/Supervisor"
-import { perProcess } from "../model/perProcess.ts"
 import * as Probes from "./Probes.ts"
 
 /** The oldest version of Effect that this package supports. */
@@ -127,29 +126,40 @@ export const showsRunningFiber = (): boolean => {
 
 type OnSwitch = (fiber: Running, previous: Running) => void
 
+/** The setter of the global carries its listeners, so that all copies of this package share them. */
+interface Setter {
+  readonly listeners: Set<OnSwitch>
+}
+
+const defineRunning = (member: PropertyDescriptor) =>
+  void Object.defineProperty(globalThis, runningKey, { ...member, configurable: true, enumerable: true })
+
+const currentSetter = (): Setter | undefined => {
+  const set = Object.getOwnPropertyDescriptor(globalThis, runningKey)?.set
+  return set && "listeners" in set && set.listeners instanceof Set ? { listeners: set.listeners } : undefined
+}
+
+const defineSetter = (): Setter => {
+  const listeners = new Set<OnSwitch>()
+  let running: Running = Fiber.getCurrent()
+  const set = (fiber: Running) => {
+    const previous = running
+    running = fiber
+    for (const listener of listeners) listener(fiber, previous)
+  }
+  defineRunning({ get: () => running, set: Object.assign(set, { listeners }) })
+  return { listeners }
+}
+
 /**
  * Calls `onSwitch` whenever any fiber starts, resumes or pauses, until the returned function is called. Effect has no
  * hook for that, but it writes the running fiber into a global, which gets a setter. A function listens at most once.
  */
 export const watchRunningFiber = (onSwitch: OnSwitch): (() => void) => {
-  const switches = perProcess("EffectInternals/1/switches", (): { listeners: ReadonlyArray<OnSwitch> } => ({
-    listeners: []
-  }))
-  const define = (member: PropertyDescriptor) =>
-    void Object.defineProperty(globalThis, runningKey, { ...member, configurable: true, enumerable: true })
-  if (switches.listeners.length === 0) {
-    let running: Running = Fiber.getCurrent()
-    const set = (fiber: Running) => {
-      const previous = running
-      running = fiber
-      for (const listener of switches.listeners) listener(fiber, previous)
-    }
-    define({ get: () => running, set })
-  }
-  if (!switches.listeners.includes(onSwitch)) switches.listeners = [...switches.listeners, onSwitch]
+  const { listeners } = currentSetter() ?? defineSetter()
+  listeners.add(onSwitch)
   return () => {
-    switches.listeners = switches.listeners.filter((listener) => listener !== onSwitch)
-    if (switches.listeners.length === 0) define({ value: Fiber.getCurrent(), writable: true })
+    if (listeners.delete(onSwitch) && listeners.size === 0) defineRunning({ value: Fiber.getCurrent(), writable: true })
   }
 }
 
