@@ -5,7 +5,7 @@ import { Gateway, GhostDB, type GhostDBService, NearCache, Client as NodeClient,
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
 import { backendOf } from "../../src/core/backend/Service.ts"
-import type { Fence } from "../../src/core/model/Fence.ts"
+import { broken, type Fence } from "../../src/core/model/Fence.ts"
 import { checkFencedWrites } from "../support/fencedWrites.ts"
 import * as TestClock from "../support/TestClock.ts"
 import { onRedis, ownPrefix } from "./observed.ts"
@@ -151,7 +151,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
     })
   )
 
-  it.live("a user without scripts does without claims, and is told once", () =>
+  it.live("a user without scripts stores no load, and is told once", () =>
     Effect.gen(function* () {
       const { client, prefix, url } = yield* both
       const username = `user-${process.pid}`
@@ -163,12 +163,13 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
         const db = yield* Redis.make({ url, prefix, username, password: Redacted.make("any") })
         expect(yield* db.add(first, "own", 60)).toBe("STORED")
         expect(yield* db.add(first, "again")).toBe("NOT_STORED")
-        expect(yield* claim(db)).toEqual([undefined, undefined])
-        expect(yield* claim(db)).toEqual([undefined, undefined])
-        expect(yield* fill(db, [undefined, undefined])).toEqual(["STORED", "STORED"])
+        expect(yield* claim(db)).toEqual([broken, broken])
+        expect(yield* claim(db)).toEqual([broken, broken])
+        expect(yield* fill(db, [broken, broken])).toEqual(["REFUSED", "REFUSED"])
         const store = GhostDB.forSchema(Schema.Number, { prefix: "store:" })
         const value = store.getOrElse("it", Effect.succeed(1)).pipe(Effect.provideService(GhostDB, db))
         expect(yield* value).toBe(1)
+        expect(yield* db.get("store:it")).toEqual(Option.none())
       }).pipe(Effect.provide(logger))
       expect(lines.filter((line) => String(line).includes("+evalsha"))).toHaveLength(1)
     })

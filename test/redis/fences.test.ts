@@ -1,6 +1,6 @@
 /** Which fences a client sends to a server after one may have lost writes. The test plays the servers. */
 import { describe, expect, it } from "@effect/vitest"
-import type { Fence } from "../../src/core/model/Fence.ts"
+import { broken, type Fence } from "../../src/core/model/Fence.ts"
 import { NoMoreServers } from "../../src/core/model/GhostDBError.ts"
 import { claimPrefix } from "../../src/redis/connection/ClaimScripts.ts"
 import type { OnReply } from "../../src/redis/connection/Connection.ts"
@@ -21,7 +21,7 @@ const fenceOf = (claims: Claims, route: Route, meanwhile = () => {}) =>
       meanwhile()
       onReply(undefined, `${claimPrefix}1`)
     }
-    claims.claim({ ...route, send }, "key", false, (_, fence) => resolve(fence!))
+    claims.claim({ ...route, send }, "key", "plain", (_, fence) => resolve(fence!))
   })
 
 const uses: Record<string, (claims: Claims, route: Route, fence: Fence, onReply: OnReply) => void> = {
@@ -80,15 +80,15 @@ describe.each(Object.entries(uses))("a loaded value %s", (_, use) => {
   it("in no case after an unknown error of a server that has run scripts before", async () => {
     const { claims, holds, own } = setUp()
     const error = new NoMoreServers({ failures: [{ node: "own", reason: "BadReply", detail: "ERR of a proxy" }] })
-    expect([claims.afterFailure(error, 0), claims.areTaken]).toEqual([undefined, false])
+    expect([claims.afterFailure(error, 0), claims.areTaken]).toEqual([broken, false])
     await fenceOf(claims, own)
-    expect([await holds(own, claims.afterFailure(error, 0)!), claims.areTaken]).toEqual([false, true])
+    expect([await holds(own, claims.afterFailure(error, 0)), claims.areTaken]).toEqual([false, true])
   })
 })
 
 it("a key that another program uses gives no fence", () => {
   const fences: Array<Fence | undefined> = []
   const send: Route["send"] = (_, __, onReply) => onReply(undefined, null)
-  new Claims().claim({ ...server(), send }, "key", false, (_, fence) => fences.push(fence))
+  new Claims().claim({ ...server(), send }, "key", "plain", (_, fence) => fences.push(fence))
   expect(fences).toEqual([undefined])
 })

@@ -39,7 +39,7 @@ describe.skipIf(!isInstalled)("after a refused claim", () => {
         yield* call(`acl setuser app -${right}`)
         const left = Effect.map(call(`pttl ghostdb:own:without-${right}`), String)
         expect([right, yield* load(`without-${right}`, left)]).toEqual([right, "-2"])
-        expect(yield* call(`get ghostdb:own:without-${right}`)).toBe('"-2"')
+        expect(yield* call(`get ghostdb:own:without-${right}`)).toBeNull()
         yield* call(`acl setuser app +${right}`)
         expect([right, yield* afterRace(right)]).toEqual([right, Option.some("new")])
       }

@@ -110,7 +110,8 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
 /** Whether an entry was loaded from data that the caller is changing. A written one has no other source, and is served. */
 const isChanging = <A, E, R>(call: Call<A, E, R>, { changes }: Changing, found: Found): boolean => {
   const { compared, entry, key } = found
-  if (Result.isFailure(entry) || !entry.success.isLoaded) return false
+  const { format, origins } = call.entries
+  if (Result.isFailure(entry) || !(format.isExact ? entry.success.isLoaded : origins.areLoaded)) return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
   return keys.some((one) => Changes.include(changes, one))
 }

@@ -57,9 +57,10 @@ const withoutRepeats = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal
   const steps: Array<Removal> = []
   for (const removal of removals) {
     const last = steps.at(-1)
-    const covers = last?.spares === undefined || removal.spares !== undefined
-    const repeated = last?.keys.length === 1 && covers && isSameTarget(last, removal) ? last.keys[0] : undefined
-    const keys = removal.keys.filter((key) => key !== repeated)
+    const repeated = last?.keys.length === 1 && isSameTarget(last, removal) ? last.keys[0] : undefined
+    const isCovered = (key: string) =>
+      key === repeated && Sparing.covers(last?.spares?.get(key), removal.spares?.get(key))
+    const keys = removal.keys.filter((key) => !isCovered(key))
     if (keys.length > 0) steps.push({ ...removal, keys })
   }
   return steps

@@ -4,23 +4,31 @@
  *
  * No server removes conditionally, but a put with a fence is conditional. So an entry is read under a fence, and unless
  * it is spared, an expired entry takes its place for a second. A put by anybody in between voids the fence.
+ *
+ * Plain JSON does not show whether it was loaded, but a fence does: a write voids it, and the fill of a load does not.
+ * So a key that was empty under a fence holds a loaded value or none for as long as that fence holds.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Backend, KeyResult } from "../../core/backend/Backend.ts"
+import type { Backend, Entry, KeyResult } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as LaterPuts from "../../core/backend/LaterPuts.ts"
 import { announce } from "../../core/backend/Middleware.ts"
+import { type Fence, isBroken } from "../../core/model/Fence.ts"
 import type { Json } from "../../core/model/Json.ts"
+import * as JsonValue from "../../core/model/JsonValue.ts"
+import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Fill from "../flight/Fill.ts"
 
 /** What a removal must know of entries that record when they were written. */
 export interface Envelopes {
   /** When the live value under a key was written, or `-Infinity` if the key holds anything else. */
   readonly writtenAt: (json: Json, now: number) => number
-  /** Whether anything under a key lacks the mark of a load. */
-  readonly holdsWritten: (json: Json) => boolean
+  /** What is left under a key without the entries that have the mark of a load, if anything. */
+  readonly writtenIn: (json: Json) => Json | undefined
+  /** When the last entry under a key expires, in milliseconds since 1970. */
+  readonly expiryOf: (json: Json) => number
   /** An entry that every reader takes for a miss. */
   readonly nothing: Json
 }
@@ -32,22 +40,31 @@ export interface Spare {
    * {@link allWritten}.
    */
   readonly since: number
-  /** Without this, a key holds plain JSON, and only this client's own put is spared. */
+  /** Without this, a key holds plain JSON, and only this client's own put is spared, unless there is a `fence`. */
   readonly envelopes: Envelopes | undefined
+  /** The key was empty under this fence of {@link watch}. */
+  readonly fence?: Fence | undefined
 }
 
 /** The `since` of a removal that ends only entries with the mark of a load, and leaves a key alone if in doubt. */
 export const allWritten = -Infinity
 
-const isSpared = ({ envelopes, since }: Spare, json: Json, now: number): boolean =>
-  envelopes !== undefined &&
-  (since === allWritten ? envelopes.holdsWritten(json) : envelopes.writtenAt(json, now) > since)
+/** What a removal leaves under a key, if anything. */
+const sparedIn = ({ envelopes, since }: Spare, json: Json, now: number): Json | undefined => {
+  const written = envelopes?.writtenIn(json)
+  if (envelopes === undefined || written === undefined) return undefined
+  return since === allWritten || envelopes.writtenAt(written, now) > since ? written : undefined
+}
 
 /** What two removals of a key both spare. */
 export const common = (one: Spare | undefined, other: Spare | undefined): Spare | undefined =>
   one === undefined || other === undefined || one.envelopes !== other.envelopes
     ? undefined
-    : { since: Math.max(one.since, other.since), envelopes: one.envelopes }
+    : { since: Math.max(one.since, other.since), envelopes: one.envelopes, fence: one.fence && other.fence }
+
+/** Whether a removal that spares `one` ends all that another does. A fence may have been voided since. */
+export const covers = (one: Spare | undefined, other: Spare | undefined): boolean =>
+  one === undefined || (other !== undefined && one.fence === undefined && one.since >= other.since)
 
 /** How often a key is read while others write it. Then it is removed, unless all written values are spared. */
 const attempts = 3
@@ -62,33 +79,33 @@ const removeOnce = Effect.fnUntraced(function* (
   spares: ReadonlyMap<string, Spare>,
   results: Results
 ) {
-  const reads = yield* backend.getMany(keys, { fresh: true, strict: true, holdFor: 0 })
+  const reads = yield* backend.getMany(keys, { fresh: true, strict: true, holdFor: 0, withTimeLeft: true })
   const now = yield* Clock.currentTimeMillis
-  const due = [...Batch.zip(keys, reads)].flatMap(([key, read]) => {
+  const due: Array<Entry> = []
+  /** The keys that have a spared value beside loaded versions. They are written again, and never deleted. */
+  const mixed = new Set<string>()
+  const missed = new Set<string>()
+  for (const [key, read] of Batch.zip(keys, reads)) {
     const spare = spares.get(key) ?? { since: Infinity, envelopes: undefined }
-    const isSettled =
-      Result.isFailure(read) ||
-      (read.success._tag === "Hit"
-        ? isSpared(spare, read.success.value, now)
-        : spare.since === allWritten && !fill.isFenced(key))
-    if (isSettled) results.set(key, read)
-    return isSettled
-      ? []
-      : { key, value: spare.envelopes?.nothing, ttl: 1, isEmpty: Result.getOrUndefined(read)?._tag === "Miss" }
-  })
-  const fenced = due.filter(({ key }) => fill.isFenced(key))
-  const stored = fenced.length === 0 ? undefined : yield* fill.store(fenced, { strict: true }, { holdsWrites: false })
+    const hit = Result.isSuccess(read) && read.success._tag === "Hit" ? read.success : undefined
+    if (hit === undefined) missed.add(key)
+    const spared = hit && sparedIn(spare, hit.value, now)
+    if (hit !== undefined && spared !== undefined && !JsonValue.isSame(spared, hit.value)) {
+      const end = spare.envelopes?.expiryOf(spared) ?? Infinity
+      mixed.add(key)
+      due.push({ key, value: spared, ttl: ttlForServer(Math.max(end - now, hit.timeLeft ?? 0)) })
+    } else if (Result.isFailure(read) || spared !== undefined) results.set(key, read)
+    else if (hit === undefined && spare.since === allWritten && !fill.isFenced(key)) results.set(key, read)
+    else due.push({ key, value: spare.envelopes?.nothing, ttl: 1 })
+  }
+  const conditional = due.filter(({ key }) => fill.isFenced(key) || mixed.has(key))
+  const holdsWrites = mixed.size > 0
+  const stored = conditional.length === 0 ? [] : yield* fill.store(conditional, { strict: true }, { holdsWrites })
   // Without a fence, only `add` is conditional. A wrapper may count or forward removals, so it gets one.
-  const empty = due.filter(({ isEmpty, key }) => isEmpty && !fill.isFenced(key) && backend.wrapper === undefined)
-  const added =
-    empty.length === 0
-      ? []
-      : yield* backend.add(
-          empty.map(({ key, ttl, value }) => ({ key, ttl, value })),
-          { strict: true }
-        )
+  const empty = due.filter(({ key }) => missed.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
+  const added = empty.length === 0 ? [] : yield* backend.add(empty, { strict: true })
   const answers = new Map([
-    ...(stored ?? []),
+    ...stored,
     ...Batch.zip(
       empty.map(({ key }) => key),
       added
@@ -98,7 +115,8 @@ const removeOnce = Effect.fnUntraced(function* (
   for (const { key } of due) {
     const answer = answers.get(key)
     const written = answer && Result.getOrUndefined(answer)
-    if (answer !== undefined && written === "STORED") results.set(key, answer)
+    if (answer !== undefined && (written === "STORED" || (mixed.has(key) && written !== "REFUSED")))
+      results.set(key, answer)
     // A server that is full stores nothing, but still removes.
     else if (
       written === "REFUSED" ||
@@ -119,6 +137,30 @@ const removeAll = (backend: Backend, keys: ReadonlyArray<string>, results: Resul
         for (const [key, answer] of Batch.zip(keys, answers)) results.set(key, answer)
       })
 
+/** Takes a fence for each key that has just been removed, unless the key has a value again. */
+export const watch = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
+  const located = keys.map((key) => ({ key }))
+  const fenced = [...Batch.zip(keys, yield* backend.fences(located, false, { outlastsFills: true }))].flatMap(
+    ([key, fence]) => (fence === undefined || isBroken(fence) ? [] : { key, fence })
+  )
+  const open = fenced.map(({ key }) => key)
+  const reads = yield* backend.getMany(open, { fresh: true, strict: true, holdFor: 0 })
+  const isEmpty = reads.map((read) => Result.isSuccess(read) && read.success._tag === "Miss")
+  yield* Fill.release(
+    backend,
+    fenced.filter((_, at) => isEmpty[at] !== true)
+  )
+  return fenced.filter((_, at) => isEmpty[at])
+})
+
+/** Removes the keys whose fences still hold, by a value that has expired when it is stored. */
+const removeUnwritten = (backend: Backend, watched: ReadonlyArray<Fill.Target>) => {
+  const [keys, entries] = [watched.map(({ key }) => key), watched.map(({ key }) => ({ key, value: null, ttl: 0 }))]
+  return announce(backend.context, keys, undefined, () =>
+    Fill.resume(backend, watched, "replace", (fill) => fill.store(entries, { strict: true }, { holdsWrites: false }))
+  )
+}
+
 /** Removes entries, except for the values that `spares` names. It answers in the order of the keys. */
 export const remove = Effect.fnUntraced(function* (
   backend: Backend,
@@ -127,9 +169,12 @@ export const remove = Effect.fnUntraced(function* (
 ) {
   const results: Results = new Map()
   const hasEnvelope = (key: string) => spares.get(key)?.envelopes !== undefined
-  const plain = keys.filter((key) => !hasEnvelope(key) && !(spares.has(key) && LaterPuts.has(backend, key)))
-  yield* removeAll(backend, plain, results)
   const endsOnlyLoads = (key: string) => spares.get(key)?.since === allWritten
+  const isOwnPut = (key: string) => spares.has(key) && LaterPuts.has(backend, key)
+  const plain = keys.filter((key) => !hasEnvelope(key) && !endsOnlyLoads(key) && !isOwnPut(key))
+  yield* removeAll(backend, plain, results)
+  const watched = keys.map((key) => ({ key, fence: spares.get(key)?.fence })).filter(({ fence }) => fence !== undefined)
+  if (watched.length > 0) for (const [key, result] of yield* removeUnwritten(backend, watched)) results.set(key, result)
   let open: ReadonlyArray<string> = keys.filter(hasEnvelope)
   for (let attempt = 0; attempt < attempts && open.length > 0; attempt++) {
     const [asked, targets] = [open, open.map((key) => ({ key }))]

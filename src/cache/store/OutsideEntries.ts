@@ -5,16 +5,15 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Backend, CommandError, KeyResult } from "../../core/backend/Backend.ts"
+import type { Backend, KeyResult, Read } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as FailOpen from "../../core/backend/FailOpen.ts"
 import { withMiddleware } from "../../core/backend/Middleware.ts"
 import * as Outage from "../../core/backend/Outage.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
-import type { Json } from "../../core/model/Json.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
-import { holdsWritten, nothing } from "../entry/EntryFormat.ts"
-import * as Fill from "../flight/Fill.ts"
+import { envelopes, nothing } from "../entry/EntryFormat.ts"
+import * as Sparing from "../removals/Sparing.ts"
 
 /** Ends the loaded entries of keys, and their running loads. */
 type End = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<KeyResult<unknown>>>
@@ -22,40 +21,28 @@ type End = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<Read
 /** Servers have no conditional removal, but they have conditional writes. So an entry ends by becoming this one. */
 const placeholder = (key: string) => ({ key, value: nothing, ttl: 1 })
 
-/** How often an entry is replaced while loads store others. After the last attempt it is removed instead. */
-const attempts = 3
+const spare = { since: Sparing.allWritten, envelopes }
 
-const replaceLoaded = Effect.fnUntraced(function* (
-  backend: Backend,
-  key: string
-): Effect.fn.Return<void, CommandError> {
-  const read = Effect.map(backend.get(key, { fresh: true }), (read) => (read._tag === "Hit" ? read.value : nothing))
-  // Taking a fence counts as a write, which would undo a `refresh` of a written entry.
-  if (holdsWritten(yield* read)) return
-  const isLoaded = (json: Json) => !holdsWritten(json) && !JsonValue.isSame(json, nothing)
-  const replace = Effect.fnUntraced(function* (fill: Fill.Fill) {
-    if (holdsWritten(yield* read)) return "STORED"
-    return yield* Effect.fromResult((yield* fill.store([placeholder(key)])).get(key) ?? Result.succeed("REFUSED"))
-  })
-  for (let attempt = 0; attempt < attempts; attempt++) {
-    // The write that has made the server refuse this one has ended the earlier loads too, unless it was one of them.
-    if ((yield* Fill.replace(backend, key, { isExact: true }, replace)) === "STORED" || !isLoaded(yield* read)) return
-  }
-  yield* Batch.only(backend.delete([key]))
-})
+/** Whether a key that is taken may hold a loaded entry, or have a running load. */
+const mayBeLoaded = (read: Read): boolean =>
+  read._tag === "Miss" || !JsonValue.isSame(envelopes.writtenIn(read.value), read.value)
 
 /** Most keys have no entry outside, and then one `add` voids the fences of their loads. */
-const endMarked: End = (backend, keys) =>
-  Effect.flatMap(backend.add(keys.map(placeholder)), (added) =>
-    Effect.forEach(
-      Batch.zip(keys, added),
-      ([key, result]): Effect.Effect<KeyResult<unknown>> =>
-        Result.isSuccess(result) && result.success !== "STORED"
-          ? Effect.result(replaceLoaded(backend, key))
-          : Effect.succeed(result),
-      { concurrency: "unbounded" }
-    )
-  )
+const endMarked: End = Effect.fnUntraced(function* (backend, keys) {
+  const added = Batch.zip(keys, yield* backend.add(keys.map(placeholder)))
+  const results = new Map<string, KeyResult<unknown>>(added)
+  const taken = [...added].flatMap(([key, one]) => (Result.isSuccess(one) && one.success !== "STORED" ? key : []))
+  if (taken.length === 0) return [...results.values()]
+  const due: Array<string> = []
+  // A removal counts as a write, which would undo a `refresh` of a written entry. So such a key is left alone.
+  for (const [key, read] of Batch.zip(taken, yield* backend.getMany(taken, { fresh: true }))) {
+    if (Result.isFailure(read)) results.set(key, read)
+    else if (mayBeLoaded(read.success)) due.push(key)
+  }
+  const removed = yield* Sparing.remove(backend, due, new Map(due.map((key) => [key, spare])))
+  for (const [key, result] of Batch.zip(due, removed)) results.set(key, result)
+  return [...results.values()]
+})
 
 const crossing = (backend: Backend, end: End): Backend => {
   const strict = FailOpen.strict(backend)

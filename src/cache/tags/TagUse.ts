@@ -9,6 +9,7 @@
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError } from "../../core/backend/Backend.ts"
 import * as Fill from "../flight/Fill.ts"
+import * as Marking from "./Marking.ts"
 import type * as TagState from "./TagState.ts"
 import * as TagVersions from "./TagVersions.ts"
 
@@ -29,15 +30,18 @@ export const expire = (
   backend: Backend,
   keys: ReadonlyArray<string>
 ): Effect.Effect<ReadonlyMap<string, Use>, CommandError> =>
-  Effect.flatMap(TagVersions.expireWithoutPromise(backend, keys), (before) => {
-    const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
-    // This fill stores nothing. It only finds out which servers have fences. On other servers, versions are never
-    // renewed, so an unrenewed version proves nothing.
-    return Fill.run(backend, targets, { kind: "load", isExact: false }, (fill) => {
-      const useOf = (key: string, state: TagState.TagState): Use => {
-        if (promisesNothing(state)) return fill.isFenced(key) ? "unused" : "unknown"
-        return state._tag === "Version" ? "used" : state._tag === "Missing" ? "unused" : "unknown"
-      }
-      return Effect.sync(() => new Map(Array.from(before, ([key, state]) => [key, useOf(key, state)])))
-    })
-  })
+  Effect.flatMap(
+    Effect.andThen(Marking.closeOutside(backend, keys), TagVersions.expireWithoutPromise(backend, keys)),
+    (before) => {
+      const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
+      // This fill stores nothing. It only finds out which servers have fences. On other servers, versions are never
+      // renewed, so an unrenewed version proves nothing.
+      return Fill.run(backend, targets, { kind: "load", isExact: false }, (fill) => {
+        const useOf = (key: string, state: TagState.TagState): Use => {
+          if (promisesNothing(state)) return fill.isFenced(key) ? "unused" : "unknown"
+          return state._tag === "Version" ? "used" : state._tag === "Missing" ? "unused" : "unknown"
+        }
+        return Effect.sync(() => new Map(Array.from(before, ([key, state]) => [key, useOf(key, state)])))
+      })
+    }
+  )

@@ -1,7 +1,7 @@
 /**
  * A transaction of an SQL client without `Transactions.track`. Nothing tells this package of its rollback, so removals
  * cannot wait for its end. They are sent at once, and repeated after the commit, before which anybody may have cached
- * the old rows again. The repeat ends only values that are known to be loaded, so tags and plain JSON get none.
+ * the old rows again. The repeat ends only values that are known to be loaded.
  */
 import * as Effect from "effect/Effect"
 import { perOwner, perProcess } from "../../core/model/perProcess.ts"
@@ -9,7 +9,6 @@ import * as SqlTransaction from "../../core/runtime/SqlTransaction.ts"
 import { Changes } from "../context/Changes.ts"
 import * as AfterWrite from "../removals/AfterWrite.ts"
 import { type Removal, repeatForLoads } from "../removals/Removals.ts"
-import * as Warnings from "./Warnings.ts"
 
 export interface Untracked {
   readonly _tag: "Untracked"
@@ -58,21 +57,18 @@ export const repeatAfterCommit = (removals: ReadonlyArray<Removal>): Effect.Effe
   Effect.withFiber((fiber) => {
     const wanted = removals.filter(({ isSentOnce, keys }) => isSentOnce !== true && keys.length > 0)
     const transactions = wanted.length === 0 ? [] : SqlTransaction.allIn(fiber.context)
-    return Effect.forEach(
-      transactions,
-      ({ id, afterCommit }) => {
-        noteChanges(id, wanted)
-        const repeats = repeatsOf(id)
-        const wasEmpty = repeats.length === 0
-        let warning = Effect.void
-        for (const removal of wanted) {
-          const repeat = repeatForLoads(removal)
-          if (repeat === undefined) warning = Warnings.untracked(removal.backend)
-          else repeats.push(repeat)
-        }
-        if (!wasEmpty || repeats.length === 0) return warning
-        return Effect.andThen(warning, afterCommit(Effect.suspend(() => AfterWrite.send(repeats.splice(0)))))
-      },
-      { discard: true }
+    if (transactions.length === 0) return Effect.void
+    for (const { id } of transactions) noteChanges(id, wanted)
+    return Effect.flatMap(Effect.forEach(wanted, repeatForLoads), (own) =>
+      Effect.forEach(
+        transactions,
+        ({ id, afterCommit }) => {
+          const repeats = repeatsOf(id)
+          const wasEmpty = repeats.length === 0
+          for (const repeat of own) repeats.push(repeat)
+          return wasEmpty ? afterCommit(Effect.suspend(() => AfterWrite.send(repeats.splice(0)))) : Effect.void
+        },
+        { discard: true }
+      )
     )
   }).pipe(Effect.uninterruptible)

@@ -21,7 +21,7 @@ export const untracked = (backend: Backend): Effect.Effect<void> =>
   once(
     backend,
     "GhostDB transactions: a store is used in a transaction that is not tracked, where no loaded value is cached, and " +
-      "an invalidation of tags or plain JSON may leave old values. Add .pipe(Transactions.track(SqlClient.SqlClient)) " +
+      "each invalidation is sent twice. Add .pipe(Transactions.track(SqlClient.SqlClient)) " +
       "to the layer of your SQL client. If it is there, withTransaction was copied before it, as by a query " +
       "builder: build that on the tracked layer"
   )

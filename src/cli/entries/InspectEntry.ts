@@ -96,6 +96,7 @@ const stateOf = Effect.fnUntraced(function* (
   // The first item of `records` checks all the entry's tag versions together. Each further item checks one of them, to
   // find out which tag or store has invalidated the entry.
   const records = [versions, ...versions.map((one) => [one])].map((some) => ({
+    isLoaded: entry.isLoaded,
     loadedAt: entry.loadedAt,
     seen: some.map(({ record }) => record),
     tagKeys: some.map(({ key }) => key)

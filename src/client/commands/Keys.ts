@@ -71,7 +71,7 @@ export const commands = (
 
   const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
     Effect.suspend(() => {
-      const lifetimes = entries.map(({ ttl }) => Ttl.toSeconds(ttl))
+      const lifetimes = entries.map(({ fence, ttl }) => (fence !== undefined && ttl === 0 ? 0 : Ttl.toSeconds(ttl)))
       const valueToSend = valuesOfAttempts(options)
       // Another caller may write the request, but a user's `toJSON` has to run in the context of this call.
       const text = AsyncContext.bind((entry: Entry) => stringify(entry.key, valueToSend(entry)))

@@ -42,7 +42,7 @@ export interface Commands {
   readonly fences: (
     keys: ReadonlyArray<Located>,
     isExact: boolean,
-    options?: Options
+    options?: FenceOptions
   ) => Effect.Effect<ReadonlyArray<Fence | undefined>>
   /**
    * Says for each fence whether its key has not been written since the fence was taken. The answer is false if the
@@ -167,6 +167,11 @@ export interface Options {
   readonly beneathWrapper?: ((client: Backend) => Backend) | undefined
 }
 
+export interface FenceOptions extends Options {
+  /** The fence is for an empty key, and must go on holding when a load fills it. Those of nodes always do. */
+  readonly outlastsFills?: boolean | undefined
+}
+
 export interface ReadOptions extends Options {
   /** The caller needs the latest value, so the read bypasses near caches and goes to the leader of a raft cluster. */
   readonly fresh?: boolean | undefined
@@ -236,6 +241,7 @@ export type FillKind = "load" | "replace"
 export interface Entry {
   readonly key: string
   readonly value: unknown
+  /** With a `fence`, this may be 0, which makes the write a conditional removal. */
   readonly ttl: Ttl
   /** If this is set, the entry is stored only if its key has not been written since the fence was taken. */
   readonly fence?: Fence | undefined

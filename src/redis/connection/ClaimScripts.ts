@@ -104,6 +104,31 @@ elseif found or kind == 'none' then
 end
 return found`)
 
+/** What the id of a watch begins with. */
+export const watchPrefix = `${claimPrefix}watch:`
+
+/**
+ * Takes the first two arguments of {@link claim}, and puts a watch on a key without an entry. A watch is a claim that
+ * outlasts fills: the loads that share it store their values with its {@link blanksOf}. It takes the place of any
+ * earlier claim, whose load would not do that.
+ */
+export const watch = new Script(`${inspectKey}
+if kind ~= 'none' and (kind ~= 'list' or not found) then return nil end
+redis.call('UNLINK', key)
+redis.call('RPUSH', key, ARGV[1])
+redis.call('PEXPIRE', key, ARGV[2])
+return ARGV[1]`)
+
+/** The white space by which an entry carries a claim, as {@link claim} makes it. */
+export const blanksOf = (id: string): string =>
+  createHash("sha1").update(id).digest("hex").replace(/[0-7]/g, " ").replace(/\S/g, "\t")
+
+/** Takes the id of a watch and its {@link blanksOf}, and removes the key if only loads have changed it since. */
+export const remove = new Script(`${inspectKey}
+if found ~= ARGV[1] and (not text or string.sub(text, -40) ~= ARGV[2]) then return 0 end
+redis.call('UNLINK', key)
+return 1`)
+
 const store = `
 if ARGV[3] then redis.call('SET', key, ARGV[2], 'EX', ARGV[3]) else redis.call('SET', key, ARGV[2]) end
 return 1`

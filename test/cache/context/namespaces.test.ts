@@ -89,10 +89,10 @@ describe("an invalidation ends the entries of a, b, no namespace and a common st
     "delete in b, inside a": [inA(GhostDB.withNamespace(names.delete("1"), "b")), "old new new old"],
     "a plain delete in a": [inA(GhostDB.delete("name:1")), "new old new old"],
     "delete of the common store in a": [inA(plans.delete("1")), "old old old new"],
-    "clear in a": [inA(names.clear), "new old old old"],
+    "clear in a": [inA(names.clear), "new old new old"],
     "clear outside": [names.clear, "new new new old"],
     "clear of the common store in a": [inA(plans.clear), "old old old new"],
-    "expireTags in a": [inA(GhostDB.expireTags(["tag"])), "new old old new"],
+    "expireTags in a": [inA(GhostDB.expireTags(["tag"])), "new old new new"],
     "expireTags outside": [names.expireTags(["tag"]), "new new new new"]
   }
   const state = (row: string) =>

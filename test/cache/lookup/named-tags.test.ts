@@ -91,13 +91,32 @@ test("a tags function that throws does not fail a hit", () =>
     expect(yield* untagged.getOrElse("1", Effect.succeed("loaded"), { tags })).toBe("Ann")
   }))
 
-test("a cached failure heeds a tag that it lacks", () =>
+test("a cached failure is a miss for a read that names a tag which it lacks", () =>
   Effect.gen(function* () {
     const failure = { schema: Schema.Literal("gone"), ttl } as const
     const read = Effect.exit(byKey.getOrElse("1", Effect.succeed("Ann"), { failure }))
     yield* Effect.all([Effect.exit(untagged.getOrElse("1", Effect.fail("gone"), { failure })), pass(10)])
-    expect((yield* read)._tag).toBe("Failure")
-    expect((yield* Effect.andThen(GhostDB.expireTags(["user:1"]), read))._tag).toBe("Success")
+    expect((yield* read)._tag).toBe("Success")
+  }))
+
+test("a loaded entry does not return when the version of a tag that it lacks has ended", () =>
+  Effect.gen(function* () {
+    const withTags = (tags: ReadonlyArray<string>) => GhostDB.store("role", Schema.String, { ttl: "1 day", tags })
+    const clearable = GhostDB.store("role", Schema.String, { ttl: "1 day", clearable: true })
+    yield* Effect.forEach(["1", "2"], (id) => withTags([]).getOrElse(id, Effect.succeed("admin")))
+    yield* Effect.all([pass(10), GhostDB.expireTags(["user"]), clearable.clear, pass(1_800_000)])
+    expect(yield* withTags(["user"]).getOrElse("1", Effect.succeed("guest"))).toBe("guest")
+    expect(yield* clearable.getOrElse("2", Effect.succeed("guest"))).toBe("guest")
+  }))
+
+test("callers that name different tags come to share one entry, which each of the tags ends", () =>
+  Effect.gen(function* () {
+    const read = (tag: string, row: string) => untagged.getOrElse("1", Effect.succeed(row), { tags: [tag] })
+    for (const tag of ["a", "b"]) {
+      const rows = Effect.all([read("a", "first"), read("b", "second"), read("a", "miss"), read("b", "miss")])
+      expect(yield* rows).toEqual(["first", "second", "second", "second"])
+      yield* GhostDB.expireTags([tag])
+    }
   }))
 
 test("add takes an entry for absent if get does", () =>

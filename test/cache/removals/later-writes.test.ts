@@ -42,7 +42,7 @@ describe.each([
     ["the second removal after a failure", afterFailure],
     ["an untracked commit", afterCommit]
   ])("%s", (_, repeat) => {
-    describe.each(Object.entries(removals))("of %s", (what, removal) => {
+    describe.each(Object.entries(removals))("of %s", (_, removal) => {
       test("spares a later put", function* () {
         yield* repeat(removal, sessions.put("a", "new"))
         assert.deepStrictEqual(yield* sessions.get("a"), Option.some("new"))
@@ -54,11 +54,10 @@ describe.each([
         assert.deepStrictEqual(yield* sessions.get("a"), Option.none())
       })
 
-      if (repeat === afterFailure || what === "a key")
-        test("ends a later load", function* () {
-          yield* repeat(removal, sessions.getOrElse("a", Effect.succeed("old")))
-          assert.strictEqual(yield* sessions.getOrElse("a", Effect.succeed("new")), "new")
-        })
+      test("ends a later load", function* () {
+        yield* repeat(removal, sessions.getOrElse("a", Effect.succeed("old")))
+        assert.strictEqual(yield* sessions.getOrElse("a", Effect.succeed("new")), "new")
+      })
 
       test("brings back no put that another removal has ended", function* () {
         yield* repeat(removal, Effect.andThen(sessions.put("a", "new"), removal))
@@ -106,6 +105,28 @@ describe.each([
     yield* sessions.put("a", "new")
     yield* TestClock.adjust("6 seconds")
     assert.deepStrictEqual(yield* sessions.get("a"), Option.some("new"))
+  })
+
+  describe.each([
+    ["a tag", GhostDB.expireTags(["all"])],
+    ["a store", sessions.clear]
+  ])("a tracked transaction's removal of %s", (_, removal) => {
+    const apart = GhostDB.store("session", Schema.String, { ...options, transactional: false })
+    for (const [how, login] of Object.entries({
+      "a store with transactional: false": apart.put("new", "ann"),
+      "Transactions.outside in a savepoint": Transactions.around(Transactions.outside(sessions.add("new", "ann")))
+    })) {
+      test(`spares a later write through ${how}, and ends earlier puts and later loads`, function* () {
+        const load = apart.getOrElse("loaded", Effect.succeed("old"))
+        yield* Transactions.around(Effect.all([apart.put("old", "ann"), removal, login, load]))
+        assert.deepStrictEqual(yield* sessions.getSomes(["old", "new", "loaded"]), new Map([["new", "ann"]]))
+      })
+
+      test(`ends a write through ${how} if it is made again afterwards`, function* () {
+        yield* Transactions.around(Effect.all([removal, login, removal]))
+        assert.deepStrictEqual(yield* sessions.get("new"), Option.none())
+      })
+    }
   })
 
   test("a plain put outlives the repeat of a plain delete after a tracked transaction", function* () {

@@ -3,7 +3,7 @@
  * cells of the first table list the second ways that break the rule.
  */
 import { describe } from "@effect/vitest"
-import { Context, Effect, Layer, Option, Request, Schema } from "effect"
+import { Clock, Context, Effect, Layer, Option, Request, Schema } from "effect"
 import { GhostDB, type GhostDBService, Resolver, type TestCluster } from "effect-ghostdb"
 import { all, valueOrError } from "../../support/cache.ts"
 import { inProcess } from "../../support/clusters.ts"
@@ -48,6 +48,16 @@ const expire = (tag: string) => GhostDB.expireTags([tag])
 const keepStale = (tag: string) => GhostDB.expireTags([tag], { keepStale: true })
 
 const expireElsewhere = (tag: string) => Effect.all([tick, elsewhere(expire(tag)), tick])
+
+const expireBehind = (tag: string) =>
+  Effect.flatMap(Clock.Clock, (clock) => {
+    const now = () => clock.currentTimeMillisUnsafe() - 10_000
+    const behind = Object.create(clock, {
+      currentTimeMillisUnsafe: { value: now },
+      currentTimeMillis: { value: Effect.sync(now) }
+    })
+    return Effect.provideService(elsewhere(expire(tag)), Clock.Clock, behind)
+  })
 
 const events: Record<string, (tag: string) => Call> = {
   "is expired by this process in the same millisecond": expire,
@@ -102,7 +112,9 @@ describe("a page whose tag", () => {
       Effect.map(stateOf(tag), (state) => states.includes(state))
 
   for (const [what, event] of Object.entries(events)) {
-    rule(`${what} before its load is cached until the next expiry`, { gives: [] }, (first) =>
+    const because = "the first load cannot tell whether another process's expiry came before it, and the second can"
+    const except = event === expire ? [] : [{ ways: ["the value" as const], gives: ["the key"], because }]
+    rule(`${what} before its load is cached until the next expiry`, { gives: [], except }, (first) =>
       withSeconds(first, { before: event }, (tag) =>
         Effect.map(
           Effect.all([stateOf(tag), tick, expire(tag), stateOf(tag)]),
@@ -116,6 +128,10 @@ describe("a page whose tag", () => {
       withSeconds(first, { between: event }, isEnded)
     )
   }
+
+  rule("is expired between the two ways by a process whose clock is behind is not served", { gives: [] }, (first) =>
+    withSeconds(first, { before: () => TestClock.adjust("1 minute"), between: expireBehind }, isOneOf("ended"))
+  )
 
   rule("is expired during the load of a part that is not stored is not served", { gives: [] }, (first) =>
     withSeconds(first, { between: expireElsewhere, isInner: true }, isOneOf("ended"))
@@ -147,7 +163,9 @@ describe("a page and its part that are read through different services", () => {
       Effect.gen(function* () {
         const [db, tag] = [yield* GhostDB, name.replaceAll(" ", "-")]
         const [forPage, forPart] = [inProcess(yield* outer(db)), inProcess(yield* services[name](db))]
-        yield* Effect.all([forPart(part(tag)), tick, forPage(pages.getOrElse(tag, forPart(part(tag))))])
+        const page = forPage(pages.getOrElse(tag, forPart(part(tag))))
+        // Where no server vouches for a missing version, only the second load knows the part's tag from its start.
+        yield* Effect.all([forPart(part(tag)), tick, page, page])
         const [before, , , after] = yield* forPage(Effect.all([stateOf(tag), tick, expire(tag), stateOf(tag)]))
         return before !== "fresh" || after !== "ended"
       })

@@ -481,7 +481,11 @@ describe("tenants", () => {
     except: [
       unaware,
       { ways: plain, gives: ["a", "outside"], because: "it also removes the plain key" },
-      { ways: byKey, gives: ["a", "outside"], because: "what was loaded outside may be the tenant's row" }
+      {
+        ways: [...byKey, ...byTag],
+        gives: ["a", "outside"],
+        because: "what was loaded outside may be the tenant's row"
+      }
     ]
   }
 

@@ -338,12 +338,14 @@ describe("tags", () => {
   for (const [kind, options] of Object.entries({ "the key": byKey, "the value": byValue })) {
     rule(
       `a tenant's read heeds a tag from ${kind} that the entry lacks`,
-      { ways: serving, gives: ["old", "new"] },
+      { ways: serving, gives: ["old", "new", "new"] },
       (way) =>
         Effect.gen(function* () {
           const [untagged, { read }] = [yield* way(), yield* way(options)]
-          yield* Effect.all([expireTag, pass(10), untagged.fill("old"), pass(10)])
-          return [yield* read("new"), yield* Effect.andThen(elsewhere(expireTag), read("new"))]
+          yield* Effect.all([expireTag, pass(10), untagged.store.put(untagged.key, "old"), pass(10)])
+          const ofWritten = [yield* read("new"), yield* Effect.andThen(elsewhere(expireTag), read("new"))]
+          yield* Effect.all([untagged.store.delete(untagged.key), pass(10), untagged.fill("old"), pass(10)])
+          return [...ofWritten, yield* read("new")]
         }).pipe(inA)
     )
   }

@@ -87,7 +87,8 @@ for (const [name, layer, isSkipped] of [
           const elsewhere = inProcess(anotherProcess(yield* GhostDB))
           yield* users.getOrElse("1", user(1, "a"))
           yield* users.put("2", { id: 2, team: "a" })
-          yield* elsewhere(users.getOrElse("3", user(3, "b")))
+          // On Redis, the first load only shows which tags the value has.
+          yield* Effect.replicateEffect(elsewhere(users.getOrElse("3", user(3, "b"))), 2)
           yield* elsewhere(GhostDB.expireTags(["team:a", "nobody"]))
           for (const process of [elsewhere, (effect: Effect.Effect<unknown, unknown, GhostDB>) => effect]) {
             expect(yield* process(Effect.forEach(["1", "2", "3"], users.get))).toEqual([
@@ -98,6 +99,7 @@ for (const [name, layer, isSkipped] of [
           }
           // A value loaded afterwards is valid, even within the same millisecond.
           expect(yield* users.getOrElse("1", user(1, "c"))).toEqual({ id: 1, team: "c" })
+          yield* users.getOrElse("1", user(1, "c"))
           expect(yield* users.getOrElse("1", Effect.die("must not run"))).toEqual({ id: 1, team: "c" })
           yield* GhostDB.expireTags(["user:1"])
           expect(yield* users.get("1")).toEqual(Option.none())

@@ -105,6 +105,31 @@ describe("a read inside invalidating", () => {
     assert.strictEqual(yield* plain.getOrElse("cart", Effect.succeed(0)).pipe(plain.invalidating("cart")), 3)
   })
 
+  describe("of plain JSON", () => {
+    const storeWith = (options: { readonly transactional?: boolean } = {}) =>
+      GhostDB.forSchema(Schema.Number, { prefix: "plain:", ttl: "1 hour", ...options })
+    const readBack = (store: typeof plain) =>
+      store.getOrElse("tea", Effect.succeed(120)).pipe(store.invalidating("tea"))
+
+    test("gets the new row if the process only loads the store's values", function* () {
+      const store = storeWith()
+      yield* store.getOrElse("tea", Effect.succeed(100))
+      assert.strictEqual(yield* readBack(store), 120)
+    })
+
+    test("gets the stored value if the process also puts some", function* () {
+      const store = storeWith()
+      yield* Effect.all([store.getOrElse("tea", Effect.succeed(0)), store.put("tea", 100)])
+      assert.strictEqual(yield* readBack(store), 100)
+    })
+
+    test("goes by the option transactional", function* () {
+      const [rows, carts] = [storeWith({ transactional: true }), storeWith({ transactional: false })]
+      assert.strictEqual(yield* Effect.andThen(rows.put("tea", 100), readBack(rows)), 120)
+      assert.strictEqual(yield* Effect.andThen(carts.getOrElse("tea", Effect.succeed(100)), readBack(carts)), 100)
+    })
+  })
+
   test("stores and hits other keys", function* () {
     const write = prices.invalidating("milk")
     assert.deepStrictEqual([yield* write(price(100)), yield* write(price(0))], [100, 100])

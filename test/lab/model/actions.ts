@@ -483,7 +483,7 @@ const pipeline = (
     isUntracked === true &&
     scene.postponed === undefined &&
     !scene.history.program.clients.some(({ isReleased }) => isReleased) &&
-    steps.every(({ targets }) => targets.every(isRepeatedAfterCommit))
+    steps.every(({ targets }) => targets.every((target) => isRepeatedAfterCommit(scene, target)))
   let committedAt = Infinity
   const record = (isRepeat: boolean) =>
     Effect.sync(() => {
@@ -517,9 +517,10 @@ const pipeline = (
   })
 }
 
-/** R7, V5: an untracked commit repeats only the removal of a key whose entry shows whether it was loaded. */
-const isRepeatedAfterCommit = ({ entry }: H.Target): boolean =>
-  entry?.options.expiry !== undefined && entry.options.transactional !== false
+/** R7, V5: an untracked commit repeats each removal, but that of plain JSON needs a fence, which a wrapper withholds. */
+const isRepeatedAfterCommit = ({ by }: Scene, { entry }: H.Target): boolean =>
+  entry === undefined ||
+  (entry.options.transactional !== false && (entry.options.expiry !== undefined || !by.isWrapped))
 
 /** R22: a read inside the write of `invalidating` gets no loaded value of a key that the write changes. */
 const readInWrite = (scene: Scene, removal: Write | Expire): Act => {

@@ -1,5 +1,5 @@
 /** Draws programs whose stores have default options, and hold written values beside loaded ones. */
-import type { Program, Read, Step, Write } from "../Program.ts"
+import { listedTag, type Program, type Read, type Step, tagOfKey, type Write } from "../Program.ts"
 import { type Draw, maybe } from "./draws.ts"
 import type { Setting } from "./setting.ts"
 
@@ -14,6 +14,7 @@ export const withDefaultOptions = (setting: Setting): Setting => ({
 /**
  * Ends a program with two keys outside any namespace. One is loaded, and one is written, perhaps while a tenant writes
  * both. Every client then reads them. Two loads also meet in the batch of a plain resolver, whose tags are then expired.
+ * At last, a tenant expires the tags of a loaded and a written value.
  */
 export const withWrittenValues = (random: Draw, program: Program): Program => {
   const { int, pick } = random
@@ -39,7 +40,10 @@ export const withWrittenValues = (random: Draw, program: Program): Program => {
     step(8500, { do: "flush" }),
     step(12_000, { do: "fork", actions: [page(0)] }, page(1)),
     step(12_500, { do: "expireTags", tags: ["c"] }),
-    step(16_000, { do: "getMany", store: 0, key: 0, withOther: true })
+    step(16_000, { do: "getMany", store: 0, key: 0, withOther: true }),
+    step(16_500, { do: "put", store, key: 1 }, { do: "getOrElse", store, key: 0 }),
+    { ...step(17_000, { do: "expireTags", tags: [listedTag, tagOfKey(0), tagOfKey(1)] }), namespace: "x" },
+    step(20_500, { do: "getMany", store, key: 0, withOther: true })
   ]
   return { ...program, steps: [...program.steps, ...steps] }
 }

@@ -57,6 +57,10 @@ export const names = (change: Change, { entry, tags }: Pick<Value, "entry" | "ta
   return isMeant({ entry }) || tags.some((tag) => isMeant({ tag }))
 }
 
+/** R17: a tenant's tag reaches the loaded values outside any namespace, as if it were expired there. */
+export const asOutside = (change: Change): Change =>
+  change.tag === undefined ? change : { ...change, namespace: undefined }
+
 /** How long a value may stay in those of a caller's near caches that have no `invalidations`. */
 const holdingTime = ({ nearCaches }: Caller) =>
   nearCaches.reduce((sum, { absenceTtl = 0, listens, ttl }) => sum + (listens ? 0 : Math.max(ttl, absenceTtl)), 0)

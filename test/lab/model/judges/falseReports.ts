@@ -1,6 +1,6 @@
 /** The judge of R20: what `lookup` may say of its value. */
 import type { Read, Report, Value } from "../History.ts"
-import { freshUntil, threats } from "./Contents.ts"
+import { freshUntil, hasLateTag, lacksTags, threats } from "./Contents.ts"
 import { type Finding, shown } from "./Finding.ts"
 import { dueFor, ends } from "./oldValues.ts"
 import { crossesTo, type Timeline } from "./Timeline.ts"
@@ -59,6 +59,7 @@ const isReasonTrue = (time: Timeline, read: Read, _: Value, { outcome, reason }:
       return earlier.some((one) => freshUntil(time, one, read) < ended)
     case "invalidated":
       // A trouble may hide a tag's version, and a load that has learned its tags too late is invalid from the start.
+      if (earlier.some((one) => lacksTags(one, read) || hasLateTag(time, one))) return true
       return earlier.length > 0 && (time.history.changes.length > 0 || program.troubles.length > 0)
     case "version":
     case "negative":

@@ -1,9 +1,19 @@
 /** The judge of the second guarantee, R9 to R12: when a read may miss, load or wait. */
 import { type Change, type Read, replacesStale, type Value, versionOf } from "../History.ts"
-import { contentsFor, freshUntil, type Held, mayBeLate, ofNamedTags, startOf, threats } from "./Contents.ts"
+import {
+  contentsFor,
+  freshUntil,
+  type Held,
+  hasLateTag,
+  lacksTags,
+  mayBeLate,
+  ofNamedTags,
+  startOf,
+  threats
+} from "./Contents.ts"
 import { type Finding, shown } from "./Finding.ts"
 import { isOrderly } from "./oldValues.ts"
-import { isPrivate, latenessOf, type Timeline } from "./Timeline.ts"
+import { isPrivate, latenessOf, type Timeline, within } from "./Timeline.ts"
 
 /** The bounds of the default pause after a failed reload (R12). */
 export const [shortestBackoff, longestBackoff] = [700, 6000]
@@ -40,8 +50,12 @@ const needlessWait = (time: Timeline, read: Read, load: Value): Objection => {
     const changes = threats(time, held, load.madeAt)
     const staleSince = Math.min(freshUntil(time, value, read), ...changes.map(({ began }) => began - 2))
     // L6: the `expire` of a key keeps only the value of its own version.
-    const keeps = ({ by, entry, keepsStale }: Change) =>
-      keepsStale && (entry === undefined || by === undefined || versionOf(by, entry) === value.version)
+    // R17: a tenant's tag keeps nothing outside its namespace.
+    const isOfOutside = within(value).some(({ entry }) => entry.owner === undefined)
+    const keeps = ({ by, entry, keepsStale, namespace }: Change) =>
+      keepsStale &&
+      !(isOfOutside && namespace !== undefined) &&
+      (entry === undefined || by === undefined || versionOf(by, entry) === value.version)
     return (
       value.kind === "value" &&
       ofNamedTags(time, value, read, load.madeAt).length === 0 &&
@@ -103,7 +117,9 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   const isThreatened = (value: Value) => threats(time, { value, since: value.askedAt - 2 }, until).length > 0
   // L2: callers who come after a write do not get the value of a load from before it.
   if (isThreatened(other) || isThreatened(load) || ofNamedTags(time, other, read, until).length > 0) return undefined
-  if (hasOldVersions(time, other, until)) return undefined
+  if (hasOldVersions(time, other, until) || hasLateTag(time, other)) return undefined
+  // L32: a caller who comes when the value is stored finds that it lacks a tag.
+  if (lacksTags(other, read) && other.ended < until) return undefined
   // L3, L6, L7: a third load may have been stored first, and have ended since, be of another version, or be hidden by a
   // miss that a near cache holds.
   const isOvertaken = time.history.values.some(

@@ -2,7 +2,7 @@
 import type { Caller, Change, Read, Value } from "../History.ts"
 import { tagOfStore } from "../Program.ts"
 import { type Finding, shown } from "./Finding.ts"
-import { crossesTo, isPrivate, latenessOf, names, type Timeline } from "./Timeline.ts"
+import { asOutside, crossesTo, isPrivate, latenessOf, names, type Timeline } from "./Timeline.ts"
 
 /** The version that an `expireTags` writes lasts at least so long (V10). */
 const versionLife = 600_000
@@ -62,18 +62,16 @@ export const isOrderly = (time: Timeline, change: Change, observer: Caller): boo
 
 /**
  * R17: whether a tenant's write surely ends a value outside any namespace. Plain JSON counts as written, and so does
- * what the previous release has loaded. V8: a written value under the key keeps the others, and nothing hides it
- * after an outage or an interruption.
+ * what the previous release has loaded. V8: nothing hides it after an outage or an interruption.
  */
 const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
   const { by, entry, isWritten } = value
-  if (isWritten || change.by === undefined || !crossesTo(change, entry) || entry.options.expiry === undefined)
-    return false
-  const { program, values } = time.history
+  const crosses = crossesTo(change, entry) || (entry.owner === undefined && names(asOutside(change), value))
+  if (isWritten || change.by === undefined || !crosses || entry.options.expiry === undefined) return false
+  const { program } = time.history
   return (
     change.isDone &&
     !program.clients.some(({ isReleased }) => isReleased) &&
-    !values.some((one) => one.entry === entry && one.isWritten && one.askedAt < change.ended) &&
     [by, change.by].every((one) => time.isCalm(one, {}, value.askedAt, Infinity))
   )
 }
@@ -184,15 +182,18 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   if (value.kind === "failure" && read.way === "load many" && value.read?.way === "load")
     return ["R21, a failure that is not the batch's", "a read of one key has cached it"]
 
-  // R1: a read heeds its own tags too. V10: that needs their versions, which end, and which a trouble may lose.
-  const heeds = time.history.program.troubles.every(({ is }) => is === "lag" || is === "stall")
+  // R1: a read heeds its own tags too. V10: for a written value, that needs their versions, which end, and which a
+  // trouble may lose.
+  const { clients, troubles } = time.history.program
+  const isMarked = value.isWritten !== true && !clients.some(({ isReleased }) => isReleased)
+  const heeds = (change: Change) =>
+    isMarked || (troubles.every(({ is }) => is === "lag" || is === "stall") && read.ended < change.began + versionLife)
   const isEnded = (change: Change) =>
     ends(time, change, value) ||
-    (heeds &&
+    (heeds(change) &&
       !maySpare(change, value) &&
       change.tag !== undefined &&
       value.madeAt < change.began &&
-      read.ended < change.began + versionLife &&
       names(change, { entry, tags: read.fixedTags }))
 
   const staleFor = read.way === "look" || read.way === "resolve" ? 0 : (entry.options.staleFor ?? 0)

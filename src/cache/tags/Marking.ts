@@ -1,0 +1,109 @@
+/**
+ * Writes the marks of tag versions, which `Marks.ts` explains. A marked version keeps its id, so its write is fenced: it
+ * would otherwise undo an `expireTags` that came in between. All of this fails in an outage, even if the back end fails
+ * open.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { Backend, CommandError, FillKind } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import { ttlForServer } from "../../core/model/Ttl.ts"
+import * as Fill from "../flight/Fill.ts"
+import * as Marks from "./Marks.ts"
+import * as TableTagPrefix from "./TableTagPrefix.ts"
+import { random } from "./TagIds.ts"
+import * as TagState from "./TagState.ts"
+import * as TagVersions from "./TagVersions.ts"
+
+type State = TagState.Version | TagState.Missing
+
+type States = ReadonlyMap<string, State>
+
+/** Gives the marks to set on a state, or undefined if it needs none. `first` was the state when the call began. */
+type Change = (state: State, first: State) => Marks.Marks | undefined
+
+const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
+  const states = new Map<string, State>()
+  for (const [key, result] of Batch.zip(keys, yield* backend.getMany(keys, { fresh: true, strict: true, holdFor: 0 })))
+    states.set(key, TagVersions.stateOfRead(key, yield* Effect.fromResult(result)))
+  return states
+})
+
+/** A fallback node would report a "replace" to the tag's usual node, which would then end the written entries too. */
+const kindOf = (state: State): FillKind => (TagState.isOnFallback(state) ? "load" : "replace")
+
+/** Sets marks, and gives the states that result. A key that is refused in all attempts is written without a fence. */
+const mark = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
+  const all = new Map(first)
+  const marksFor = (key: string, state: State) => change(state, first.get(key) ?? state)
+  const write = Effect.fnUntraced(function* (keys: ReadonlyArray<string>, fill: Fill.Fill) {
+    const states = yield* read(backend, keys)
+    const now = yield* Clock.currentTimeMillis
+    const marked = new Map<string, TagState.Version>()
+    for (const [key, state] of states) {
+      all.set(key, state)
+      const marks = marksFor(key, state)
+      // A running load may not have met the tag yet, so a missing version needs the mark too.
+      const version = state._tag === "Version" ? state : TagState.first(state, now + TagVersions.shortestLife)
+      if (marks !== undefined) marked.set(key, { ...version, ...marks, isHeld: undefined })
+    }
+    const entries = Array.from(marked, ([key, version]) => ({
+      ...TagVersions.entryOf(key, version, now),
+      ttl: ttlForServer(Math.max(version.until - now, TagVersions.shortestLife))
+    }))
+    const refused: Array<string> = []
+    for (const [key, answer] of yield* fill.store(entries, { strict: true })) {
+      const [version, written] = [marked.get(key), yield* Effect.fromResult(answer)]
+      if (version !== undefined && written === "STORED") all.set(key, version)
+      else refused.push(key)
+    }
+    return refused
+  })
+  for (const kind of ["replace", "load"] as const) {
+    let open = [...first].flatMap(([key, state]) => (kindOf(state) === kind && marksFor(key, state) ? key : []))
+    for (let attempt = 0; attempt <= TagVersions.attempts && open.length > 0; attempt++) {
+      const [keys, targets] = [open, open.map((key) => ({ key }))]
+      open = yield* attempt < TagVersions.attempts
+        ? Fill.run(backend, targets, { kind, isExact: false }, (fill) => write(keys, fill))
+        : Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
+    }
+  }
+  return all
+})
+
+/** Whether somebody else has expired a tag or changed this mark since `first`, which has done the caller's work. */
+const isOvertaken = (state: State, first: State, name: keyof Marks.Marks): boolean => {
+  if (state._tag !== "Version") return false
+  if (first._tag === "Version" && TagState.isSameBase(state, first)) return state[name] !== first[name]
+  return TagState.isExpiry(state) || state[name] !== undefined
+}
+
+/** Ends the loaded entries with these tags, and their running loads. */
+export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
+  const first = yield* read(backend, keys)
+  TagVersions.outdateLoads(backend, first)
+  yield* mark(backend, first, (state, first) => (isOvertaken(state, first, "loads") ? undefined : { loads: random() }))
+})
+
+/**
+ * Ends the entries that were loaded outside any namespace with the tags that a tenant is about to expire. It comes
+ * first, since the tenant's entries may be made of those. For other keys it does nothing.
+ */
+export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
+  const outside = [...Marks.outsideOf(keys)]
+  if (outside.length === 0) return Effect.void
+  const close: Change = (state, first) =>
+    TagState.isClosed(state) || isOvertaken(state, first, "outside") ? undefined : { outside: Marks.closed }
+  // A load names a table before its query, and a new version would end all tenants' local values of that table.
+  const isUsed = ([key, state]: readonly [string, State]) => state._tag === "Version" || !TableTagPrefix.isKey(key)
+  return Effect.asVoid(
+    Effect.flatMap(read(backend, outside), (first) => mark(backend, new Map([...first].filter(isUsed)), close))
+  )
+}
+
+/** Opens closed versions for a load outside any namespace. After an outage, they stay as they are. */
+export const open = (backend: Backend, closed: States): Effect.Effect<States> =>
+  Effect.orElseSucceed(
+    mark(backend, closed, (state) => (TagState.isClosed(state) ? { outside: random() } : undefined)),
+    () => closed
+  )

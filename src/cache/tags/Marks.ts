@@ -1,0 +1,52 @@
+/**
+ * The marks of a tag's version, which end loaded entries and leave written ones. A version keeps its id when it gets a
+ * mark, so a reader that knows no marks notices nothing. A loaded entry records the marks that it has seen before its
+ * load, and is invalid once one of them has changed. `Marking.ts` writes them.
+ *
+ * For example, a page outside any namespace and Acme's session both record the version `7f` of the tag `users`. Globex
+ * expires `users`, which sets `outside` to `closed`. The page is invalid, and the session stays. The page's next load
+ * opens the version with a random mark, and records that. Until it does, further tenants' expiries write nothing.
+ */
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+
+export interface Marks {
+  /** A new mark ends all loaded entries. The commit of an untracked transaction sets one. */
+  readonly loads?: string | undefined
+  /** A new mark ends the loaded entries outside any namespace. A tenant's expiry sets it to {@link closed}. */
+  readonly outside?: string | undefined
+}
+
+/** No loaded entry outside namespaces is valid under this mark, so a load must replace it first. */
+export const closed = "closed"
+
+/** What an entry records in place of `outside` if it follows the tag in a namespace. */
+const exempt = "*"
+
+const separator = " |"
+
+export const isMarked = ({ loads, outside }: Marks): boolean => loads !== undefined || outside !== undefined
+
+/** What a loaded entry adds to its record of a version. */
+export const recordOf = (marks: Marks, isExempt: boolean): string =>
+  isExempt || isMarked(marks) ? `${separator}${marks.loads ?? ""}|${isExempt ? exempt : (marks.outside ?? "")}` : ""
+
+/** The record of the version itself. */
+export const strip = (record: string): string => {
+  const at = record.indexOf(separator)
+  return at < 0 ? record : record.slice(0, at)
+}
+
+/** Whether the marks of a version have ended a loaded entry. `seen` is what {@link recordOf} has given for it. */
+export const haveEnded = (seen: string, marks: Marks): boolean =>
+  seen !== recordOf(marks, true) && (marks.outside === closed || seen !== recordOf(marks, false))
+
+/** The keys of the versions outside any namespace, for those of these versions that are in one. */
+export const outsideOf = (keys: Iterable<string>): ReadonlySet<string> => {
+  const outside = new Set<string>()
+  for (const key of keys) {
+    const start = key.indexOf(":") + 1
+    const { name, text } = ReservedKeys.outOfNamespace(key.slice(start))
+    if (name !== undefined) outside.add(key.slice(0, start) + text)
+  }
+  return outside
+}
