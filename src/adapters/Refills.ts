@@ -15,6 +15,8 @@ export interface Refill extends Target {
    * The store's generation at the time of the miss. The value is stored under it, so a later `clear` invalidates it.
    */
   readonly generation: string
+  /** If the miss has found the placeholder of a refused value, the name of its series. */
+  readonly series?: string | undefined
 }
 
 type Owner = Fiber.Fiber<unknown, unknown>

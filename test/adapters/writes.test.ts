@@ -145,6 +145,29 @@ for (const [server, start, isSkipped] of [
         })
       )
 
+      it.effect("a set of the value that an earlier set was refused leaves no value that was loaded in between", () =>
+        Effect.gen(function* () {
+          const { mine, other, read } = yield* scene
+          const [endFirst, endSecond] = [yield* beginLoad(mine, current), yield* beginLoad(mine, current)]
+          yield* Effect.andThen(elsewhere(other.remove("a")), endFirst)
+          // The row changes, is loaded, and changes back.
+          const endLoad = yield* beginLoad(other, old)
+          yield* Effect.andThen(endSecond, endLoad)
+          expect(yield* read()).not.toEqual(old)
+        })
+      )
+
+      it.effect("equal loads from before a remove do not store their value", () =>
+        Effect.gen(function* () {
+          const { mine, other, read } = yield* scene
+          const endFirst = yield* beginLoad(mine, old)
+          yield* Effect.andThen(elsewhere(other.remove("a")), endFirst)
+          const ends = [yield* beginLoad(mine, old), yield* beginLoad(other, old), yield* beginLoad(mine, old)]
+          yield* Effect.andThen(elsewhere(other.remove("a")), Effect.all(ends))
+          expect(yield* read()).toBe(undefined)
+        })
+      )
+
       it.effect("if two processes set the same value, it expires by the TTL of the later set", () =>
         Effect.gen(function* () {
           const { mine, other, read } = yield* scene
