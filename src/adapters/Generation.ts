@@ -25,17 +25,22 @@ export const readOrMake = Effect.fnUntraced(function* (
   const current = of(read)
   if (current !== undefined) return current
   const now = yield* Clock.currentTimeMillis
-  let version = TagState.expired(TagState.unknown, now, Infinity)
-  const entry = TagVersions.entryOf(key, version, now)
-  const valueForRetry = TagVersions.retryingWith((sent) => {
-    version = TagState.expired(sent, now, Infinity)
-    return version
-  })
-  if ((yield* Batch.only(backend.add([entry], { valueForRetry }))) === "STORED") return version.id
-  // The `add` has not reported success: another process has just made a generation, or the reply was lost. If there
-  // is still none, the key holds some other value, which is overwritten.
-  const other = of(yield* backend.get(key, { fresh: true }))
+  let sent = 0
+  const next = (before: TagState.TagState) => {
+    sent++
+    return TagState.expired(before, now, Infinity)
+  }
+  const options = { valueForRetry: TagVersions.retryingWith(next) }
+  const stored = Effect.map(backend.get(key, { fresh: true }), of)
+  const first = next(TagState.unknown)
+  const added = yield* Batch.only(backend.add([TagVersions.entryOf(key, first, now)], options))
+  if (added === "STORED" && sent === 1) return first.id
+  // Another process has just made a generation, or the server has that of any attempt. If there is still none, the key
+  // was cleared or holds some other value, which is overwritten.
+  const other = yield* stored
   if (other !== undefined) return other
-  yield* Batch.only(backend.put([{ ...entry, value: valueForRetry(entry.value) }], { valueForRetry }))
-  return version.id
+  sent = 0
+  const second = next(first)
+  yield* Batch.only(backend.put([TagVersions.entryOf(key, second, now)], options))
+  return sent === 1 ? second.id : ((yield* stored) ?? second.id)
 })

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
 import { type Found, shifted, type Take } from "../core/model/RateCount.ts"
 import { type Counter, type CountRequest, onServer } from "../core/model/RateLimitProtocol.ts"
+import { newSender } from "../core/model/Stamp.ts"
 import { headOf, type RateCounts } from "./RateCounts.ts"
 
 /**
@@ -12,7 +13,7 @@ import { headOf, type RateCounts } from "./RateCounts.ts"
  * milliseconds.
  */
 export const make = (counter: Counter, { latest }: RateCounts, deadline: number) => {
-  const sender = crypto.randomUUID().slice(-12)
+  const sender = newSender()
   const retriedFor = Math.min(Math.ceil(deadline), 3_600_000)
   let serial = 0
 

@@ -123,7 +123,7 @@ describe(`failover: "whenDown"`, () => {
         for (const [name, command] of Object.entries(commands))
           expect(Result.isSuccess(yield* retried(command)), name).toBe(areDown)
         expect(yield* last.size).toBe(areDown ? 1 : 0)
-        expect(yield* retried(db.flush)).toEqual(Result.succeed(areDown ? "FLUSHED" : "ERR_FLUSH"))
+        expect(yield* retried(db.flush)).toEqual(Result.succeed("ERR_FLUSH"))
       })
     )
   }

@@ -184,6 +184,11 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
         return { gets: GetRequests, misses: CacheMiss }
       })
       yield* Effect.gen(function* () {
+        // A client's first write misses its receipts, which the estimate cannot tell from a program's miss.
+        yield* Effect.andThen(
+          GhostDB.delete("a"),
+          Effect.promise(() => client.config("RESETSTAT"))
+        )
         for (const key of ["a", "b", "c"]) yield* store.getOrElse(key, Effect.succeed(1))
         yield* Effect.flip(store.getOrElse("d", Effect.fail("no")))
         expect(yield* counts).toEqual({ gets: 4, misses: 4 })

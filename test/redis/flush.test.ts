@@ -1,15 +1,14 @@
 /** The commands on all keys of a prefix, and on the servers themselves. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Latch, Option, Schema } from "effect"
+import { type Duration, Effect, Fiber, Latch, Number as Num, Option, Result, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as TestClock from "../support/TestClock.ts"
 import { isInstalled } from "./programs.ts"
-import { call, freePort, kill, listen, masters, restart, type Server, start, urlOf } from "./servers.ts"
+import { call, countKeys, freePort, kill, listen, masters, restart, type Server, start, urlOf } from "./servers.ts"
 
-const sizeOf = (servers: ReadonlyArray<Server>) =>
-  Effect.promise(async () => (await Promise.all(servers.map(({ client }) => client.dbsize()))).reduce((a, b) => a + b))
+const sizeOf = (servers: ReadonlyArray<Server>) => Effect.map(Effect.forEach(servers, countKeys), Num.sumAll)
 
 /** A way to a server that holds back its replies after some scans, until it is opened. */
 const gate = Effect.fnUntraced(function* (port: number) {
@@ -96,51 +95,54 @@ describe.skipIf(!isInstalled)("the first command of a program", () => {
 })
 
 describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
-  it.effect("flush and nodeSize go on where the last one ended, also after writes, and begin anew after a pause", () =>
+  /** A client whose command gets an answer in time for each step, but not for all together. */
+  const slowly = Effect.gen(function* () {
+    const { client, port } = yield* server
+    // Some four steps that look for nested prefixes, and as many for the keys.
+    yield* Effect.promise(() => client.call("debug", "populate", "20000", "other", "1"))
+    const way = yield* gate(port)
+    const options = { prefix: "mine:", attemptTimeout: "1 hour", deadline: "1 hour" } as const
+    const [db, other] = [
+      yield* Redis.make({ url: way.url, ...options }),
+      yield* Redis.make({ url: urlOf({ port }), ...options })
+    ]
+    const write = Effect.forEach(
+      Array.from({ length: 50 }, (_, i) => `${i}`),
+      (key) => other.put(key, 1)
+    )
+    yield* write
+    const stepping = <A, E>(command: Effect.Effect<A, E>, step: Duration.Input) =>
+      Effect.gen(function* () {
+        yield* way.close(0)
+        const running = yield* Effect.forkChild(Effect.result(command))
+        while (yield* Effect.race(Effect.as(way.held, true), Effect.as(Fiber.await(running), false))) {
+          yield* Effect.all([TestClock.adjust(step), way.open, way.close(0)])
+        }
+        return yield* Effect.andThen(way.open, Fiber.join(running))
+      })
+    return { client, db, stepping, way, write }
+  })
+
+  it.effect("flush and nodeSize end in one call, since each step has a deadline of its own", () =>
     Effect.gen(function* () {
-      const { client, port } = yield* server
-      // Some 40 steps that look for nested prefixes, and as many for the keys.
-      yield* Effect.promise(() => client.call("debug", "populate", "200000", "other", "1"))
-      const way = yield* gate(port)
-      const db = yield* Redis.make({ url: way.url, prefix: "mine:", deadline: "1 hour" })
-      const write = Effect.forEach(
-        Array.from({ length: 20 }, (_, i) => `${i}`),
-        (key) => db.put(key, 1)
-      )
-      yield* write
-      const interrupted = <A, E>(command: Effect.Effect<A, E>) =>
-        Effect.gen(function* () {
-          yield* way.close(65)
-          const running = yield* Effect.forkChild(
-            Effect.match(command, { onFailure: (error) => error, onSuccess: (answer) => answer })
-          )
-          yield* way.held
-          yield* TestClock.adjust("1 hour")
-          yield* way.open
-          return yield* Fiber.join(running)
-        })
-      const scansOf = <A, E>(command: Effect.Effect<A, E>) =>
-        Effect.gen(function* () {
-          const before = way.scans()
-          return [yield* command, (way.scans() - before) / all > 1 ? "anew" : "the rest"] as const
-        })
-      expect(yield* db.nodeSize(way.url)).toEqual(Option.some(20))
-      const all = way.scans()
-      expect(yield* interrupted(db.nodeSize(way.url))).toMatchObject({ failures: [{ reason: "Deadline" }] })
-      expect(yield* scansOf(db.nodeSize(way.url))).toEqual([Option.some(20), "the rest"])
-      expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
-      expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "the rest"])
-      expect(yield* Effect.promise(() => client.dbsize())).toBe(200_000)
-      yield* write
-      expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
-      // Some of these lie behind the cursor.
-      yield* write
-      expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "the rest"])
-      expect(yield* Effect.promise(() => client.dbsize())).toBe(200_000)
-      // Those who come later find what is left after the others.
-      expect(yield* interrupted(db.flush)).toEqual("ERR_FLUSH")
-      yield* TestClock.adjust("1 hour")
-      expect(yield* scansOf(db.flush)).toEqual(["FLUSHED", "anew"])
+      const { client, db, stepping, way } = yield* slowly
+      expect(yield* stepping(db.nodeSize(way.url), "40 minutes")).toEqual(Result.succeed(Option.some(50)))
+      expect(yield* stepping(db.flush, "40 minutes")).toEqual(Result.succeed("FLUSHED"))
+      expect(yield* countKeys({ client })).toBe(20_000)
+    })
+  )
+
+  it.effect("a flush after one that has failed halfway removes what others have written in between", () =>
+    Effect.gen(function* () {
+      const { client, db, way, write } = yield* slowly
+      yield* db.nodeSize(way.url)
+      yield* way.close(way.scans() - 2)
+      const failing = yield* Effect.forkChild(Effect.flip(db.flush))
+      yield* Effect.all([way.held, TestClock.adjust("1 hour")])
+      expect(yield* Fiber.join(failing)).toMatchObject({ failures: [{ reason: "Deadline" }] })
+      // Most of these lie behind the cursor.
+      yield* Effect.all([way.open, write])
+      expect([yield* db.flush, yield* countKeys({ client })]).toEqual(["FLUSHED", 20_000])
     })
   )
 
@@ -163,8 +165,8 @@ describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
         const writes: Array<Fiber.Fiber<unknown, unknown>> = []
         for (let step = 0; step < 4; step++) {
           yield* way.held
-          yield* TestClock.adjust("40 minutes")
-          // Its reply may be held back with that to the next step.
+          yield* TestClock.adjust("25 minutes")
+          // Its reply may be held back with that to the next step, and so may that of a second attempt.
           writes.push(yield* Effect.forkChild(db.delete("written meanwhile")))
           yield* Effect.andThen(way.open, way.close(0))
         }
@@ -226,11 +228,11 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
       expect([...(yield* asNewClient(port, store.getSomes(all)))]).toEqual([])
       yield* way.open
       expect(yield* db.flush).toBe("FLUSHED")
-      expect(yield* Effect.promise(() => client.dbsize())).toBe(20_000)
+      expect(yield* countKeys({ client })).toBe(20_000)
     })
   )
 
-  it.effect("comes to an end by flushes that each reach their deadline", () =>
+  it.effect("serves no invalidated entry after a flush that has failed at any step", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
       yield* Effect.promise(() => client.call("debug", "populate", "20000", "other", "1"))
@@ -238,9 +240,9 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
       const db = yield* Redis.make({ url: way.url, deadline: "1 hour" })
       yield* asNewClient(port, putAndExpire(ids))
       const answers: Array<string> = []
-      while (answers.at(-1) !== "FLUSHED" && answers.length < 10) {
-        yield* way.close(3)
-        const flushing = yield* Effect.forkChild(db.flush)
+      while (answers.at(-1) !== "FLUSHED" && answers.length < 20) {
+        yield* way.close(2 + 3 * answers.length)
+        const flushing = yield* Effect.forkChild(Effect.orElseSucceed(db.flush, () => "ERR_FLUSH"))
         const isHeld = yield* Effect.race(Effect.as(way.held, true), Effect.as(Fiber.await(flushing), false))
         if (isHeld) yield* TestClock.adjust("1 hour")
         answers.push(yield* Fiber.join(flushing))
@@ -248,7 +250,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
         expect([...(yield* asNewClient(port, store.getSomes(ids)))]).toEqual([])
       }
       expect([answers[0], answers.at(-1)]).toEqual(["ERR_FLUSH", "FLUSHED"])
-      expect(yield* Effect.promise(() => client.dbsize())).toBe(20_000)
+      expect(yield* countKeys({ client })).toBe(20_000)
     })
   )
 })

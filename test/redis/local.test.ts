@@ -10,7 +10,7 @@ import { inProcess } from "../support/clusters.ts"
 import * as TestClock from "../support/TestClock.ts"
 import { poll } from "../support/until.ts"
 import { isInstalled } from "./programs.ts"
-import { call, freePort, masters, start, urlOf } from "./servers.ts"
+import { call, freePort, keysOf, masters, start, urlOf } from "./servers.ts"
 import { patient } from "./troubles.ts"
 
 const processesOn = Effect.fnUntraced(function* (options: Redis.RedisOptions) {
@@ -34,7 +34,7 @@ describe.skipIf(!isInstalled)("a local query on Redis", () => {
     Effect.gen(function* () {
       const { near, read, server } = yield* withQuery(processes)
       yield* read(1)
-      expect(yield* call(server, "keys", "*")).toEqual(["ghostdb:\u0001tag:outbox-local"])
+      expect(yield* keysOf(server)).toEqual(["ghostdb:\u0001tag:outbox-local"])
       yield* call(server, "config", "resetstat")
       const commands = Effect.andThen(near.run(GhostDB.awaitIdle), call(server, "info", "commandstats"))
       yield* Effect.forEach([1, 2, 3], read)

@@ -7,7 +7,7 @@ import { Cluster, Command } from "ioredis"
 import { recorder } from "../support/recorder.ts"
 import * as TestClock from "../support/TestClock.ts"
 import { isInstalled } from "./programs.ts"
-import { call, freePort, masters, moveSlot, restart, type Server, start } from "./servers.ts"
+import { call, countKeys, freePort, keysOf, masters, moveSlot, restart, type Server, start } from "./servers.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
@@ -58,7 +58,7 @@ for (const [rights, user] of [
         )
         const found = yield* Effect.forEach(keys, (key) => db.get(key), { concurrency: "unbounded" })
         expect(found.flatMap(Option.toArray)).toEqual(keys.filter((key) => key !== "session 1"))
-        expect(yield* Effect.promise(() => client.dbsize())).toBe(299)
+        expect(yield* countKeys({ client })).toBe(299)
       })
     )
 
@@ -76,10 +76,7 @@ for (const [rights, user] of [
         expect(yield* db.get("price")).toEqual(Option.none())
         expect(yield* db.get("unchanged")).toEqual(Option.some("new"))
         // The others are removed even if nobody asks for them.
-        yield* Effect.repeat(
-          Effect.promise(() => again.client.dbsize()),
-          { until: (size) => size === 1 }
-        )
+        yield* Effect.repeat(countKeys(again), { until: (size) => size === 1 })
         yield* crash(again)
         expect(yield* db.get("price")).toEqual(Option.none())
         expect(yield* db.get("deleted")).toEqual(Option.none())
@@ -96,7 +93,7 @@ for (const [rights, user] of [
         const { client } = yield* crash(server)
         yield* db.get("connected")
         yield* Effect.provideService(GhostDB.awaitIdle, GhostDB, db)
-        expect(yield* Effect.promise(() => client.keys("*"))).toEqual(["not ours"])
+        expect(yield* keysOf({ client })).toEqual(["not ours"])
       })
     )
 
@@ -187,7 +184,7 @@ describe.skipIf(!isInstalled)("a Cluster", () => {
 
       const [db] = clients
       if (db === undefined) return
-      const slots = yield* Effect.promise(() => server.client.dbsize())
+      const slots = yield* countKeys(server)
       expect(slots).toBeGreaterThan(0)
       yield* save(server)
       yield* Effect.forEach(keys, (key) => db.put(`0 ${key}`, "new"), { concurrency: "unbounded" })

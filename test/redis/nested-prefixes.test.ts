@@ -7,7 +7,7 @@ import * as Redis from "effect-ghostdb/Redis"
 import { runHere } from "../cli/support.ts"
 import { until } from "../support/until.ts"
 import { isInstalled } from "./programs.ts"
-import { call, freePort, masters, start, urlOf } from "./servers.ts"
+import { call, countKeys, freePort, masters, start, urlOf } from "./servers.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
@@ -64,6 +64,16 @@ describe.skipIf(!isInstalled)("a flush", () => {
     })
   )
 
+  it.live("is ERR_FLUSH if the client's own entries lie under a nested prefix, which it leaves", () =>
+    Effect.gen(function* () {
+      const { options } = yield* single
+      yield* fill({ ...options, prefix: "ghostdb:staging:" })
+      const db = yield* Redis.make(options)
+      expect(yield* Effect.andThen(db.put("stage:1", 1), db.flush)).toBe("FLUSHED")
+      expect(yield* Effect.andThen(db.put("staging:1", 1), db.flush)).toBe("ERR_FLUSH")
+    })
+  )
+
   it.live("leaves a nested prefix whose marker was lost with a connection", () =>
     Effect.gen(function* () {
       const { options, server } = yield* single
@@ -86,7 +96,7 @@ describe.skipIf(!isInstalled)("a flush", () => {
       const visitor = yield* Redis.make({ ...options, prefix: "ghostdb:session:" })
       yield* Effect.all([visitor.get("1"), visitor.delete("2")])
       yield* flush(options)
-      expect(yield* call(server, "dbsize")).toBe(0)
+      expect(yield* countKeys(server)).toBe(0)
     })
   )
 

@@ -7,7 +7,18 @@ import * as Redis from "effect-ghostdb/Redis"
 import { recorder } from "../support/recorder.ts"
 import { poll } from "../support/until.ts"
 import { isInstalled } from "./programs.ts"
-import { folder, freePort, type Group, kill, listen, masters, replicaOf, type Server, start } from "./servers.ts"
+import {
+  countKeys,
+  folder,
+  freePort,
+  type Group,
+  kill,
+  listen,
+  masters,
+  replicaOf,
+  type Server,
+  start
+} from "./servers.ts"
 
 const single = Effect.map(Effect.flatMap(freePort, start), (server) => ({
   servers: [server],
@@ -194,7 +205,7 @@ describe.skipIf(!isInstalled)("a server that refuses for a moment", () => {
       const { message } = yield* Effect.flip(db.delete("s3cret"))
       expect(message).toContain("unknown command 'unlink'")
       expect(message).not.toContain("s3cret")
-      expect(yield* Effect.promise(() => client.dbsize())).toBe(0)
+      expect(yield* countKeys({ client })).toBe(0)
     })
   )
 })

@@ -13,7 +13,7 @@ import * as Tracers from "../support/Tracers.ts"
 import { inUtf16, pem } from "../support/tls.ts"
 import { poll } from "../support/until.ts"
 import { isInstalled } from "./programs.ts"
-import { folder, freePort, replicaOf, start } from "./servers.ts"
+import { folder, freePort, keysOf, replicaOf, start } from "./servers.ts"
 
 describe("the options", () => {
   const refusals: ReadonlyArray<readonly [name: string, options: Redis.RedisOptions, message: RegExp]> = [
@@ -177,7 +177,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       expect(yield* Effect.promise(() => client.get("a[b]*:k"))).toBe('{"price":1}')
       expect(yield* Effect.promise(() => client.ttl("a[b]*:k"))).toBeGreaterThan(30)
       expect(yield* db.flush).toBe("FLUSHED")
-      expect(yield* Effect.promise(() => client.keys("*"))).toEqual(["ab:other"])
+      expect(yield* keysOf({ client })).toEqual(["ab:other"])
     })
   )
 
@@ -335,7 +335,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       yield* Fiber.interrupt(writing)
       const { client } = yield* start(port)
       yield* Fiber.join(waiting)
-      expect(yield* Effect.promise(() => client.keys("*"))).toEqual([])
+      expect(yield* keysOf({ client })).toEqual([])
     })
   )
 

@@ -2,6 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { slotOf } from "../../src/redis/servers/ClusterRoute.ts"
+import { recorder } from "../support/recorder.ts"
 import { poll } from "../support/until.ts"
 import { isInstalled } from "./programs.ts"
 import { call, idOf, kill, masters, meet, type Server } from "./servers.ts"
@@ -14,7 +15,7 @@ const growing = Effect.gen(function* () {
   const { options, servers } = yield* masters([16_383, 16_383])
   const [source, target] = servers as [Server, Server]
   yield* meet(target, [source])
-  yield* call(source, "set", "ghostdb:price", 100)
+  yield* call(source, "mset", "ghostdb:price", 100, "{ghostdb:price}:here", 1)
   yield* call(target, "cluster", "SETSLOT", slot, "IMPORTING", yield* idOf(source))
   yield* call(source, "cluster", "SETSLOT", slot, "MIGRATING", yield* idOf(target))
   yield* call(source, "migrate", "127.0.0.1", target.port, "ghostdb:price", 0, 60_000)
@@ -51,14 +52,26 @@ describe.skipIf(!isInstalled)("while the first slot moves to a new shard", { con
     })
   )
 
-  it.live("a user without +cluster|nodes can flush the other shards", () =>
+  it.live("a user without +cluster|nodes empties the other shards, and is told why that is not all", () =>
     Effect.gen(function* () {
       const { options, source } = yield* growing
       yield* call(source, "set", "ghostdb:other", 1)
       yield* call(source, "acl", "SETUSER", "default", "-cluster|nodes")
-      const { db } = yield* processOf(options)
-      expect(yield* db.flush).toBe("FLUSHED")
-      expect(yield* db.get("other")).toEqual(Option.none())
+      const [{ db }, { layer, lines }] = [yield* processOf(options), recorder()]
+      expect([yield* Effect.provide(db.flush, layer), yield* db.get("other")]).toEqual(["ERR_FLUSH", Option.none()])
+      expect(lines).toMatchObject([{ text: expect.stringContaining("needs +cluster|nodes") }])
+    })
+  )
+
+  it.live("writes leave no key on both shards, which would stop the migration", () =>
+    Effect.gen(function* () {
+      const { options, source, target } = yield* growing
+      const { db } = yield* processOf({ ...options, prefix: "{ghostdb:price}:" })
+      yield* Effect.all([db.put("here", 2), db.put("there", 2), db.put("here", 3)])
+      const [here, there] = yield* Effect.forEach([source, target], ({ client }) =>
+        Effect.promise(() => client.keys("*"))
+      )
+      expect([here, there?.sort()]).toEqual([["{ghostdb:price}:here"], ["ghostdb:price", "{ghostdb:price}:there"]])
     })
   )
 })

@@ -8,6 +8,7 @@ import { join } from "node:path"
 import { Effect, type Scope } from "effect"
 import type { RedisOptions } from "effect-ghostdb/Redis"
 import { Redis } from "ioredis"
+import { holdsReceipts } from "../../src/redis/connection/ReceiptKeys.ts"
 import { freePort } from "../support/ports.ts"
 import { poll } from "../support/until.ts"
 import { cliProgram, serverProgram } from "./programs.ts"
@@ -88,6 +89,12 @@ const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, n
 /** Sends a command of the test's own. */
 export const call = ({ client }: Server, name: string, ...args: ReadonlyArray<string | number>) =>
   Effect.promise(() => client.call(name, ...args))
+
+/** The keys of a server, without those of the receipts that writes leave for a minute. */
+export const keysOf = ({ client }: Pick<Server, "client">) =>
+  Effect.promise(async () => (await client.keys("*")).filter((key) => !holdsReceipts(key)))
+
+export const countKeys = (server: Pick<Server, "client">) => Effect.map(keysOf(server), ({ length }) => length)
 
 /** Asks a server until its reply matches. */
 export const untilReply = (server: Server, [name, ...args]: readonly [string, ...Array<string>], expected: RegExp) =>

@@ -8,6 +8,8 @@ import { Command } from "ioredis"
 import * as TagVersions from "../../src/cache/tags/TagVersions.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import { backendOf } from "../../src/core/backend/Service.ts"
+import { stamped } from "../../src/redis/commands/Receipts.ts"
+import * as Scripts from "../../src/redis/connection/ClaimScripts.ts"
 import { listening } from "../support/listening.ts"
 import * as TestClock from "../support/TestClock.ts"
 import { ofTenant, passingOn } from "../support/wrappers.ts"
@@ -28,6 +30,11 @@ const keyOf = (tag: string) => `ghostdb:${ReservedKeys.tag(tag)}`
 
 type Words = ReadonlyArray<string>
 
+const putting = stamped(Scripts.put)
+
+/** The name of a command, or "put" for the script of a plain write. */
+const nameOf = ([name = "", script]: Words) => (script === putting.hash || script === putting.text ? "put" : name)
+
 /** A server that knows the script, and a client behind a proxy that lists the commands and may replace them. */
 const setUp = Effect.fnUntraced(function* (replace: (command: Words) => Words = (command) => command) {
   const server = yield* start(yield* freePort, "--user", "app", "on", "nopass", "~*", "+@all")
@@ -36,7 +43,7 @@ const setUp = Effect.fnUntraced(function* (replace: (command: Words) => Words = 
   const proxy = Net.createServer((near) => {
     const far = Net.connect(server.port, "127.0.0.1")
     const pass = (command: Words) => {
-      if (command.some((word) => word.startsWith("ghostdb:"))) names.push(command[0]!)
+      if (command.some((word) => word.startsWith("ghostdb:"))) names.push(nameOf(command))
       const [name = "", ...args] = replace(command)
       far.write(new Command(name, args).toWritable(far))
     }
@@ -62,8 +69,8 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
       const { commandsOf, db } = yield* setUp()
       const many = Array.from({ length: 1000 }, (_, i) => `tag ${i}`)
       expect(yield* commandsOf(expire(db, ["a", "b", "a"]))).toBe("evalsha evalsha")
-      expect(yield* commandsOf(expire(db, many))).toMatch(/^(mget )+(set ?){1000}$/)
-      expect(yield* commandsOf(expire(passingOn(db)))).toBe("mget set")
+      expect(yield* commandsOf(expire(db, many))).toMatch(/^(mget )+(put ?){1000}$/)
+      expect(yield* commandsOf(expire(passingOn(db)))).toBe("mget put")
     })
   )
 
@@ -88,7 +95,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
       for (const client of [db, passingOn(db)]) {
         yield* Effect.all([call(server, "del", keyOf("a")), call(server, name, keyOf("a"), ...args)])
         const before = Date.now()
-        expect(yield* commandsOf(expire(client))).toBe(client === db ? "evalsha" : "mget set")
+        expect(yield* commandsOf(expire(client))).toBe(client === db ? "evalsha" : "mget put")
         expect(yield* version).toEqual({ at: now + ahead, id: expect.stringMatching(/^\w{16}$/), until: now + life })
         const passed = life + minute - Number(yield* call(server, "pttl", keyOf("a")))
         expect(passed).toBeGreaterThanOrEqual(0)
@@ -119,24 +126,26 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
       const { commandsOf, db } = yield* setUp((command) =>
         command[0] === "evalsha" && command[3] === keyOf("a") ? ["unknown"] : command
       )
-      expect(yield* commandsOf(inOrder(db))).toBe("evalsha evalsha evalsha mget set set set")
+      expect(yield* commandsOf(inOrder(db))).toBe("evalsha evalsha evalsha mget put put put")
     })
   )
 
   it.effect.each([
-    ["a user without scripts", ["acl", "setuser", "app"], "-evalsha", "+evalsha", "mget set"],
-    ["a full server", ["config", "set", "maxmemory"], "1", "0", "mget set evalsha"]
-  ] as const)("works for %s, and tries the script again after a pause", ([, [name, ...args], bad, good, plain]) =>
-    Effect.gen(function* () {
-      const { commandsOf, db, server, version } = yield* setUp()
-      yield* Effect.all([read(db, 1), call(server, name, ...args, bad)])
-      const old = yield* version
-      expect(yield* commandsOf(expire(db))).toContain(`evalsha ${plain}`)
-      expect(yield* version).toEqual({ at: now, id: expect.not.stringContaining(old.id), until: old.until })
-      expect(yield* commandsOf(expire(db))).toBe(plain)
-      yield* Effect.all([call(server, name, ...args, good), TestClock.adjust("30 seconds")])
-      expect([yield* read(db, 2), yield* commandsOf(expire(db))]).toEqual([2, "evalsha"])
-    })
+    ["a user without scripts", ["acl", "setuser", "app"], "-@scripting", "+@scripting", "mget put set", "mget set"],
+    ["a full server", ["config", "set", "maxmemory"], "1", "0", "mget put evalsha", "mget put evalsha"]
+  ] as const)(
+    "works for %s, and tries the script again after a pause",
+    ([, [name, ...args], bad, good, first, plain]) =>
+      Effect.gen(function* () {
+        const { commandsOf, db, server, version } = yield* setUp()
+        yield* Effect.all([read(db, 1), call(server, name, ...args, bad)])
+        const old = yield* version
+        expect(yield* commandsOf(expire(db))).toContain(`evalsha ${first}`)
+        expect(yield* version).toEqual({ at: now, id: expect.not.stringContaining(old.id), until: old.until })
+        expect(yield* commandsOf(expire(db))).toBe(plain)
+        yield* Effect.all([call(server, name, ...args, good), TestClock.adjust("30 seconds")])
+        expect([yield* read(db, 2), yield* commandsOf(expire(db))]).toEqual([2, "evalsha"])
+      })
   )
 
   it.live.each(["kept", "lost"])("is repaired after a restart only if it is lost: %s", (fate) =>

@@ -7,7 +7,7 @@ import * as Clocks from "../support/Clocks.ts"
 import { listening } from "../support/listening.ts"
 import { recorder } from "../support/recorder.ts"
 import { poll } from "../support/until.ts"
-import { call, type Server } from "./servers.ts"
+import { call, countKeys, type Server } from "./servers.ts"
 
 /** With these, a command that waits for its timeout fails the test. */
 export const patient = { attemptTimeout: "1 hour", deadline: "1 day" } as const
@@ -108,7 +108,7 @@ export const cutReplicas = (master: Server) =>
   )
 
 /** Waits until a server has so many keys. */
-export const hasKeys = (server: Server, count: number) => poll(call(server, "dbsize"), (size) => size === count)
+export const hasKeys = (server: Server, count: number) => poll(countKeys(server), (size) => size === count)
 
 /** Gives a user another password, and ends its connections, as clouds do when a token is no longer valid. */
 export const changePassword = ({ client }: Server, user: string, password: string) =>

@@ -5,7 +5,7 @@ import { Effect, Layer, type Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { type CacheNode, Client, type GhostDBService, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { freePort, start } from "../redis/servers.ts"
+import { freePort, keysOf, start } from "../redis/servers.ts"
 import { inProcess } from "../support/clusters.ts"
 import { host } from "../support/host.ts"
 import type { Kind } from "./kinds.ts"
@@ -76,7 +76,7 @@ export const redis: Effect.Effect<Place, never, Scope.Scope> = Effect.gen(functi
     join: Redis.make({ url: `redis://127.0.0.1:${port}`, ...limits }),
     write: ({ isClaim, key, value }) =>
       Effect.promise<unknown>(() => (isClaim ? client.rpush(key, value) : client.set(key, value))),
-    entries: Effect.promise(async () => Promise.all((await client.keys("*")).sort().map(entryOf)))
+    entries: Effect.flatMap(keysOf({ client }), (keys) => Effect.promise(() => Promise.all(keys.sort().map(entryOf))))
   }
 })
 

@@ -150,6 +150,8 @@ export const make = Effect.fnUntraced(function* (
           }
           case "NewTerm":
             return newTerm(node, redirect) ? Effect.ignore(returns.run(redirect.owner, deadline)) : Effect.void
+          case "Late":
+            return Effect.void
           case "HasHints": {
             const { owner } = redirect
             // The redirected command does not depend on that owner, so the deadline `-Infinity` starts the delivery of

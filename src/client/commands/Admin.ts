@@ -3,7 +3,9 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type { Admin } from "../../core/backend/Backend.ts"
+import { StampedWrite } from "../../core/backend/Stamps.ts"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
+import type { FlushResult } from "../../core/model/GhostDBService.ts"
 import type { Metrics } from "../../core/model/Metrics.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import * as ClusterState from "../cluster/ClusterState.ts"
@@ -11,15 +13,16 @@ import * as Routing from "../cluster/Routing.ts"
 import { entriesOf } from "../protocol/Protocol.ts"
 import { type Environment, handshake, noMoreServers, now, type ToRequest } from "./Command.ts"
 import { runOn, runUnkeyed } from "./Execute.ts"
+import { StampedRequest } from "./Stamped.ts"
 
 /**
  * Runs a command on all live nodes at once. Returns their answers in the order of the nodes file. With `wantsLeader`,
- * the leader answers once for all raft members.
+ * the leader answers once for all raft members. `requestTo` gets the node, or undefined for the leader.
  */
 const broadcast = <A>(
   env: Environment,
   operation: Telemetry.Operation,
-  toRequest: ToRequest<A>,
+  requestTo: (node: string | undefined) => ToRequest<A>,
   wantsLeader: boolean
 ) => {
   const recorder = Telemetry.recorder(operation, env.registry)
@@ -28,13 +31,13 @@ const broadcast = <A>(
     const startedAt = now(env)
     const deadline = startedAt + env.settings.deadline
     const onLeader = yield* Effect.cached(
-      runUnkeyed(env, { recorder, toRequest, startedAt, deadline, route: Routing.routeToLeader })
+      runUnkeyed(env, { recorder, toRequest: requestTo(undefined), startedAt, deadline, route: Routing.routeToLeader })
     )
     const runOnNode = (node: string) =>
       Effect.flatMap(wantsLeader ? Effect.option(handshake(env, node, deadline)) : Effect.succeedNone, (protocol) =>
         Option.exists(protocol, ({ dialect }) => dialect === "raft")
           ? onLeader
-          : runOn(env, recorder, node, toRequest, wantsLeader, startedAt)
+          : runOn(env, recorder, node, requestTo(node), wantsLeader, startedAt)
       )
     let nodes = yield* live
     if (nodes.length === 0) nodes = yield* Effect.andThen(env.cluster.probeDead(deadline), live)
@@ -63,28 +66,41 @@ const metrics = <Row>(
   operation: "getSnitchMetrics" | "getWatchdogMetrics",
   toRequest: ToRequest<ReadonlyArray<Row>>
 ): Effect.Effect<Metrics<Row>, NoMoreServers> =>
-  Effect.map(broadcast(env, operation, toRequest, false), ({ answered }) => ({ metrics: answered }))
+  Effect.map(
+    broadcast(env, operation, () => toRequest, false),
+    ({ answered }) => ({ metrics: answered })
+  )
 
 /**
- * Whether a flush has missed a node whose keys do not fail over under the `failover` setting. Other clients may still
- * reach that node, and read its entries until a handoff tells it of the flush. Raft members do not count, since they
- * get the flush from their leader.
+ * Whether a flush has missed a node. That node drops its entries once a handoff tells it of the flush, but until then
+ * others may read them, and GhostDB's own servers have no handoff. Raft members get the flush from their leader.
  */
-const hasMissedOwner = ({ cluster, settings }: Environment, answered: ReadonlyArray<{ readonly node: string }>) => {
+const hasMissedNode = ({ cluster }: Environment, answered: ReadonlyArray<{ readonly node: string }>) => {
   const { counts, nodes } = cluster.state.current
-  if (settings.failover === "standIn" || ClusterState.placement(counts) === "replicated") return false
+  if (ClusterState.placement(counts) === "replicated") return false
   const flushed = new Set(answered.map(({ node }) => node))
-  const missed = nodes.states.filter(({ dialect, node }) => dialect !== "raft" && !flushed.has(node))
-  return missed.some((state) => settings.failover === "none" || !ClusterState.isDown(state))
+  return nodes.states.some(({ dialect, node }) => dialect !== "raft" && !flushed.has(node))
 }
+
+const flush = (env: Environment): Admin["flush"] =>
+  Effect.suspend(() => {
+    const writes: Array<StampedWrite> = []
+    const requestTo = (node: string | undefined): ToRequest<FlushResult> => {
+      const write = new StampedWrite(env.stamps, undefined)
+      writes.push(write)
+      const nodeOf = () => env.cluster.state.current.nodes.get(node ?? "")
+      return (protocol) => new StampedRequest(env, write, nodeOf, protocol.flush)
+    }
+    return broadcast(env, "flush", requestTo, true).pipe(
+      Effect.map(({ answered, complete }) => (complete && !hasMissedNode(env, answered) ? "FLUSHED" : "ERR_FLUSH")),
+      Effect.ensuring(Effect.sync(() => writes.forEach((write) => void write.end())))
+    )
+  })
 
 export const admin = (env: Environment): Admin => {
   const size = Telemetry.recorder("nodeSize", env.registry)
   return {
-    flush: Effect.map(
-      broadcast(env, "flush", (protocol) => protocol.flush, true),
-      ({ answered, complete }) => (complete && !hasMissedOwner(env, answered) ? "FLUSHED" : "ERR_FLUSH")
-    ),
+    flush: flush(env),
     ping: Effect.flatMap(env.cluster.state.get, ({ nodes }) => {
       const deadline = now(env) + env.settings.deadline
       return Effect.filter([...nodes.keys()], (node) => Effect.isSuccess(env.cluster.ping(node, deadline)), {

@@ -20,6 +20,7 @@ import { type OwnRequest, send, takeFences } from "../protocol/HandoffRequests.t
 import { type ManyCommand, runMany } from "./Batches.ts"
 import { type Environment, now } from "./Command.ts"
 import { routeKey, runKeyed } from "./Execute.ts"
+import { stamping } from "./Stamped.ts"
 import { leavingHints } from "./UnreachableOwners.ts"
 
 /** Makes the function that gives an entry's value each time that its request is written. */
@@ -66,8 +67,15 @@ export const commands = (
     return Batch.ofOne(runKeyed(env, recorders[operation], key, access, (protocol) => toRequest(protocol, 0)))
   }
 
-  const replace = <A>(env: Environment, command: ManyCommand<A>): Results<A> =>
-    leavingHints(env, command.keys, (env) => run(env, command))
+  const write = <A>(env: Environment, command: ManyCommand<A>, options: WriteOptions | undefined): Results<A> => {
+    const isLoaded = command.operation === "put" && options?.fill === "load"
+    // The repeat of a loaded value changes nothing that its fence does not refuse.
+    if (isLoaded && options.stamp === undefined) return run(env, command)
+    const send = (env: Environment) => stamping(env, command, options?.stamp, (stamped) => run(env, stamped))
+    // Only a write that replaces a value must leave a hint for an unreachable owner. An `add`, or the storing of a
+    // loaded value, does not make the owner's entry outdated.
+    return isLoaded || command.operation === "add" ? send(env) : leavingHints(env, command.keys, send)
+  }
 
   const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
     Effect.suspend(() => {
@@ -75,10 +83,7 @@ export const commands = (
       const valueToSend = valuesOfAttempts(options)
       // Another caller may write the request, but a user's `toJSON` has to run in the context of this call.
       const text = AsyncContext.bind((entry: Entry) => stringify(entry.key, valueToSend(entry)))
-      // Only a write that replaces a value must leave a hint for an unreachable owner (see `leavingHints`). An `add`,
-      // or the storing of a loaded value, does not make the owner's entry outdated.
-      const replaces = operation === "put" && options?.fill !== "load"
-      return (replaces ? replace : run)<Written>(envOf(options), {
+      const command: ManyCommand<Written> = {
         operation,
         access: "write",
         keys: entries.map(({ key }) => key),
@@ -88,7 +93,8 @@ export const commands = (
           const fence = options?.fill === "replace" ? entry.fence && Fence.forWrite(entry.fence) : entry.fence
           return protocol[operation](entry.key, () => text(entry), lifetimes[index] ?? Ttl.forever, fence)
         }
-      })
+      }
+      return write(envOf(options), command, options)
     })
 
   return {
@@ -106,12 +112,16 @@ export const commands = (
     put: (entries, options) => store("put", entries, options),
     add: (entries, options) => store("add", entries, options),
     delete: (keys, options) =>
-      replace(envOf(options), {
-        operation: "delete",
-        access: "write",
-        keys,
-        toRequest: (protocol, index) => protocol.delete(keys[index] ?? "")
-      }),
+      write(
+        envOf(options),
+        {
+          operation: "delete",
+          access: "write",
+          keys,
+          toRequest: (protocol, index) => protocol.delete(keys[index] ?? "")
+        },
+        options
+      ),
     fences: (keys, isExact, options) => fences(envOf(options), forkWrite)(keys, isExact),
     release: release(env, forkWrite),
     holds: (fenced, options) =>

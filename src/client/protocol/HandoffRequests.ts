@@ -1,15 +1,8 @@
 /** The requests of the hinted handoff, and what it adds to commands on keys. `server/handoff/README.md` explains it. */
 
 import * as HandoffMessages from "../../core/model/HandoffMessages.ts"
-import { wrapped } from "../../core/model/JsonCodec.ts"
-import type { JsonText } from "../../core/model/Wire.ts"
 import { bad, fromJson, ok } from "./Decode.ts"
-import type { Protocol, Request } from "./Protocol.ts"
-
-const withAbsent = (json: JsonText, absent: string, seen: string): JsonText => {
-  const member = `${json.length > 2 ? "," : ""}"Absent":${JSON.stringify(absent)},"Seen":"${seen}"}`
-  return typeof json === "string" ? json.slice(0, -1) + member : wrapped("", json.subarray(0, -1), member)
-}
+import { type Protocol, type Request, withMembers } from "./Protocol.ts"
 
 /**
  * Adds the members `Absent` and `Seen` to a request, which tell a fallback node which owners the client cannot reach.
@@ -17,7 +10,7 @@ const withAbsent = (json: JsonText, absent: string, seen: string): JsonText => {
 const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): Request<A> => ({
   command: request.command,
   earlier: request.earlier,
-  encode: () => withAbsent(request.encode(), absent, seen()),
+  encode: () => withMembers(request.encode(), `"Absent":${JSON.stringify(absent)},"Seen":"${seen()}"`),
   whenTooLarge: request.whenTooLarge,
   decode: request.decode
 })

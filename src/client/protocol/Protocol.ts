@@ -10,6 +10,7 @@ import { Hit, miss, type Read, type Written } from "../../core/model/Answer.ts"
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { type Fence, isBroken } from "../../core/model/Fence.ts"
 import type { DeleteResult, FlushResult, StoreResult } from "../../core/model/GhostDBService.ts"
+import { wrapped } from "../../core/model/JsonCodec.ts"
 import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
 import type { JsonText } from "../../core/model/Wire.ts"
 import { type DocumentReader, fromJson, ok, type ReplyReader } from "./Decode.ts"
@@ -126,6 +127,12 @@ export const memberOf = (fence?: Fence): string =>
 /** The JSON members `Fence` and, if the time left is wanted, `Left`, for a request that names only a key. */
 export const membersOf = (question?: Question): string =>
   question?.withTimeLeft === true ? `${memberOf(question.fence)},"Left":""` : memberOf(question?.fence)
+
+/** Adds JSON members, without braces, to the body of a request. */
+export const withMembers = (json: JsonText, members: string): JsonText => {
+  const end = `${json.length > 2 ? "," : ""}${members}}`
+  return typeof json === "string" ? json.slice(0, -1) + end : wrapped("", json.subarray(0, -1), end)
+}
 
 /** Reads the reply to a `get` that has asked how long the entry has left. */
 const timed =

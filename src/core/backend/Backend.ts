@@ -12,6 +12,7 @@ import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.ts"
 import type { DataCommands, DeleteResult, GhostDBService } from "../model/GhostDBService.ts"
 import type { Json } from "../model/Json.ts"
 import type { Counter } from "../model/RateLimitProtocol.ts"
+import type { Stamp } from "../model/Stamp.ts"
 import type { Ttl } from "../model/Ttl.ts"
 import type { Reply } from "../model/Wire.ts"
 import type { ClientContext } from "./ClientContext.ts"
@@ -220,7 +221,13 @@ export interface WriteOptions extends Options {
   readonly onDropped?: (() => void) | undefined
   /** Called if a back end that `keepsOrder` may have stored an entry of a `put` after a later one, as with a retry. */
   readonly onReordered?: (() => void) | undefined
-  /** Gives the value to send in the place of an entry's own, once an earlier attempt may have stored that. */
+  /**
+   * The stamp with which a gateway has got the write of one key, so that the server recognizes the repeats of that
+   * gateway's client. Its time is that of this process.
+   */
+  readonly stamp?: Stamp | undefined
+  /** Gives the value to send in the place of an entry's own, once an earlier attempt may have stored that.
+   * A server that recognizes the repeat keeps the earlier value. */
   readonly valueForRetry?: ((value: unknown) => unknown) | undefined
   /**
    * Tells a back end that `derivesVersions` that the values of a `put` are the tag versions of an expiry. The server

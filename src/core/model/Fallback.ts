@@ -70,6 +70,8 @@ export type Redirect =
   | { readonly _tag: "HasHints"; readonly owner: string }
   /** The request refers to an absence of `owner` that ended `age` milliseconds ago. `term` is the current number. */
   | { readonly _tag: "NewTerm"; readonly owner: string; readonly term: number; readonly age: number }
+  /** The node has refused a write for its stamp (`Stamp.ts`). `time` is that of the node's clock. */
+  | { readonly _tag: "Late"; readonly time: number }
 
 /** Encodes a redirect as the member `Returned`, which is the only member of such a reply. */
 export const encodeRedirect = (redirect: Redirect): string => {
@@ -82,6 +84,8 @@ export const encodeRedirect = (redirect: Redirect): string => {
       return redirect.owner
     case "NewTerm":
       return `${redirect.owner} ${redirect.term} ${redirect.age}`
+    case "Late":
+      return `@ ${Math.floor(redirect.time)}`
   }
 }
 
@@ -90,6 +94,7 @@ export const decodeRedirect = (text: string): Redirect | undefined => {
   const [owner = "", term, age] = text.split(" ", 3)
   if (owner === "") return { _tag: "Returning" }
   if (owner === "?") return { _tag: "Quarantined" }
+  if (owner === "@") return Number.isFinite(Number(term)) ? { _tag: "Late", time: Number(term) } : undefined
   if (term === undefined) return { _tag: "HasHints", owner }
   return Number.isFinite(Number(term)) ? { _tag: "NewTerm", owner, term: Number(term), age: Number(age) } : undefined
 }

@@ -56,8 +56,8 @@ export interface DataCommands {
   /**
    * Stores a value if the key has none; `NOT_STORED` if it has.
    *
-   * Runs at least once: if the reply to an `add` that stored the value is lost, the retry answers `NOT_STORED` because
-   * of the caller's own value.
+   * If the reply is lost, the retry reports the first outcome. Only on GhostDB's Go servers can it answer `NOT_STORED`
+   * because of the caller's own value.
    *
    * @param ttl default -1: the entry never expires
    */
@@ -75,7 +75,7 @@ export interface DataCommands {
 export interface GhostDBService extends DataCommands {
   /**
    * Empties every live node, for all clients; a raft cluster through its leader. `ERR_FLUSH` if any node was not
-   * emptied.
+   * emptied, even one that is down.
    */
   readonly flush: Effect.Effect<FlushResult, NoMoreServers>
   /**

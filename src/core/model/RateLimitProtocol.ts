@@ -7,8 +7,8 @@
  * numbers there. So those clients go on from the server's count, their next change replaces that very entry, and the
  * odd number tells the server that it has to take their count over.
  *
- * A request that is sent again is not counted twice: the server repeats its first reply, which it has stored as the
- * sender's **receipt**. A few receipts lie in the count's entry. With more senders, each receipt has an entry of its
+ * Requests are numbered like writes (`Stamp.ts`), with the count's key as their lane, so none is counted twice. Their
+ * receipts move and are saved with the count: a few lie in its entry. With more senders, each has an entry of its
  * own, so that a call does not read and write the receipts of all other senders. A receipt under the sender name
  * {@link elsewhere} then says until when there may be such entries.
  */
@@ -16,12 +16,10 @@ import type * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "./GhostDBError.ts"
 import { isRecord } from "./JsonCodec.ts"
 import { type Found, isTake, isVersion, type Take, type Version } from "./RateCount.ts"
+import { isSender, type Numbered } from "./Stamp.ts"
 
-/** Calls on one key, which the server counts in their order. */
-export interface CountRequest {
-  /** A random name of the limiter. It sends one request at a time for a key, each with a higher `serial`. */
-  readonly sender: string
-  readonly serial: number
+/** Calls on one key, which the server counts in their order. A limiter has one request at a time for a key. */
+export interface CountRequest extends Numbered {
   /** For how many milliseconds the request may be sent again. Until then, the server repeats its first reply. */
   readonly retriedFor: number
   readonly takes: ReadonlyArray<Take>
@@ -78,7 +76,7 @@ export const maxLead = 1000
 export const isCountRequest = (u: unknown): u is CountRequest =>
   isRecord(u) &&
   typeof u.sender === "string" &&
-  /^[\w-]{1,40}$/.test(u.sender) &&
+  isSender(u.sender) &&
   Number.isSafeInteger(u.serial) &&
   Number.isSafeInteger(u.retriedFor) &&
   Array.isArray(u.takes) &&

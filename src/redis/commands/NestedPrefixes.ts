@@ -18,6 +18,8 @@ export const markerValue = "in use"
 /** Markers never expire, but they can be evicted. So they are written again after this many milliseconds. */
 const renewalInterval = 10_000
 
+const maxSamples = 1000
+
 /** The prefix that a key marks if it has {@link markerValue}; undefined if it does not look like a marker. */
 export const prefixMarkedBy = (key: string): string | undefined => {
   const at = key.lastIndexOf(markerInfix)
@@ -35,6 +37,8 @@ export class Markers {
   readonly #isNested: boolean
   /** When the markers were last written; undefined until the client's first write. */
   #writtenAt: number | undefined
+  /** The last key that was written for each first word of keys, which is usually the name of a store. */
+  readonly #samples = new Map<string, string>()
 
   constructor(prefix: string, servers: Servers, now: () => number) {
     this.#prefix = prefix
@@ -43,8 +47,15 @@ export class Markers {
     this.#isNested = separator.test(prefix.slice(0, -1))
   }
 
-  /** Sends the markers ahead of a write, if they are due. */
-  beforeWrite(): void {
+  /** Whether the client has stored an entry under a longer prefix, as far as its samples tell. */
+  hasWrittenUnder(prefix: string): boolean {
+    return this.#samples.values().some((key) => key.startsWith(prefix))
+  }
+
+  /** Sends the markers ahead of the write of a key, if they are due. */
+  beforeWrite(key: string): void {
+    const own = key.slice(this.#prefix.length)
+    if (this.#samples.size < maxSamples) this.#samples.set(own.slice(0, own.search(separator) + 1), key)
     if (this.#isNested && this.#now() >= (this.#writtenAt ?? -Infinity) + renewalInterval) this.#write()
   }
 

@@ -11,9 +11,10 @@ import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { markerFor } from "../consistency/LocalMarker.ts"
 import { maxAttempts, type Warn } from "../consistency/Repairs.ts"
 import type { Server } from "../servers/Server.ts"
-import { type CallEnvironment, now } from "./Call.ts"
-import { entryScans } from "./Flush.ts"
-import { ask } from "./ServerCall.ts"
+import type { CallEnvironment } from "./Call.ts"
+import { removeEntriesOn } from "./Flush.ts"
+import type { Scanned } from "./Scans.ts"
+import { askInTime } from "./ServerCall.ts"
 
 /**
  * How often a flush is repeated at most. A server may lose the repetition too. But a server that restarts again and
@@ -42,19 +43,14 @@ export const make = Effect.fnUntraced(function* (
   const running = new Map<Server, number>()
   const repetitionsOn = (server: Server) => server.writes.flush?.repetitions ?? running.get(server)
 
-  /**
-   * Scans a server and removes its entries. Each step has its own deadline, so the scan ends however large the database
-   * is. After a restart of the server, the scan starts over.
-   */
+  /** Scans a server and removes its entries. */
   const repeat = Effect.fnUntraced(function* (server: Server) {
-    const scans = entryScans(env)
-    const deadline = () => now(env) + env.settings.deadline
-    const removeMarkers = (versions: ReadonlyArray<string>) => {
-      const markers = versions.filter((key) => key === markerFor(key, env.servers))
-      return markers.length === 0 ? Effect.void : ask(env, server, deadline(), [["unlink", ...markers]])
+    const removeMarkers = ({ keys }: Scanned) => {
+      const markers = [...keys].filter((key) => key === markerFor(key, env.servers))
+      return markers.length === 0 ? Effect.void : askInTime(env, server, [["unlink", ...markers]])
     }
     for (let attempts = 1; env.servers.masters.includes(server); attempts++) {
-      const result = yield* Effect.result(Effect.tap(scans.run(server, deadline), removeMarkers))
+      const result = yield* Effect.result(Effect.tap(removeEntriesOn(env, server), removeMarkers))
       // The flush is recorded again at its end, since the server may lose the last removals, however long ago the scan
       // began.
       if (Result.isSuccess(result)) return server.flushed(repetitionsOn(server) ?? 0)

@@ -74,6 +74,14 @@ export const ask = (
     })
   )
 
+/** {@link ask}, with a deadline of its own. */
+export const askInTime = (
+  env: CallEnvironment,
+  server: Server | undefined,
+  commands: ReadonlyArray<RawCommand>
+): Effect.Effect<ReadonlyArray<unknown>, NoMoreServers> =>
+  Effect.suspend(() => ask(env, server, now(env) + env.settings.deadline, commands))
+
 /** Waits until a master has a connection, as commands on keys do, and gives all masters. */
 export const mastersOf = (env: CallEnvironment): Effect.Effect<ReadonlyArray<Server>, NoMoreServers> =>
   Fibers.withCaller((_, caller) =>
@@ -112,7 +120,7 @@ export const onAll = Effect.fnUntraced(function* <A>(
  * the TTL.
  */
 export const locate = (env: CallEnvironment, key: string) =>
-  Effect.suspend(() => ask(env, undefined, now(env) + env.settings.deadline, [["pttl", key]])).pipe(
+  askInTime(env, undefined, [["pttl", key]]).pipe(
     Effect.orElseSucceed(() => []),
     Effect.map(([reply]) => {
       const left = Number(reply)

@@ -11,9 +11,9 @@ import { withoutOwnReads } from "../connection/ClaimScripts.ts"
 import { isForbidden } from "../connection/Faults.ts"
 import type { Server } from "../servers/Server.ts"
 import { type CallEnvironment, now } from "./Call.ts"
-import * as Flush from "./Flush.ts"
+import { flush } from "./Flush.ts"
 import { spanAttributesOf } from "./Keys.ts"
-import { Scans } from "./Scans.ts"
+import { scan } from "./Scans.ts"
 import { ask, mastersOf, onAll } from "./ServerCall.ts"
 
 /** Runs a command until its deadline, with a span and metrics. */
@@ -34,26 +34,15 @@ const recorded = <A>(
   })
 
 /** Counts the keys under the prefix in a server. */
-const nodeSize = (env: CallEnvironment): GhostDBService["nodeSize"] => {
-  const counts = new Scans<Set<string>>(
-    env,
-    () => new Set(),
-    // A scan may list a key twice.
-    (found, keys) => Effect.sync(() => keys.forEach((key) => found.add(key))),
-    // Claims are lists, and do not count as entries.
-    ["TYPE", "string"]
-  )
-  return (node) =>
+const nodeSize =
+  (env: CallEnvironment): GhostDBService["nodeSize"] =>
+  (node) =>
     Effect.flatMap(mastersOf(env), (masters) => {
       const master = masters.find(({ name }) => name === node)
-      const deadline = now(env) + env.settings.deadline
       if (master === undefined) return Effect.succeedNone
-      return Effect.map(
-        counts.run(master, () => deadline),
-        ({ size }) => Option.some(size)
-      )
+      // Claims are lists, and do not count as entries.
+      return Effect.map(scan(env, master, Effect.succeed, ["TYPE", "string"]), ({ keys }) => Option.some(keys.size))
     })
-}
 
 /** One row of a server's own numbers, decoded from what `read` takes from its `INFO`. */
 const metrics = <Row, I>(
@@ -84,7 +73,7 @@ const metrics = <Row, I>(
 export const serverCommands = (
   env: CallEnvironment
 ): Pick<GhostDBService, "flush" | "ping" | "nodeSize" | "leader" | "getSnitchMetrics" | "getWatchdogMetrics"> => ({
-  flush: recorded(env, "flush", Flush.make(env)),
+  flush: recorded(env, "flush", () => flush(env)),
   ping: Effect.suspend(() => {
     const deadline = now(env) + env.settings.attemptTimeout
     const answers = (master: Server) =>
@@ -110,7 +99,8 @@ export const serverCommands = (
     return {
       TotalRequests: field("total_commands_processed"),
       GetRequests: gets,
-      PutRequests: field("cmdstat_set"),
+      // Each script that asks for the time also sets a key of its own, such as that of a receipt.
+      PutRequests: Math.max(calls("set") - calls("time"), 0),
       DeleteRequests: field("cmdstat_unlink"),
       CacheMiss: misses
     }

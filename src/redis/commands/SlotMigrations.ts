@@ -1,13 +1,28 @@
-/** Finds the nodes of a Cluster that slots are moving to. `CLUSTER SLOTS` omits a node that has no slot yet. */
+/**
+ * Asks the masters of a Cluster which slots they have, and where slots are moving. `CLUSTER SLOTS` omits a node that has
+ * no slot yet, and other nodes hear of a finished move only later.
+ */
 import * as Effect from "effect/Effect"
+import * as Num from "effect/Number"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import type { Server } from "../servers/Server.ts"
 import type { CallEnvironment } from "./Call.ts"
-import { ask } from "./ServerCall.ts"
+import { askInTime } from "./ServerCall.ts"
 
 /** Matches the start of a line of `CLUSTER NODES`. Only the line of the answering node lists moving slots. */
 const nodeLine = /^(?<id>\w+) (?<ip>\S*?):(?<port>\d+)@\d+(?:,(?<hostname>[^, ]*))?/gm
 const movingSlot = /\[\d+->-(\w+)\]/g
+
+/** What a master says of the slots. */
+export interface SlotView {
+  /** Its own slots, as a text to compare. */
+  readonly own: string
+  readonly ownCount: number
+  /** The number of slots that any node has. */
+  readonly totalCount: number
+  /** The servers that it is moving slots to. */
+  readonly targets: () => ReadonlyArray<Server>
+}
 
 const targetsIn = ({ servers }: CallEnvironment, source: Server, reply: string): ReadonlyArray<Server> => {
   const ids = new Set(Array.from(reply.matchAll(movingSlot), ([, id]) => id))
@@ -22,20 +37,36 @@ const targetsIn = ({ servers }: CallEnvironment, source: Server, reply: string):
     )
 }
 
-/** The servers that the masters are moving slots to. A master that refuses `CLUSTER NODES` adds no server. */
-export const targetsOf = (
-  env: CallEnvironment,
-  deadline: number
-): Effect.Effect<ReadonlyArray<Server>, NoMoreServers> =>
-  Effect.forEach(
-    env.servers.isCluster ? env.servers.masters : [],
-    (master) =>
-      ask(env, master, deadline, [["cluster", "NODES"]]).pipe(
-        Effect.map(([reply]) => targetsIn(env, master, String(reply))),
-        Effect.catchIf(
-          ({ failures }) => failures.every(({ reason }) => reason === "BadReply"),
-          () => Effect.succeed([])
-        )
-      ),
-    { concurrency: "unbounded" }
-  ).pipe(Effect.map((targets) => [...new Set(targets.flat())]))
+/** The slots and ranges of slots in lines of `CLUSTER NODES`, which follow eight other fields. */
+const rangesIn = (lines: ReadonlyArray<string>): ReadonlyArray<string> =>
+  lines.flatMap((line) => line.trim().split(" ").slice(8)).filter((field) => !field.startsWith("["))
+
+const countOf = (ranges: ReadonlyArray<string>): number =>
+  Num.sumAll(
+    ranges.map((range) => {
+      const [first = 0, last = first] = range.split("-").map(Number)
+      return last - first + 1
+    })
+  )
+
+/** Outside a Cluster, the view is empty. */
+export const viewOf = (env: CallEnvironment, master: Server): Effect.Effect<SlotView, NoMoreServers> =>
+  Effect.map(
+    env.servers.isCluster ? askInTime(env, master, [["cluster", "NODES"]]) : Effect.succeed([""]),
+    ([reply]) => {
+      const lines = String(reply).split("\n")
+      const own = rangesIn(lines.filter((line) => line.split(" ")[2]?.includes("myself")))
+      return {
+        own: own.join(),
+        ownCount: countOf(own),
+        totalCount: countOf(rangesIn(lines)),
+        targets: () => targetsIn(env, master, String(reply))
+      }
+    }
+  )
+
+/** Whether these masters have all slots between them, so that no slot has gone to a node that the client does not know. */
+export const haveAllSlots = (views: ReadonlyArray<SlotView>): boolean => {
+  const count = Num.sumAll(views.map(({ ownCount }) => ownCount))
+  return views.every(({ totalCount }) => totalCount <= count)
+}

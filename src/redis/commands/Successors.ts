@@ -29,7 +29,7 @@ local text = string.format('{"at":%.17g,"id":%s,"until":%.17g}', at, cjson.encod
 redis.call('SET', KEYS[1], text, 'EX', string.format('%d', ARGV[2] + math.ceil((ends - new['until']) / 1000)))
 return text`)
 
-/** The most versions of one write that go by script. For more, the scripts take longer than the trip that they save. */
+/** The most versions of one write that go by script. For more, parsing them takes longer than the trip that it saves. */
 const maxVersions = 32
 
 /** After a refusal, the script is not tried for this many milliseconds, since each refusal costs a round trip. */
@@ -63,8 +63,8 @@ export class Successors {
         return checksumOf(stored)
       },
       isConditional: true,
-      send: (route, key, onReply) =>
-        script.run(route, key, args, (fault, reply) => {
+      send: (_, __, onReply, call) =>
+        call.once(script, args, (fault, reply) => {
           if (typeof reply === "string") stored = reply
           if (fault?.reason !== "BadReply" || isTransient(fault)) return onReply(fault, reply)
           this.pausedUntil = this.now() + pause

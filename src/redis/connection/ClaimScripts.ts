@@ -24,7 +24,7 @@ const maxHolders = 256
 
 /** A Lua script on one key. It is sent by its hash, and in full only if the server does not know the hash. */
 export class Script {
-  private readonly text: string
+  readonly text: string
   readonly hash: string
 
   constructor(text: string) {
@@ -34,10 +34,13 @@ export class Script {
 
   run(connection: ServerConnection, key: string, args: ReadonlyArray<string | Buffer>, onReply: OnReply): void {
     connection.send("evalsha", [this.hash, "1", key, ...args], (fault, reply) => {
-      if (fault?.detail.startsWith("NOSCRIPT") === true) {
-        connection.send("eval", [this.text, "1", key, ...args], onReply)
-      } else onReply(fault, reply)
+      if (fault?.detail.startsWith("NOSCRIPT") === true) this.runInFull(connection, key, args, onReply)
+      else onReply(fault, reply)
     })
+  }
+
+  runInFull(connection: ServerConnection, key: string, args: ReadonlyArray<string | Buffer>, onReply: OnReply): void {
+    connection.send("eval", [this.text, "1", key, ...args], onReply)
   }
 }
 
@@ -63,13 +66,13 @@ end
  * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the claim scripts
  * make. `hits` and `misses` are the server's counts of all reads, and `calls` gives the number of calls of a command.
  * Each run of the Lua in `inspectKey` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow
- * it.
+ * it. Each script that calls `TIME` also reads one key, such as that of a receipt.
  */
 export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
   const [typeCalls, lindexCalls, pttlCalls] = [calls("type"), calls("lindex"), calls("pttl")]
   // Other programs may send `GET` too, and those are real reads.
-  const entries = Math.min(calls("get"), pttlCalls, typeCalls)
-  const gets = Math.max(hits + misses - typeCalls - lindexCalls - pttlCalls - entries, 0)
+  const entries = Math.min(Math.max(calls("get") - calls("time"), 0), pttlCalls, typeCalls)
+  const gets = Math.max(hits + misses - typeCalls - lindexCalls - pttlCalls - entries - calls("time"), 0)
   const otherMisses = misses - Math.max(typeCalls - lindexCalls - entries, 0)
   // The other calls of `PTTL` go with the gets of near caches, and are taken to miss as often as gets do.
   const share = gets === 0 ? 0 : gets / (gets + pttlCalls - entries)
@@ -139,6 +142,13 @@ return 1`
  */
 export const fill = new Script(`${inspectKey}
 if found ~= ARGV[1] then return 0 end${store}`)
+
+/** Takes the arguments of {@link fill}, and stores the text whatever the key holds. */
+export const put = new Script(`
+local key = KEYS[1]${store}`)
+
+/** Removes the key, and replies with 1 if there was one. */
+export const unlink = new Script("return redis.call('UNLINK', KEYS[1])")
 
 /** Takes the reply of `claim` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
 export const check = new Script(`${inspectKey}

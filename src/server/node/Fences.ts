@@ -4,8 +4,11 @@
  * that value may be outdated, and the fence is said to be broken.
  */
 import { KeyHash, utf8Of } from "./KeyHash.ts"
+import { Receipts } from "./Receipts.ts"
+import type { NodeReply } from "./ServerDialect.ts"
 import { TagLosses } from "./TagLosses.ts"
 import { WriteHistory } from "./WriteHistory.ts"
+import { WriteTimes } from "./WriteTimes.ts"
 
 const random = (): number => crypto.getRandomValues(new Int32Array(1))[0] ?? 0
 
@@ -30,7 +33,10 @@ export interface WriteLog {
 export class Fences {
   readonly log: (WriteLog | undefined) | undefined
   readonly tagLosses: TagLosses
+  /** The members of a raft cluster share their receipts, as they do their fences. */
+  readonly receipts = new Receipts<NodeReply>()
   readonly #history = new WriteHistory()
+  readonly #times: WriteTimes
   readonly #hash = new KeyHash(random(), random())
   /** Fences that were handed out before the write with this number are invalid for all keys. */
   #brokenAt = 0
@@ -42,6 +48,7 @@ export class Fences {
    */
   constructor(since: number, log?: WriteLog | undefined, epoch?: string | undefined) {
     this.log = log
+    this.#times = new WriteTimes(since)
     this.tagLosses = new TagLosses(this.#hash, { since, epoch }, () => log?.tagVersionChanged())
   }
 
@@ -51,6 +58,21 @@ export class Fences {
    */
   next(since?: number, place?: string): string {
     return `${this.tagLosses.since(since, place)}-${this.#run}-${this.#history.count}`
+  }
+
+  /** Tells the time before each request, for {@link at}. */
+  tick(now: number): void {
+    this.#times.tick(now, this.#history.count)
+  }
+
+  /** The fence that the node would have handed out at a past time, or a broken one if that is too long ago. */
+  at(time: number): string {
+    return `0-${this.#run}-${this.#times.countAt(time)}`
+  }
+
+  /** Whether any key has been written after a past time. */
+  hasWritesSince(time: number): boolean {
+    return this.#times.countAt(time) !== this.#history.count
   }
 
   /**

@@ -83,6 +83,8 @@ export interface NodeRequest {
   readonly seen?: string | undefined
   /** If this is present, the client asks for the entry's remaining lifetime. */
   readonly left?: string | undefined
+  /** The stamp of a write, as `model/Stamp.ts` writes it. */
+  readonly stamp?: string | undefined
 }
 
 const everywhere = ["get", "put", "add", "delete", "flush", "ping"] as const
@@ -162,7 +164,10 @@ export const document = new JsonDocument()
 
 /** The names of the members that requests have. */
 export const names: Readonly<
-  Record<"absent" | "fence" | "gobj" | "key" | "left" | "memory" | "replaces" | "seen" | "ttl" | "value", Uint8Array>
+  Record<
+    "absent" | "fence" | "gobj" | "key" | "left" | "memory" | "replaces" | "seen" | "stamp" | "ttl" | "value",
+    Uint8Array
+  >
 > = {
   absent: nameOf("Absent"),
   fence: nameOf("Fence"),
@@ -172,6 +177,7 @@ export const names: Readonly<
   memory: nameOf("Memory"),
   replaces: nameOf("Replaces"),
   seen: nameOf("Seen"),
+  stamp: nameOf("Stamp"),
   ttl: nameOf("TTL"),
   value: nameOf("Value")
 }
@@ -200,10 +206,10 @@ export const valueAt = (place: number, emulateQuirks: boolean): JsonText =>
 export const asStored = (json: string): JsonText => (document.read(json) === undefined ? document.json(0) : json)
 
 /** Reads from `document` the members of the current request that only this package's clients send. */
-export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "left" | "seen"> => {
+export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "left" | "seen" | "stamp"> => {
   const absent = textOf(0, names.absent)
   const seen = absent === undefined ? undefined : textOf(0, names.seen)
-  return { absent, fence: textOf(0, names.fence), left: textOf(0, names.left), seen }
+  return { absent, fence: textOf(0, names.fence), left: textOf(0, names.left), seen, stamp: textOf(0, names.stamp) }
 }
 
 /** A whole number as Go parses it. */

@@ -162,6 +162,49 @@ const outages = (seed: number, onRevival: ClientPlan["onRevival"]): Scenario => 
 /** The worlds. */
 export const scenarios: ReadonlyArray<Named> = [
   {
+    name: "replies are lost with their connections: an add of a free key that is answered says STORED",
+    scenario: (seed) =>
+      world({
+        seed,
+        dialect: "v2",
+        nodes: 1,
+        clients: [client("client")],
+        tasks: every(50, 100, 3000, (at) => ({
+          client: "client",
+          command: { _tag: "add", key: `key-${at}`, value: `value-${at}` }
+        })),
+        faults: [
+          { _tag: "lossy", at: 200, until: 3000, node: leader, client: "client", direction: "reply", probability: 0.1 }
+        ]
+      }),
+    broken: ({ entries, executions }) => [
+      ...(executions.filter(({ command }) => command === "add").length > entries.length ? [] : ["no add was repeated"]),
+      ...entries.filter(({ outcome }) => outcome?._tag === "ok" && outcome.answer !== "STORED").map(line)
+    ]
+  },
+  {
+    name: "a put and a delete are held up until their callers have left: they undo nothing that another client has done since",
+    scenario: (seed) =>
+      world({
+        seed,
+        dialect: "v2",
+        nodes: 1,
+        timeout: 100,
+        clients: [client("slow"), client("other")],
+        tasks: [
+          ...["slow", "other"].map((client) => ({ client, at: 100, command: get("key-1") })),
+          { client: "slow", at: 1100, command: put("key-1", 1100) },
+          { client: "slow", at: 1100, command: { _tag: "delete", key: "key-2" } },
+          { client: "other", at: 1400, command: { _tag: "delete", key: "key-1" } },
+          { client: "other", at: 1400, command: put("key-2", 1400) },
+          ...["key-1", "key-2"].map((key) => ({ client: "other", at: 2500, command: get(key) }))
+        ],
+        faults: [{ _tag: "cut", at: 1000, until: 1800, node: leader, client: "slow", directions: ["request"] }]
+      }),
+    broken: ({ executions }) =>
+      executions.some(({ command, time }) => command === "put" && time > 1800) ? [] : ["the put has not arrived late"]
+  },
+  {
     name: "a raft leader is killed and restarts at once, empty: a client that reads finds everything",
     scenario: (seed) =>
       world({

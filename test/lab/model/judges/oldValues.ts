@@ -79,6 +79,10 @@ const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
 /** R22: whether a change may spare a value that was put or added, because the removal that it repeats has come before. */
 export const maySpare = ({ isRepeat }: Change, { isWritten }: Value): boolean => isRepeat === true && isWritten === true
 
+/** R1: whether the write of a value has had its answer, after which no repeat of it can change anything. */
+const isAnsweredOnce = ({ history: { changes, program } }: Timeline, value: Value): boolean =>
+  !program.clients.some(({ isReleased }) => isReleased) && changes.some((own) => own.value === value && own.isConfirmed)
+
 /** Whether a change ends a value. */
 export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   if (change.value === value || maySpare(change, value)) return false
@@ -94,8 +98,10 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   }
   if (!names(change, value) && !endsOutside(time, change, value)) return false
 
-  // R1: it ends what was read from the source before it began. V2: a write that has timed out may come later.
-  const madeAt = value.read === undefined ? time.lastsUntil(by, value, value.askedAt, value.madeAt) : value.madeAt
+  // R1: it ends what was read from the source before it began. V2: a write that had no answer may come later, and so
+  // may the repeat of one that the previous release has sent.
+  const isOver = value.read !== undefined || isAnsweredOnce(time, value)
+  const madeAt = isOver ? value.madeAt : time.lastsUntil(by, value, value.askedAt, value.madeAt)
   if (Math.max(madeAt, value.declaredAt ?? 0) < change.began) return true
 
   // R4: it ends an outer value if the same tag, or an earlier call of the same fiber, has ended the inner one. V4: the

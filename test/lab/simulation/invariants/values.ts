@@ -33,11 +33,22 @@ const isWrite = ({ operation: { command } }: Entry): boolean => ["put", "add", "
 const isAcknowledged = ({ operation: { command }, outcome }: Entry): boolean =>
   outcome?._tag === "ok" && (command._tag !== "add" || outcome.answer === "STORED")
 
-/** The last time at which a write had an effect: when it ended, or later if a node executed one of its requests late. */
+/**
+ * The last time at which a write may have replaced another: when its call ended. Only if it had no answer may that be
+ * later (V2): by a tenth of `attemptTimeout`, or by any time if its client's clock was wrong or it was late before.
+ */
 const lastEffect = (history: History, entry: Entry): number => {
-  const value = JSON.stringify(valueOf(entry))
-  const late = history.executions.filter((execution) => execution.value === value && execution.key === keyOf(entry))
-  return Math.max(entry.ended ?? Number.POSITIVE_INFINITY, ...late.map(({ time }) => time))
+  const { client, command } = entry.operation
+  const ended = entry.ended ?? Number.POSITIVE_INFINITY
+  if (entry.outcome?._tag === "ok") return ended
+  const own = history.executions.filter(
+    (done) => done.process === client && done.command === command._tag && done.key === keyOf(entry)
+  )
+  const isLoose =
+    history.scenario.faults.some((fault) => fault._tag === "wall clock" && fault.client === client) ||
+    own.some(({ message, time }) => message?.startsWith("Returned @") && time >= entry.began && time <= ended)
+  const limit = isLoose ? Number.POSITIVE_INFINITY : ended + planOf(history, client).attemptTimeout / 10 + 2
+  return Math.max(ended, ...own.map(({ time }) => time).filter((time) => time <= limit))
 }
 
 /**
@@ -47,8 +58,7 @@ const lastEffect = (history: History, entry: Entry): number => {
 const isExplained = (history: History, writes: ReadonlyArray<Entry>, last: Entry, value: string | null): boolean => {
   const isDelete = last.operation.command._tag === "delete"
   if (value === null) {
-    const deletes = history.executions.filter(({ command, key }) => command === "delete" && key === keyOf(last))
-    return isDelete || deletes.some(({ time }) => time >= last.began)
+    return writes.some((write) => write.operation.command._tag === "delete" && lastEffect(history, write) >= last.began)
   }
   return writes.some(
     (write) => valueOf(write) === value && ((write === last && !isDelete) || lastEffect(history, write) >= last.began)
@@ -251,6 +261,20 @@ export const anAddThatAnswersStoredHasStored: Invariant = (history) =>
     .filter(({ operation, outcome }) => operation.command._tag === "add" && outcome?._tag === "ok")
     .filter(({ outcome }) => outcome?._tag === "ok" && outcome.answer === "STORED")
     .filter((entry) => !addsOf(history, entry).some(({ message }) => message === "STORED"))
+    .map(line)
+
+/** An add does not answer `NOT_STORED` because its node has the value of its own earlier attempt. */
+export const anAddDoesNotDenyItsOwnValue: Invariant = (history) =>
+  history.entries
+    .filter(({ outcome }) => outcome?._tag === "ok" && outcome.answer === "NOT_STORED")
+    .filter((entry) => {
+      const adds = addsOf(history, entry).filter(({ time }) => time <= (entry.ended ?? 0))
+      const last = adds.at(-1)
+      const lostAt = history.nodes.get(last?.node ?? "")?.lostMemoryAt ?? []
+      const isDenied = ({ message, node, time }: Execution) =>
+        message === "STORED" && node === last?.node && !lostAt.some((at) => at >= time && at <= last.time)
+      return last?.message === "NOT_STORED" && adds.some(isDenied)
+    })
     .map(line)
 
 /** A raft member's answers to a `delete` that it does not carry out: in the v1 dialect, or while it does not lead. */

@@ -1,0 +1,81 @@
+/** Puts stamps on the writes that go to nodes. `core/model/Stamp.ts` explains them. */
+import * as Effect from "effect/Effect"
+import { StampedWrite } from "../../core/backend/Stamps.ts"
+import * as Stamp from "../../core/model/Stamp.ts"
+import type { NodeState } from "../cluster/ClusterState.ts"
+import { type Decoded, type Request, withMembers } from "../protocol/Protocol.ts"
+import type { ManyCommand } from "./Batches.ts"
+import { type Environment, now } from "./Command.ts"
+import { routeKey } from "./Execute.ts"
+
+const tooLate: Decoded<never> = {
+  ok: false,
+  fault: { reason: "QueueTimeout", detail: "the write has come too late for its sender" }
+}
+
+/**
+ * A node refuses a late write only if its key was written meanwhile, so it can be strict. The server behind a gateway
+ * cannot tell, and would refuse too many.
+ */
+const withinOn = ({ settings: { attemptTimeout, deadline } }: Environment, to: NodeState | undefined): number =>
+  Math.min(attemptTimeout, deadline) / (to?.fencesByKey === true ? 1 : 10)
+
+/** The request of a write with its stamp. `nodeOf` gives the node that it goes to. */
+export class StampedRequest<A> implements Request<A> {
+  readonly command: string
+  readonly whenTooLarge: A
+  readonly encode: Request<A>["encode"]
+  readonly decode: Request<A>["decode"]
+  readonly #request: Request<A>
+
+  constructor(env: Environment, write: StampedWrite, nodeOf: () => NodeState | undefined, request: Request<A>) {
+    this.command = request.command
+    this.whenTooLarge = request.whenTooLarge
+    this.#request = request
+    this.encode = () => {
+      const [body, to] = [request.encode(), nodeOf()]
+      if (to?.fences === false) return body
+      return withMembers(body, `"Stamp":"${Stamp.encode(write.attempt(to?.node ?? "", withinOn(env, to)))}"`)
+    }
+    this.decode = (reply) => {
+      const decoded = request.decode(reply)
+      if (decoded.ok) write.end()
+      else if (decoded.fault.reason === "Redirected" && decoded.fault.redirect._tag === "Late") {
+        return write.refused(nodeOf()?.node ?? "", decoded.fault.redirect.time) ? decoded : tooLate
+      }
+      return decoded
+    }
+  }
+
+  /** A repeat of the `delete` before a `put` would remove the value, which the repeat of the `put` does not store. */
+  get earlier(): Request<A>["earlier"] {
+    return this.#request.earlier?.map(({ command, decode, encode }) => ({
+      command,
+      decode,
+      encode: this.command === "put" ? () => withMembers(encode(), `"Stamp":"${Stamp.beforePut}"`) : encode
+    }))
+  }
+}
+
+/** Runs a write of keys with a stamp for each. `relayed` is the stamp of a gateway's client, for a single key. */
+export const stamping = <A, B>(
+  env: Environment,
+  command: ManyCommand<A>,
+  relayed: Stamp.Stamp | undefined,
+  run: (command: ManyCommand<A>) => Effect.Effect<B>
+): Effect.Effect<B> =>
+  Effect.suspend(() => {
+    const writes: Array<StampedWrite> = []
+    const toRequest: ManyCommand<A>["toRequest"] = (protocol, index) => {
+      const nodeOf = () => {
+        const to = routeKey(env, env.cluster.state.current, command.keys[index] ?? "", "write", now(env))
+        return typeof to === "string" ? undefined : to
+      }
+      writes[index] ??= new StampedWrite(env.stamps, relayed)
+      return new StampedRequest(env, writes[index], nodeOf, command.toRequest(protocol, index))
+    }
+    return Effect.ensuring(
+      run({ ...command, toRequest }),
+      Effect.sync(() => writes.forEach((write) => void write.end()))
+    )
+  })

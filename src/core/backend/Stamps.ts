@@ -1,0 +1,92 @@
+/** Stamps the writes of one client. `core/model/Stamp.ts` explains the protocol. */
+import type * as Clock from "effect/Clock"
+import { keptFor, type Numbered, newSender, type Stamp } from "../model/Stamp.ts"
+
+/** The part of a stamp that all attempts of a write share. */
+type Identity = Numbered & Pick<Stamp, "lane">
+
+export class Stamps {
+  readonly clock: Clock.Clock
+  /** By how many milliseconds the clocks of servers are ahead of the client's, for those where that has shown. */
+  readonly leads = new Map<string, number>()
+  readonly #freeLanes: Array<number> = []
+  #lanes = 0
+  #serial = 0
+  #sender = ""
+  #usedAt = -Infinity
+
+  constructor(clock: Clock.Clock) {
+    this.clock = clock
+  }
+
+  /** The number of writes in flight. */
+  get open(): number {
+    return this.#lanes - this.#freeLanes.length
+  }
+
+  /** Numbers a write, which holds its lane until {@link free}. */
+  next(now: number): Identity {
+    // Processes that are restored from one image of memory would otherwise pass for each other's repeats.
+    if (now - this.#usedAt > keptFor) this.#sender = newSender()
+    this.#usedAt = now
+    return { sender: this.#sender, lane: this.#freeLanes.pop() ?? this.#lanes++, serial: ++this.#serial }
+  }
+
+  free(lane: number): void {
+    if (this.#freeLanes.push(lane) < this.#lanes) return
+    this.#freeLanes.length = 0
+    this.#lanes = 0
+  }
+}
+
+/** One write, from its first attempt until its call ends. It is numbered when it is first sent. */
+export class StampedWrite {
+  readonly #stamps: Stamps
+  /** The stamp of another client's write that a gateway passes on. Its time is that of this client's clock. */
+  readonly #relayed: Stamp | undefined
+  #identity: Identity | undefined
+  #attemptedAt = 0
+  /** The time that the latest attempt was given to arrive, in milliseconds. */
+  #within = 0
+  #wasRefused = false
+  #hasEnded = false
+
+  constructor(stamps: Stamps, relayed: Stamp | undefined) {
+    this.#stamps = stamps
+    this.#relayed = relayed
+  }
+
+  /** The stamp of an attempt that is sent now, and usually arrives `within` so many milliseconds. */
+  attempt(server: string, within: number): Stamp {
+    const now = this.#stamps.clock.currentTimeMillisUnsafe()
+    const lead = this.#stamps.leads.get(server) ?? 0
+    this.#attemptedAt = now
+    if (this.#relayed !== undefined) return { ...this.#relayed, sentAt: this.#relayed.sentAt + lead }
+    if (this.#identity === undefined) {
+      this.#identity = this.#stamps.next(now)
+      if (this.#hasEnded) this.#stamps.free(this.#identity.lane)
+    }
+    this.#within = Math.max(this.#within, within)
+    const { lane, sender, serial } = this.#identity
+    return { sender, lane, serial, sentAt: now + lead, within: this.#within }
+  }
+
+  /** Learns from a server that has refused the latest attempt at its own `time`. Returns whether to send another. */
+  refused(server: string, time: number): boolean {
+    const { clock, leads } = this.#stamps
+    const now = clock.currentTimeMillisUnsafe()
+    // The server has read its clock between the attempt and now, so a lead within these bounds may be right.
+    leads.set(server, Math.min(Math.max(leads.get(server) ?? 0, time - now), time - this.#attemptedAt))
+    // Behind a long queue, an equally strict attempt would be late again.
+    this.#within = 2 * Math.max(this.#within, now - this.#attemptedAt)
+    const isFirst = !this.#wasRefused
+    this.#wasRefused = true
+    return this.#relayed === undefined || (isFirst && now <= this.#relayed.sentAt + this.#relayed.within)
+  }
+
+  /** Frees the lane, once no attempt will follow. */
+  end(): void {
+    if (!this.#hasEnded && this.#identity !== undefined) this.#stamps.free(this.#identity.lane)
+    this.#hasEnded = true
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * A write carries a **stamp**, by which a server applies it once, and not after a later write of its key.
+ *
+ * A sender numbers its requests, and has one at a time in each **lane**, like a slot of an NFS session. For each lane,
+ * the server keeps a **receipt**: the number and the outcome of the last request. So its memory grows with the writes
+ * that are in flight at once, and not with their rate.
+ *
+ * | a request | the server |
+ * | - | - |
+ * | has its receipt's number | repeats the outcome |
+ * | has a lower number | refuses it, since its sender has gone on |
+ * | is late, and its key may have been written since it was sent | refuses it, since its caller may have left |
+ * | is any other | applies it, and keeps the receipt |
+ *
+ * A refusal has the server's time. If the caller still waits, the sender corrects its idea of that clock and sends the
+ * write again, so a wrong clock costs a round trip and no write. `core/backend/Stamps.ts` is the sender's side, and
+ * `server/node/Receipts.ts` and `redis/commands/Receipts.ts` are the two servers'.
+ */
+
+/** A request that a server can tell from its repeats: a write, or a count of a rate limit. */
+export interface Numbered {
+  /** A random name. */
+  readonly sender: string
+  /** It is higher for each new request, and the same for a repeat. */
+  readonly serial: number
+}
+
+export interface Stamp extends Numbered {
+  readonly lane: number
+  /** When the request was sent, in milliseconds since 1970 on the server's clock, as far as the sender knows that. */
+  readonly sentAt: number
+  /** The request is late if it takes more than this many milliseconds. */
+  readonly within: number
+}
+
+export const newSender = (): string => crypto.randomUUID().slice(-12)
+
+export const isSender = (text: string): boolean => /^[\w-]{1,40}$/.test(text)
+
+/** For how many milliseconds a server keeps the receipt of a write. */
+export const keptFor = 60_000
+
+/** Stands for the stamp in the `delete` that precedes a `put`. A node that takes stamps needs no such `delete`. */
+export const beforePut = "before put"
+
+export const encode = ({ lane, sender, sentAt, serial, within }: Stamp): string =>
+  `${sender} ${lane} ${serial} ${Math.floor(sentAt)} ${Math.ceil(within)}`
+
+/** Returns undefined if the text is no stamp. */
+export const decode = (text = ""): Stamp | undefined => {
+  const [sender = "", ...numbers] = text.split(" ", 5)
+  const [lane = -1, serial = -1, sentAt = Number.NaN, within = Number.NaN] = numbers.map(Number)
+  const isValid = isSender(sender) && isCount(lane) && isCount(serial) && Number.isFinite(sentAt + within)
+  return isValid ? { sender, lane, serial, sentAt, within } : undefined
+}
+
+const isCount = (number: number): boolean => Number.isSafeInteger(number) && number >= 0

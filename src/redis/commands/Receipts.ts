@@ -1,0 +1,146 @@
+/**
+ * Applies each write once, by a script around it. `core/model/Stamp.ts` explains the protocol.
+ *
+ * A sender's receipts are lines in a few keys on each master. A script may use such a key although it is not among its
+ * `KEYS`, and in a Cluster although it has another slot. Where a server refuses that, the write has no receipt. Redis
+ * does not know when a key was last written, so it refuses every write that is late.
+ */
+import type { StampedWrite, Stamps } from "../../core/backend/Stamps.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import * as Stamp from "../../core/model/Stamp.ts"
+import { Script } from "../connection/ClaimScripts.ts"
+import { type Connection, type OnReply, uploadTime } from "../connection/Connection.ts"
+import { isTransient, lacksCommand } from "../connection/Faults.ts"
+import { receiptsInfix } from "../connection/ReceiptKeys.ts"
+import type { Claims } from "../consistency/Claims.ts"
+import type { Route, Server } from "../servers/Server.ts"
+import type { Servers } from "../servers/Servers.ts"
+
+/**
+ * The script of a write, with two further arguments: the key of its receipt, and its stamp. It replies with the write's
+ * first outcome, or refuses it by a list that has the server's time.
+ *
+ * In a Cluster, a key of receipts is not created while its slot moves, since the same key on both servers would stop
+ * the migration. Only then does `MGET` fail for two missing keys.
+ */
+export const stamped = (write: Script): Script =>
+  new Script(`
+local lane, serial, sentAt, within = string.match(table.remove(ARGV), ' (%d+) (%d+) (%S+) (%S+)$')
+local receipts = table.remove(ARGV)
+local kept = redis.pcall('GET', receipts)
+if not kept then
+  local isMoving = string.find(receipts, '{', 1, true) and redis.pcall('MGET', receipts, receipts .. '+').err
+  kept = not isMoving and ''
+end
+local isKept = type(kept) == 'string'
+local from, to, last, outcome = string.find(isKept and kept or '', '\\n' .. lane .. ' (%d+) ([^\\n]*)')
+if last == serial then return tonumber(outcome) or outcome end
+local time = redis.pcall('TIME')
+local now = time.err and tonumber(sentAt) or time[1] * 1000 + math.floor(time[2] / 1000)
+if last and tonumber(last) > tonumber(serial) or math.abs(now - sentAt) > tonumber(within) then return { now } end
+outcome = (function() ${write.text}
+end)()
+if isKept then
+  local others = from and string.sub(kept, 1, from - 1) .. string.sub(kept, to + 1) or kept
+  redis.pcall('SET', receipts, others .. '\\n' .. lane .. ' ' .. serial .. ' ' .. outcome, 'PX', '${Stamp.keptFor}')
+end
+return outcome`)
+
+/** So many lanes share a key, which each of their writes reads and replaces. */
+const lanesPerKey = 16
+
+/** Each write in flight allows those behind it this many more milliseconds, since a large batch takes its time. */
+const timePerWrite = 0.1
+
+/** After a server has refused scripts, writes go without them for this many milliseconds. */
+const pause = 30_000
+
+/** The server has refused a write for its stamp, and the write is sent again at once. */
+export const arrivedLate: Fault = { reason: "AttemptTimeout", detail: "the write has arrived late" }
+
+const tooLate: Fault = { reason: "Deadline", detail: "the write has come too late for its sender" }
+
+export interface ReceiptsEnvironment {
+  readonly servers: Servers
+  readonly claims: Claims
+  readonly stamps: Stamps
+  readonly prefix: string
+  readonly attemptTimeout: number
+  readonly now: () => number
+}
+
+/** Runs a script on the key of a write, at most once for all its attempts. */
+export type Once = (
+  script: Script,
+  args: ReadonlyArray<string | Buffer>,
+  onReply: OnReply,
+  /** Sends the write by plain commands, to a server that runs no scripts. */
+  plainly?: (onReply: OnReply) => void
+) => void
+
+export class Receipts {
+  readonly #env: ReceiptsEnvironment
+  readonly #scripts = new Map<Script, { readonly once: Script; readonly sentOn: WeakSet<Connection> }>()
+  readonly #stems = new WeakMap<Server, { readonly layout: string; readonly stem: string }>()
+  #pausedUntil = -Infinity
+
+  constructor(env: ReceiptsEnvironment) {
+    this.#env = env
+  }
+
+  /** Sends one attempt of a write. */
+  once(write: StampedWrite, route: Route, key: string, ...[script, args, onReply, plainly]: Parameters<Once>): void {
+    const { claims, now } = this.#env
+    if (plainly !== undefined && (now() < this.#pausedUntil || claims.isPaused(now()))) {
+      plainly(onReply)
+      return
+    }
+    this.#run(write, route, key, script, args, (fault, reply) => {
+      if (plainly === undefined || fault === undefined || !mayRefuseScripts(fault)) return onReply(fault, reply)
+      plainly((fault, reply) => {
+        if (fault === undefined) this.#pausedUntil = now() + pause
+        onReply(fault, reply)
+      })
+    })
+  }
+
+  #run(
+    write: StampedWrite,
+    route: Route,
+    key: string,
+    script: Script,
+    args: ReadonlyArray<string | Buffer>,
+    onReply: OnReply
+  ): void {
+    const { attemptTimeout, stamps } = this.#env
+    const { connection, name } = route.server
+    const stamp = write.attempt(name, attemptTimeout + uploadTime(args) + stamps.open * timePerWrite)
+    const receipts = `${this.#stemOn(route.server)}${stamp.sender}:${Math.floor(stamp.lane / lanesPerKey)}`
+    const { once, sentOn } = this.#scripts.getOrInsertComputed(script, () => ({
+      once: stamped(script),
+      sentOn: new WeakSet()
+    }))
+    // A script that followed its `NOSCRIPT` could be overtaken by a later write, so each connection gets it in full.
+    const isNew = connection !== undefined && !sentOn.has(connection)
+    if (isNew) sentOn.add(connection)
+    once[isNew ? "runInFull" : "run"](route, key, [...args, receipts, Stamp.encode(stamp)], (fault, reply) => {
+      if (!Array.isArray(reply)) return onReply(fault, reply)
+      onReply(write.refused(route.server.name, Number(reply[0])) ? arrivedLate : tooLate, undefined)
+    })
+  }
+
+  /** What the keys of receipts begin with on a master. In a Cluster, that has a hash tag for one of its slots. */
+  #stemOn(master: Server): string {
+    const { prefix, servers } = this.#env
+    const known = this.#stems.get(master)
+    if (known?.layout === servers.layout) return known.stem
+    const plain = `${prefix}${receiptsInfix}`
+    const stem = servers.isCluster ? (servers.keyOn(master, `${plain}{`, "}") ?? `${plain}{0}`) : plain
+    this.#stems.set(master, { layout: servers.layout, stem })
+    return stem
+  }
+}
+
+/** Proxies refuse scripts in their own words. */
+const mayRefuseScripts = (fault: Fault): boolean =>
+  lacksCommand(fault) || (/^ERR\b/.test(fault.detail) && !isTransient(fault))
