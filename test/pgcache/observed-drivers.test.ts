@@ -44,8 +44,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           // PGlite's only connection could not confirm.
           if (name.includes("PGlite")) return
           const read = bare(() => find)()
-          const undone = db.untracked(Effect.flatMap(Effect.andThen(db.run("update users set name = 'Nobody'"), read), Effect.fail))
-          assert.deepStrictEqual([yield* Effect.flip(undone), yield* read], ["Nobody", "Ann"])
+          const written = Effect.andThen(db.run("savepoint a"), db.run("update users set name = 'Nobody'"))
+          const undone = db.untracked(Effect.tap(Effect.andThen(written, read), db.run("rollback to a")))
+          assert.deepStrictEqual([yield* undone, yield* read], ["Nobody", "Ann"])
           assert.deepStrictEqual((yield* lastStats).notStored, { transaction: 1 })
         })
       )

@@ -13,7 +13,7 @@ import * as Tracers from "../support/Tracers.ts"
 import { inUtf16, pem } from "../support/tls.ts"
 import { poll } from "../support/until.ts"
 import { isInstalled } from "./programs.ts"
-import { folder, freePort, replicaOf, start } from "./servers.ts"
+import { folder, freePort, keysOf, replicaOf, start } from "./servers.ts"
 
 describe("the options", () => {
   const refusals: ReadonlyArray<readonly [name: string, options: Redis.RedisOptions, message: RegExp]> = [
@@ -26,6 +26,7 @@ describe("the options", () => {
     ["a ? in a password", { url: "redis://app:1234?s3cret@a" }, /must be escaped/],
     ["a # in a password", { url: Redacted.make("redis://app:1234#s3cret@a") }, /must be escaped/],
     ["a database that is no number", { url: "redis://a?db=s3cret" }, /url must name a server/],
+    ["tls beside a client without it", { client: new Client({ lazyConnect: true }), tls: {} }, /set tls on the client/],
     ["an invalid common option", { url: "redis://a", deadline: "0 seconds" }, /deadline must be/]
   ]
   for (const [name, options, message] of refusals) {
@@ -58,22 +59,16 @@ describe("options without effect", () => {
   const url = "redis://127.0.0.1:1"
   const tls = { ca: "PEM" }
   const at = { host: "127.0.0.1", port: 1 }
-  const server = (options: { keyPrefix?: string }) => new Client({ ...at, ...options, lazyConnect: true })
+  const server = (options: { keyPrefix?: string; tls?: object }) => new Client({ ...at, ...options, lazyConnect: true })
   for (const [name, options, expected] of [
     ["a misspelt one", { url, perfix: "shop:" }, /GhostDB ignores unknown options: perfix;/],
-    [
-      "tls without a URL that asks for it",
-      { url, tls },
-      /GhostDB ignores the option tls, and sends without encryption: .*rediss:/
-    ],
     ["a parameter of the URL", { url: `${url}?family=6` }, /ignores the parameters of the URL, except for db/],
     ["a database in the path and as a parameter", { url: `${url}/1?db=2` }, /ignores the parameters of the URL/],
-    ["an empty tls, with which ioredis would encrypt", { url, tls: {} }, /sends without encryption/],
     ["a member of tls", { url: "rediss://127.0.0.1:1", tls: { minVersion: "TLSv1.3" } }, /options: tls\.minVersion;/],
     ["none for a keyPrefix that begins the prefix", { client: server({ keyPrefix: "a:" }), prefix: "a:b:" }, undefined],
     [
       "what a client has of its own",
-      { client: server({}), cluster: true, tls, password: Redacted.make("s3cret") },
+      { client: server({ tls: {} }), cluster: true, tls, password: Redacted.make("s3cret") },
       /ignores cluster, tls, password beside the option client/
     ],
     [
@@ -182,7 +177,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       expect(yield* Effect.promise(() => client.get("a[b]*:k"))).toBe('{"price":1}')
       expect(yield* Effect.promise(() => client.ttl("a[b]*:k"))).toBeGreaterThan(30)
       expect(yield* db.flush).toBe("FLUSHED")
-      expect(yield* Effect.promise(() => client.keys("*"))).toEqual(["ab:other"])
+      expect(yield* keysOf({ client })).toEqual(["ab:other"])
     })
   )
 
@@ -269,8 +264,12 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
         const db = yield* Redis.make({ url, tls: { ca: text } })
         expect(yield* db.put("k", 1)).toBe("STORED")
       }
-      const distrusting = yield* Redis.make({ url })
-      expect(String(yield* Effect.flip(distrusting.get("k")))).toMatch(/CERT|VERIFY/)
+      const withoutScheme = url.replace("rediss:", "redis:")
+      expect(yield* (yield* Redis.make({ url: withoutScheme, tls: { ca: authority } })).put("k", 1)).toBe("STORED")
+      for (const options of [{ url }, { url: withoutScheme, tls: {} }]) {
+        const distrusting = yield* Redis.make(options)
+        expect(String(yield* Effect.flip(distrusting.get("k")))).toMatch(/CERT|VERIFY/)
+      }
     })
   )
 
@@ -336,7 +335,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       yield* Fiber.interrupt(writing)
       const { client } = yield* start(port)
       yield* Fiber.join(waiting)
-      expect(yield* Effect.promise(() => client.keys("*"))).toEqual([])
+      expect(yield* keysOf({ client })).toEqual([])
     })
   )
 

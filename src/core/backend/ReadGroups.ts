@@ -60,7 +60,7 @@ export class Group {
   constructor(fiber: AnyFiber, outer: Group | undefined) {
     this.outer = outer
     this.clock = fiber.getRef(Clock.Clock)
-    this.hasResponded = EffectInternals.watchResponse(fiber.context)
+    this.hasResponded = EffectInternals.watchResponse(Fibers.unnoticed(fiber.context))
     this.restart()
   }
 

@@ -6,6 +6,7 @@ import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { constVoid } from "effect/Function"
+import * as Fiber from "effect/Fiber"
 import * as Predicate from "effect/Predicate"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
@@ -63,6 +64,48 @@ export const showsRequests: () => boolean = Probes.once(() => {
 /** Whether a fiber waits in `Effect.request`. {@link showsRequests} must hold. */
 export const awaitsRequest = (fiber: object): boolean => cancellerOf(fiber) === ofRequests
 
+/** The outermost continuation of a waiting fiber, if that is the function of a `flatMap`. */
+const lastStepOf = (fiber: object): { payload: (value: unknown) => unknown } | undefined => {
+  const stack: unknown = Reflect.get(fiber, "_stack")
+  return Array.isArray(stack) && typeof stack[0]?.payload === "function" ? stack[0] : undefined
+}
+
+/** The source of the function that runs a batch after its delay. */
+let ofDelays: string | undefined
+
+const hookedDelays = new WeakSet<object>()
+
+/**
+ * Whether a fiber waits out the delay of a batch. If so, the first `f` for it is called when the delay is over, before
+ * the resolver runs. {@link showsBatches} must hold.
+ */
+export const afterDelayOfBatch = <F extends object>(fiber: F, f: (fiber: F) => void): boolean => {
+  const step = lastStepOf(fiber)
+  if (step === undefined) return false
+  if (hookedDelays.has(step)) return true
+  const run = step.payload
+  if (String(run) !== ofDelays) return false
+  hookedDelays.add(step)
+  step.payload = (value) => {
+    f(fiber)
+    return run(value)
+  }
+  return true
+}
+
+/** Whether {@link afterDelayOfBatch} works. */
+export const showsBatches: () => boolean = Probes.once(() => {
+  const events: Array<string> = []
+  const delay = Effect.withFiber((fiber) => {
+    ofDelays = String(lastStepOf(fiber)?.payload)
+    afterDelayOfBatch(fiber, () => events.push("delayed"))
+    return Effect.void
+  })
+  const resolver = RequestResolver.fromFunction<Request.Request<void>>(() => void events.push("resolved"))
+  Effect.runFork(Effect.request(Request.of<Request.Request<void>>()(), RequestResolver.setDelayEffect(resolver, delay)))
+  return events.join() === "delayed,resolved"
+})
+
 // Forks
 
 /** The running children of a fiber, which only a private member tells at once. Without that, it gives undefined. */
@@ -76,6 +119,57 @@ export const builtBy = (memoMap: unknown): ReadonlyArray<Context.Context<never>>
   Array.from<unknown>(Object(memoMap).map?.values?.() ?? [])
     .map((entry): unknown => Object(entry).deferred?.effect?.value)
     .filter(Context.isContext)
+
+// The running fiber
+
+type Running = Fiber.Fiber<unknown, unknown> | undefined
+
+const runningKey = "~effect/Fiber/currentFiber"
+
+/** Whether {@link watchRunningFiber} works. This must be called in a fiber. */
+export const showsRunningFiber = (): boolean => {
+  const fiber = Fiber.getCurrent()
+  return fiber !== undefined && Reflect.get(globalThis, runningKey) === fiber
+}
+
+type OnSwitch = (fiber: Running, previous: Running) => void
+
+/** The setter of the global carries its listeners, so that all copies of this package share them. */
+interface Setter {
+  readonly listeners: Set<OnSwitch>
+}
+
+const defineRunning = (member: PropertyDescriptor) =>
+  void Object.defineProperty(globalThis, runningKey, { ...member, configurable: true, enumerable: true })
+
+const currentSetter = (): Setter | undefined => {
+  const set = Object.getOwnPropertyDescriptor(globalThis, runningKey)?.set
+  return set && "listeners" in set && set.listeners instanceof Set ? { listeners: set.listeners } : undefined
+}
+
+const defineSetter = (): Setter => {
+  const listeners = new Set<OnSwitch>()
+  let running: Running = Fiber.getCurrent()
+  const set = (fiber: Running) => {
+    const previous = running
+    running = fiber
+    for (const listener of listeners) listener(fiber, previous)
+  }
+  defineRunning({ get: () => running, set: Object.assign(set, { listeners }) })
+  return { listeners }
+}
+
+/**
+ * Calls `onSwitch` whenever any fiber starts, resumes or pauses, until the returned function is called. Effect has no
+ * hook for that, but it writes the running fiber into a global, which gets a setter. A function listens at most once.
+ */
+export const watchRunningFiber = (onSwitch: OnSwitch): (() => void) => {
+  const { listeners } = currentSetter() ?? defineSetter()
+  listeners.add(onSwitch)
+  return () => {
+    if (listeners.delete(onSwitch) && listeners.size === 0) defineRunning({ value: Fiber.getCurrent(), writable: true })
+  }
+}
 
 // Deferreds
 
@@ -224,10 +318,10 @@ const probeTransaction = async (): Promise<boolean> => {
 /** Runs all probes of Effect's undocumented behaviour, and calls `report` for each that fails. */
 export const check = async (report: (missing: Probes.Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
-  if (!showsRequests()) {
+  if (!showsRequests() || !showsBatches()) {
     lacks(
       "the members supervisor and _stack of a fiber",
-      "a resolver without Resolver.forCallers gives its tags to all running loads, and has no hits while a tenant is served"
+      "a resolver without Resolver.forCallers gives its tags to all running loads, and neither hits nor writes while a tenant is served"
     )
   }
   if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")

@@ -30,6 +30,12 @@ export const Lister = Context.Service<never, (context: Context.Context<never>) =
 export const mapOf = (context: Context.Context<never>): ReadonlyMap<string, unknown> =>
   Context.getOrUndefined(context, Lister)?.(context) ?? context.mapUnsafe
 
+/** The same services, for reads that have no part in a load's result. */
+export const unnoticed = (context: Context.Context<never>): Context.Context<never> => {
+  const list = Context.getOrUndefined(context, Lister)
+  return list === undefined ? context : Context.makeUnsafe(list(context))
+}
+
 /** `Effect.retry` and `Effect.repeat` give each attempt its own reference with this key. */
 export const attemptKey = "effect/Schedule/CurrentMetadata"
 

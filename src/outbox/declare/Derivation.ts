@@ -30,7 +30,7 @@ const certain = ["unlisted", "changed", "writes", "locks"]
 
 const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): DerivedRows.Found => ({
   tables: [...new Set(rows.map(({ table }) => table))],
-  unlisted,
+  unlisted: unlisted.filter((name) => !/^(?:pg_catalog|information_schema)\./.test(name)),
   time,
   ignored,
   doubt: refusal === undefined || certain.includes(refusal.reason) ? undefined : refusal.message

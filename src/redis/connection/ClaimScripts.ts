@@ -24,7 +24,7 @@ const maxHolders = 256
 
 /** A Lua script on one key. It is sent by its hash, and in full only if the server does not know the hash. */
 export class Script {
-  private readonly text: string
+  readonly text: string
   readonly hash: string
 
   constructor(text: string) {
@@ -34,10 +34,13 @@ export class Script {
 
   run(connection: ServerConnection, key: string, args: ReadonlyArray<string | Buffer>, onReply: OnReply): void {
     connection.send("evalsha", [this.hash, "1", key, ...args], (fault, reply) => {
-      if (fault?.detail.startsWith("NOSCRIPT") === true) {
-        connection.send("eval", [this.text, "1", key, ...args], onReply)
-      } else onReply(fault, reply)
+      if (fault?.detail.startsWith("NOSCRIPT") === true) this.runInFull(connection, key, args, onReply)
+      else onReply(fault, reply)
     })
+  }
+
+  runInFull(connection: ServerConnection, key: string, args: ReadonlyArray<string | Buffer>, onReply: OnReply): void {
+    connection.send("eval", [this.text, "1", key, ...args], onReply)
   }
 }
 
@@ -63,13 +66,13 @@ end
  * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the claim scripts
  * make. `hits` and `misses` are the server's counts of all reads, and `calls` gives the number of calls of a command.
  * Each run of the Lua in `inspectKey` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow
- * it.
+ * it. Each script that calls `TIME` also reads one key, such as that of a receipt.
  */
 export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
   const [typeCalls, lindexCalls, pttlCalls] = [calls("type"), calls("lindex"), calls("pttl")]
   // Other programs may send `GET` too, and those are real reads.
-  const entries = Math.min(calls("get"), pttlCalls, typeCalls)
-  const gets = Math.max(hits + misses - typeCalls - lindexCalls - pttlCalls - entries, 0)
+  const entries = Math.min(Math.max(calls("get") - calls("time"), 0), pttlCalls, typeCalls)
+  const gets = Math.max(hits + misses - typeCalls - lindexCalls - pttlCalls - entries - calls("time"), 0)
   const otherMisses = misses - Math.max(typeCalls - lindexCalls - entries, 0)
   // The other calls of `PTTL` go with the gets of near caches, and are taken to miss as often as gets do.
   const share = gets === 0 ? 0 : gets / (gets + pttlCalls - entries)
@@ -104,6 +107,31 @@ elseif found or kind == 'none' then
 end
 return found`)
 
+/** What the id of a watch begins with. */
+export const watchPrefix = `${claimPrefix}watch:`
+
+/**
+ * Takes the first two arguments of {@link claim}, and puts a watch on a key without an entry. A watch is a claim that
+ * outlasts fills: the loads that share it store their values with its {@link blanksOf}. It takes the place of any
+ * earlier claim, whose load would not do that.
+ */
+export const watch = new Script(`${inspectKey}
+if kind ~= 'none' and (kind ~= 'list' or not found) then return nil end
+redis.call('UNLINK', key)
+redis.call('RPUSH', key, ARGV[1])
+redis.call('PEXPIRE', key, ARGV[2])
+return ARGV[1]`)
+
+/** The white space by which an entry carries a claim, as {@link claim} makes it. */
+export const blanksOf = (id: string): string =>
+  createHash("sha1").update(id).digest("hex").replace(/[0-7]/g, " ").replace(/\S/g, "\t")
+
+/** Takes the id of a watch and its {@link blanksOf}, and removes the key if only loads have changed it since. */
+export const remove = new Script(`${inspectKey}
+if found ~= ARGV[1] and (not text or string.sub(text, -40) ~= ARGV[2]) then return 0 end
+redis.call('UNLINK', key)
+return 1`)
+
 const store = `
 if ARGV[3] then redis.call('SET', key, ARGV[2], 'EX', ARGV[3]) else redis.call('SET', key, ARGV[2]) end
 return 1`
@@ -114,6 +142,13 @@ return 1`
  */
 export const fill = new Script(`${inspectKey}
 if found ~= ARGV[1] then return 0 end${store}`)
+
+/** Takes the arguments of {@link fill}, and stores the text whatever the key holds. */
+export const put = new Script(`
+local key = KEYS[1]${store}`)
+
+/** Removes the key, and replies with 1 if there was one. */
+export const unlink = new Script("return redis.call('UNLINK', KEYS[1])")
 
 /** Takes the reply of `claim` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
 export const check = new Script(`${inspectKey}

@@ -58,8 +58,8 @@ const watch = (statement: object, source: Source): boolean => {
   return true
 }
 
-/** The transactions by their connections, each with the client's service for its outermost level. */
-const transactions = new WeakMap<object, { readonly level: object; readonly transaction: Transaction }>()
+/** The transactions by their connections, each with the client's service for its outermost level, once seen. */
+const transactions = new WeakMap<object, { level: object | undefined; readonly transaction: Transaction }>()
 
 const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: ReadonlyArray<Recording>) => {
   const levelIn = (context = Context.empty()) => Context.getOrUndefined(context, sql.transactionService)
@@ -69,11 +69,15 @@ const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: Re
   const ownersAmong = (all: ReadonlyArray<Recording>): ReadonlyArray<Recording> =>
     all.flatMap((one) => (levelIn(one.context) === undefined ? one : ownersAmong(one.outer)))
   let known = transactions.get(connection)
-  const isKnown = depth === 0 ? known?.level === level : known?.transaction.owners.some(({ isOpen }) => isOpen)
+  const isKnown =
+    depth === 0 && known?.level !== undefined
+      ? known.level === level
+      : known?.transaction.owners.some(({ isOpen }) => isOpen)
   if (known === undefined || isKnown !== true) {
-    known = { level, transaction: new Transaction(ownersAmong(recordings)) }
+    known = { level: undefined, transaction: new Transaction(ownersAmong(recordings)) }
     transactions.set(connection, known)
   }
+  if (depth === 0) known.level = level
   known.transaction.hasSavepoint ||= depth > 0
   return known.transaction
 }

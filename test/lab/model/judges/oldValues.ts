@@ -2,7 +2,7 @@
 import type { Caller, Change, Read, Value } from "../History.ts"
 import { tagOfStore } from "../Program.ts"
 import { type Finding, shown } from "./Finding.ts"
-import { crossesTo, isPrivate, latenessOf, names, type Timeline } from "./Timeline.ts"
+import { asOutside, crossesTo, isPrivate, latenessOf, names, type Timeline } from "./Timeline.ts"
 
 /** The version that an `expireTags` writes lasts at least so long (V10). */
 const versionLife = 600_000
@@ -62,24 +62,26 @@ export const isOrderly = (time: Timeline, change: Change, observer: Caller): boo
 
 /**
  * R17: whether a tenant's write surely ends a value outside any namespace. Plain JSON counts as written, and so does
- * what the previous release has loaded. V8: a written value under the key keeps the others, and nothing hides it
- * after an outage or an interruption.
+ * what the previous release has loaded. V8: nothing hides it after an outage or an interruption.
  */
 const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
   const { by, entry, isWritten } = value
-  if (isWritten || change.by === undefined || !crossesTo(change, entry) || entry.options.expiry === undefined)
-    return false
-  const { program, values } = time.history
+  const crosses = crossesTo(change, entry) || (entry.owner === undefined && names(asOutside(change), value))
+  if (isWritten || change.by === undefined || !crosses || entry.options.expiry === undefined) return false
+  const { program } = time.history
   return (
     change.isDone &&
     !program.clients.some(({ isReleased }) => isReleased) &&
-    !values.some((one) => one.entry === entry && one.isWritten && one.askedAt < change.ended) &&
     [by, change.by].every((one) => time.isCalm(one, {}, value.askedAt, Infinity))
   )
 }
 
 /** R22: whether a change may spare a value that was put or added, because the removal that it repeats has come before. */
 export const maySpare = ({ isRepeat }: Change, { isWritten }: Value): boolean => isRepeat === true && isWritten === true
+
+/** R1: whether the write of a value has had its answer, after which no repeat of it can change anything. */
+const isAnsweredOnce = ({ history: { changes, program } }: Timeline, value: Value): boolean =>
+  !program.clients.some(({ isReleased }) => isReleased) && changes.some((own) => own.value === value && own.isConfirmed)
 
 /** Whether a change ends a value. */
 export const ends = (time: Timeline, change: Change, value: Value): boolean => {
@@ -96,8 +98,10 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   }
   if (!names(change, value) && !endsOutside(time, change, value)) return false
 
-  // R1: it ends what was read from the source before it began. V2: a write that has timed out may come later.
-  const madeAt = value.read === undefined ? time.lastsUntil(by, value, value.askedAt, value.madeAt) : value.madeAt
+  // R1: it ends what was read from the source before it began. V2: a write that had no answer may come later, and so
+  // may the repeat of one that the previous release has sent.
+  const isOver = value.read !== undefined || isAnsweredOnce(time, value)
+  const madeAt = isOver ? value.madeAt : time.lastsUntil(by, value, value.askedAt, value.madeAt)
   if (Math.max(madeAt, value.declaredAt ?? 0) < change.began) return true
 
   // R4: it ends an outer value if the same tag, or an earlier call of the same fiber, has ended the inner one. V4: the
@@ -184,15 +188,18 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   if (value.kind === "failure" && read.way === "load many" && value.read?.way === "load")
     return ["R21, a failure that is not the batch's", "a read of one key has cached it"]
 
-  // R1: a read heeds its own tags too. V10: that needs their versions, which end, and which a trouble may lose.
-  const heeds = time.history.program.troubles.every(({ is }) => is === "lag" || is === "stall")
+  // R1: a read heeds its own tags too. V10: for a written value, that needs their versions, which end, and which a
+  // trouble may lose.
+  const { clients, troubles } = time.history.program
+  const isMarked = value.isWritten !== true && !clients.some(({ isReleased }) => isReleased)
+  const heeds = (change: Change) =>
+    isMarked || (troubles.every(({ is }) => is === "lag" || is === "stall") && read.ended < change.began + versionLife)
   const isEnded = (change: Change) =>
     ends(time, change, value) ||
-    (heeds &&
+    (heeds(change) &&
       !maySpare(change, value) &&
       change.tag !== undefined &&
       value.madeAt < change.began &&
-      read.ended < change.began + versionLife &&
       names(change, { entry, tags: read.fixedTags }))
 
   const staleFor = read.way === "look" || read.way === "resolve" ? 0 : (entry.options.staleFor ?? 0)
