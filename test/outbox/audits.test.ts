@@ -226,7 +226,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
           yield* run(...statements)
           found.push(yield* missing(load(declare, after)))
         }
-        expect(found.join()).toBe("users,users,loose,todos,users,users,users")
+        expect(found.join()).toBe("users,users,loose,archive.todos,users,users,users")
 
         yield* run("create view few as select sometimes(id) from todos where org_id = 8")
         expect(yield* missing(load(declare, query("select * from few")))).toBe("users")

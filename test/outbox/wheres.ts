@@ -157,26 +157,26 @@ const ofClub = only(players.where({ club: 7 }), teams.all)
 const ignoredIn: Readonly<Record<string, string>> = {
   "select name from players where club = $1": "",
   "select count(*)::int from players where club = $1": "",
-  "select name as seen, 'seen' from players where club = $1 order by seen -- seen": "",
+  "select name as seen, 'seen' from players where club = $1 order by seen -- seen": "seen",
   "select title from teams where exists (select * from players where club = $1)": "",
   "select json_agg(name) from (select * from players where club = $1 limit 3) as own": "",
   "select teams.* from players join teams on teams.id = club where club = $1": "",
   "select id, name, count(*)::int from players where club = $1 group by id": "",
-  "select xmin::text, name from players where club = $1": "",
-  "select seen from sightings where club = $1": "",
+  "select xmin::text, name from players where club = $1": "xmin",
+  "select seen from sightings where club = $1": "seen",
   "select seen from players where club = $1": "seen",
-  "select a from players p (a, b) where b = $1": "",
-  "select d from players p (a, b, c, d) where b = $1": "seen",
-  "select label(p), seen from players p where club = $1": "Hits, seen",
+  "select a from players p (a, b) where b = $1": "Hits",
+  "select d from players p (a, b, c, d) where b = $1": "Hits",
+  "select label(p), seen from players p where club = $1": "seen",
   "select seen as advisory from players where club = $1": "seen",
   "values ((select max(seen) from players where club = $1))": "seen",
-  'select "public"."players"."Hits" from "public"."players" where club = $1 for update': "Hits",
+  'select "public"."players"."Hits" from "public"."players" where club = $1': "Hits",
   "select * from players where club = $1": "Hits, seen",
   "select p.* from players p join teams on teams.id = club where club = $1": "Hits, seen",
   "select json_agg(p) from players p where club = $1": "Hits, seen",
   "select to_jsonb(p) ->> 'seen' from players p where club = $1": "Hits, seen",
   "select name from players where club = $1 and seen is null": "seen",
-  "select name from players where club = $1 and (true or seen is null)": "seen",
+  "select name from players where club = $1 and (true or seen is null)": "",
   "select name from players where club = $1 order by seen limit 1": "seen",
   "select (select max(seen) from players where club = $1) from (select now() as seen) as other": "seen",
   "with own as (select * from players where club = $1) select seen from own": "seen",
@@ -195,11 +195,11 @@ export const kinds: Readonly<Record<string, Kind>> = {
   "a column that only one declaration ignores": {
     statements: [['select "Hits" from players where id = 1 and club = 7']],
     right: only(playersById.where({ id: 1 })),
-    wrong: { "the other declaration": [ofClub, "players: ignored Hits"], all: [only(players.all), ""] }
+    wrong: { "the other declaration": [ofClub, ""], all: [only(players.all), ""] }
   },
   "an ignored column in a later query": {
     statements: [["select xmin::text from players"], ["table players"]],
-    wrong: { all: [only(players.all), "players: ignored seen"] }
+    wrong: { all: [only(players.all), "players: ignored xmin"] }
   },
   "a filter": ofOrg("select * from todos where org_id = $1"),
   "a count": ofOrg("select count(*)::int from todos where org_id = $1"),

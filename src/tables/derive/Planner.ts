@@ -138,7 +138,9 @@ export class Planner {
     const planned = Effect.match(this.#explain(statement, text, types), {
       onFailure: ({ code, message }) => {
         const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
-        return keep(Plan.refused(Refusal.make("unplanned", message), reach), 2 * message.length, pause)
+        // These messages may quote a value.
+        const error = /^(?:22|P0|42601)/.test(code) ? `error ${code}` : message
+        return keep(Plan.refused(Refusal.make("unplanned", error), reach), 2 * error.length, pause)
       },
       onSuccess: ([facts = "", , plan = ""]) => {
         const { server, stamp, ...rest } = JSON.parse(facts)

@@ -39,7 +39,7 @@ class Failed extends Data.TaggedError("Failed")<{ readonly value: Value }> {}
 
 class PartOf extends Request.TaggedClass("PartOf")<{ readonly org: number }, Part, never> {}
 
-const names = ["plain", "local", "late", "whole", "batched", "page", "book"] as const
+const names = ["plain", "local", "derived", "late", "whole", "batched", "page", "book"] as const
 type Name = (typeof names)[number]
 
 /** An interrupted statement would be cancelled, which may hit the next one on its connection. */
@@ -104,7 +104,7 @@ export const make = (
 
   const queryOf = (
     name: Name,
-    reads: (org: number) => readonly [PgCache.Rows],
+    reads: ((org: number) => readonly [PgCache.Rows]) | undefined,
     partOf: (org: number, place: Place) => Effect.Effect<Part, never, Services>
   ) => {
     const run = (argument: number) =>
@@ -130,7 +130,7 @@ export const make = (
       args: Schema.Number,
       schema: Value,
       ttl: "1 hour",
-      reads: (argument) => reads(orgOf(argument)),
+      ...(reads && { reads: (argument: number) => reads(orgOf(argument)) }),
       local: name === "local"
     })
   }
@@ -140,6 +140,7 @@ export const make = (
   const queries = {
     plain: queryOf("plain", own, (org) => direct(org)),
     local: queryOf("local", own, (org) => direct(org)),
+    derived: queryOf("derived", undefined, (org) => direct(org)),
     late: queryOf("late", none, (org) =>
       direct(org).pipe(
         Effect.tap(() => sometimesSlow),
@@ -198,7 +199,7 @@ export const make = (
   const transaction = Effect.gen(function* () {
     const [org, place] = [pick(orgs), here("", true)]
     yield* Effect.orDie(sql.unsafe(`insert into items (org, writer, n) values (${org}, 0, ${poison})`))
-    const { cells } = yield* read(pick(["plain", "late", "whole"]), org, place)
+    const { cells } = yield* read(pick(["plain", "derived", "late", "whole"]), org, place)
     if (!cells.some(({ version }) => version >= poison)) history.surprises.push(`${by.name} has missed its own write`)
     yield* any(place)
     return yield* Effect.fail("rollback")

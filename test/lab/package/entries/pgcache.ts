@@ -8,7 +8,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 const users = PgCache.table("users", { id: "integer" })
 
 const driver = PgCache.driver(new PGlite())
-await driver.exec("create table users as select 1 as id, 'Ada' as name")
+await driver.exec("create table users as select 1 as id, 'Ada' as name; create table pets ()")
 await driver.exec(PgCache.migration([users]))
 
 let loads = 0
@@ -20,9 +20,9 @@ const findName = (id: number) =>
     return rows[0]?.name ?? ""
   })
 
-const options = { args: Schema.Number, schema: Schema.String, ttl: "1 hour" } as const
-const nameOf = PgCache.query("name", findName, { ...options, reads: (id) => [users.where({ id })] })
-const wrong = PgCache.query("wrong", findName, { ...options, reads: () => [users.where({ id: 0 })] })
+const nameOf = PgCache.query("name", findName, { args: Schema.Number, schema: Schema.String })
+const findPets = () => Effect.promise(async () => (await driver.query("select from pets")).rows.length)
+const wrong = PgCache.query("wrong", findPets)
 
 /** Builds a layer, which stands for one process, and gives its read of the user with the loads so far. */
 const start = <R>(layer: Layer.Layer<PgCache.PgCache, never, R>) =>
@@ -45,9 +45,9 @@ const program = Effect.gen(function* () {
 
   const audited = Effect.provide(PgCache.layer([users], { driver, audit: true }))
   deepStrictEqual(yield* audited(Effect.andThen(nameOf(1), nameOf(1))), "Bea")
-  const exit = yield* Effect.exit(audited(wrong(1)))
+  const exit = yield* Effect.exit(audited(wrong()))
   ok(Exit.isFailure(exit))
-  match(Cause.pretty(exit.cause), /query "wrong" reads rows of the table users/)
+  match(Cause.pretty(exit.cause), /query "wrong" .*the table pets/)
 })
 
 await Effect.runPromise(Effect.provide(Effect.scoped(program), GhostDBTest))
