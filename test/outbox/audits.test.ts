@@ -166,7 +166,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
 
         const archived = inTransaction(run("set local search_path = archive", "select * from users"))
         expect(yield* missing(load(Outbox.reads(archive.all), archived))).toBe("")
-        expect(yield* missing(load(Outbox.reads(users.all), archived))).toBe("users")
+        expect(yield* missing(load(Outbox.reads(users.all), archived))).toBe("archive.users")
 
         yield* run(
           "create role member",
