@@ -18,8 +18,6 @@ export interface Reach {
   readonly definitions: Set<string>
   /** The tables that it may read although the plan does not show how. */
   readonly hidden: Set<Relation>
-  /** The relations that it names with their schemas. Any other counts only if a `search_path` can find it. */
-  readonly qualified: Set<Relation>
   /** The `path` of each function that it calls. */
   readonly paths: Set<string>
   time: string | undefined
@@ -37,13 +35,13 @@ interface Caller {
 const mayBe = ({ isCall, qualifier }: Words.Word, { isOwn, takesRow }: Routine) =>
   isCall || (isOwn && (qualifier === ")" || (qualifier !== undefined && takesRow)))
 
-export const of = (catalog: Catalog, statement: string): Reach => {
+/** `isSearched` says whether a name without a schema may be found in one. */
+const follow = (catalog: Catalog, statement: string, isSearched: (schema: string) => boolean): Reach => {
   const reach: Reach = {
     words: new Set(),
     calls: new Set(),
     definitions: new Set(),
     hidden: new Set(),
-    qualified: new Set(),
     paths: new Set(),
     time: undefined,
     refusal: undefined,
@@ -97,9 +95,9 @@ export const of = (catalog: Catalog, statement: string): Reach => {
       hasFoldedValue ||= caller?.isFolded === true && /^(?:current_\w+|session_user|localtime\w*)$/.test(text)
       for (const routine of catalog.routinesOf(text)) if (mayBe(word, routine)) visitRoutine(routine, caller)
       for (const relation of catalog.relationsOf(text)) {
-        if (qualifier !== undefined && qualifier !== Words.keyOf(relation.schema)) continue
-        if (qualifier !== undefined) reach.qualified.add(relation)
-        visitRelation(relation, caller)
+        const { schema } = relation
+        if (qualifier === undefined ? isSearched(schema) : qualifier === Words.keyOf(schema))
+          visitRelation(relation, caller)
       }
     }
     const spelled = [...operators, ...words.flatMap(({ text }) => operatorsOfKeyword.get(text) ?? []), ""]
@@ -113,6 +111,16 @@ export const of = (catalog: Catalog, statement: string): Reach => {
   // The parser turns `'today'::date` into a constant too.
   if (hasFoldedValue || Words.of(statement).namesTime) for (const relation of named) reach.hidden.add(relation)
   return reach
+}
+
+/** What a statement may reach under any `search_path`. */
+export const of = (catalog: Catalog, statement: string): Reach => follow(catalog, statement, () => true)
+
+/** What it reaches if its session searches these schemas, and its functions their own. */
+export const within = (catalog: Catalog, statement: string, schemas: ReadonlyArray<string>): Reach => {
+  const searched = [...schemas, ...catalog.answer.schemas, ...of(catalog, statement).paths].join(" ")
+  // A name may have quotes and escapes in a setting, so only a plain one is looked for.
+  return follow(catalog, statement, (schema) => /\W/.test(schema) || new RegExp(`\\b${schema}\\b`, "i").test(searched))
 }
 
 /** The operators for which a keyword may stand. */

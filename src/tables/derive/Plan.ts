@@ -38,8 +38,6 @@ export interface Explained {
   readonly kinds: ReadonlyArray<Plain | null>
   /** The oids of the tables whose policies apply to its role. */
   readonly secured: ReadonlyArray<number>
-  /** The schemas of its `search_path`, and the name of its role. */
-  readonly schemas: ReadonlyArray<string>
 }
 
 /** The plan of a statement of which nothing is known but what its words reach. */
@@ -66,12 +64,7 @@ const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refu
   return type === "Custom Scan" ? Refusal.make("untracked", "rows by the scan of an extension") : undefined
 }
 
-export const make = (
-  catalog: Catalog,
-  listed: Listed,
-  reach: Reach,
-  { kinds, root, schemas, secured }: Explained
-): Plan => {
+export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, root, secured }: Explained): Plan => {
   const nodes = pathsOf(root)
   let refusal = nodes.map(({ node }) => refusalOfNode(node)).find(Boolean) ?? reach.refusal
   const unlisted = new Set<string>()
@@ -114,11 +107,7 @@ export const make = (
     )
     if (relation !== undefined && tables.length > 0) scans.set({ node, path, relation }, tables)
   }
-  // A schema's name may have quotes and escapes in a setting, so only a plain one is looked for.
-  const searched = [...schemas, ...catalog.answer.schemas, ...reach.paths].join(" ")
-  const isSearched = (schema: string) => /\W/.test(schema) || new RegExp(`\\b${schema}\\b`, "i").test(searched)
   const hidden = [...reach.hidden]
-    .filter((relation) => reach.qualified.has(relation) || isSearched(relation.schema))
     .flatMap((relation) => catalog.familyOf(relation))
     .flatMap((relation) => declarationsOf(relation, `${relation.schema}.${relation.name}`, () => true)[0]?.all ?? [])
 

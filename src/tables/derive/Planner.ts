@@ -129,26 +129,32 @@ export class Planner {
     const [text = "", ...further] = Tokens.split(shape.text)
     if (!isQuery(text) || further.some((part) => Tokens.codeOf(part).trim() !== ""))
       return keep(Plan.refused(Refusal.make("writes")))
-    const reach = Reach.of(this.catalog, text)
     if (!this.catalog.answer.hasPlanFunction) {
       const locks = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i.test(Tokens.codeOf(text))
       const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
-      return keep(Plan.refused(refusal, reach))
+      return keep(Plan.refused(refusal, Reach.of(this.catalog, text)))
     }
     const planned = Effect.match(this.#explain(statement, text, types), {
       onFailure: ({ code, message }) => {
         const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
-        return keep(Plan.refused(Refusal.make("unplanned", message), reach), 2 * message.length, pause)
+        return keep(
+          Plan.refused(Refusal.make("unplanned", message), Reach.of(this.catalog, text)),
+          2 * message.length,
+          pause
+        )
       },
       onSuccess: ([facts = "", , plan = ""]) => {
-        const { server, stamp, ...rest } = JSON.parse(facts)
+        const { schemas, server, stamp, ...rest } = JSON.parse(facts)
         // The source may lead to the layer's server again, as after a failover.
         if (server !== this.catalog.answer.server)
           return keep(Plan.refused(Refusal.make("elsewhere")), 0, limits.shortPause)
         // The statement may call a function that this catalog lacks.
         if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0, 0)
         return keep(
-          Plan.make(this.catalog, this.#listed, reach, { ...rest, root: JSON.parse(plan)[0].Plan }),
+          Plan.make(this.catalog, this.#listed, Reach.within(this.catalog, text, schemas), {
+            ...rest,
+            root: JSON.parse(plan)[0].Plan
+          }),
           2 * plan.length
         )
       }

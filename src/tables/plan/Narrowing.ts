@@ -12,8 +12,8 @@ import * as Pages from "./Pages.ts"
 
 export type Value =
   | Conditions.Given
-  /** The values of a column of the result, which come from the scan `of`. */
-  | { readonly _tag: "Output"; readonly at: number; readonly of: Scan }
+  /** The values of a column of the result. */
+  | { readonly _tag: "Output"; readonly at: number }
   /** The values of a column in the narrowed rows of its scan. */
   | { readonly _tag: "Probed"; readonly column: Column }
 
@@ -65,23 +65,15 @@ export const of = ({ hasUnion, isNoted, isSecured, output, scans, scope }: Optio
       .getOrInsertComputed(source, () => Pages.decorationsOf(source, scope))
       .some((branch) => target.path.includes(branch))
 
-  /** The scans whose rows in the result have chosen the rows of this one. */
-  const pagesOf = (scan: Scan): ReadonlyArray<Scan> =>
-    (narrowed.get(scan) ?? [])
-      .flatMap(({ values }) => values)
-      .flatMap((value) =>
-        value._tag === "Output" ? [value.of] : value._tag === "Probed" ? pagesOf(value.column.scan) : []
-      )
-
   const valuesOf = (operand: Conditions.Operand, target: Column): ReadonlyArray<Value> | undefined => {
     if (operand._tag !== "Column") return [operand]
     const { column } = operand
     if (column.kind !== target.kind) return undefined
     const at = output.indexOf(column.text)
-    if (at >= 0 && decorates(target.scan, column.scan)) return [{ _tag: "Output", at, of: column.scan }]
+    if (at >= 0 && decorates(target.scan, column.scan)) return [{ _tag: "Output", at }]
     const terms = narrowed.get(column.scan)
-    // Rows that the result has chosen say nothing of the rows that could enter it.
-    if (terms === undefined || !pagesOf(column.scan).every((page) => decorates(target.scan, page))) return undefined
+    // If the result has chosen those rows, the target only adds columns too, or else their branch would decide.
+    if (terms === undefined) return undefined
     if (terms.every((term) => term.column.name === column.name))
       return terms.flatMap(({ values }) => values).filter((value) => !Conditions.isNull(value))
     const isProbed = terms.every((term) => term.column.isIndexed) && !isSecured(column.scan)

@@ -30,7 +30,7 @@ export const of = (text: string): Shape => {
   Tokens.scan(text, (open, start, end) => {
     if (/^\$\d+$/.test(open)) {
       const at = Number(open.slice(1)) - 1
-      const opensList = /[\s")]in\s*\(\s*$/i.test(text.slice(Math.max(codeFrom, start - 40), start))
+      const opensList = /(?<![\w$\x80-\uffff])in\s*\(\s*$/i.test(text.slice(Math.max(codeFrom, start - 40), start))
       all.push({ at, before: text.slice(from, start), opensList })
       uses.set(at, (uses.get(at) ?? 0) + 1)
       from = end

@@ -1,4 +1,4 @@
-/** Random queries on the schemas of `schemas.ts`. Half of them are pages in the style of an ORM. */
+/** Random queries on the schemas of `schemas.ts`. A third of them are pages in the style of an ORM. */
 import type { Dice } from "./dice.ts"
 import { columns, keys, range, tables } from "./schemas.ts"
 
@@ -19,7 +19,9 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
   const column = (scope: Scope) => `${pick(scope)}.${key()}`
   const all = (t: string) => columns.map((name) => `${t}.${name}`).join(", ")
   const fresh = <A>(use: (alias: string) => A) => use(`t${++aliases}`)
-  const stored = () => pick([...tables, "a", "b", "c", "a", "b", "w"])
+  // Scans of different tables come first, since one scan of a whole table would cover the mistakes of another.
+  let scans = upTo(tables.length)
+  const stored = () => (chance(0.06) ? "w" : `${tables[scans++ % tables.length]}`)
 
   const comparison = (scope: Scope): string =>
     oneOf(
@@ -69,12 +71,15 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
     )
   }
 
-  /** With `outer`, the relation is lateral. */
-  const relation = (depth: number, outer?: Scope): string => {
-    if (outer === undefined && (depth <= 0 || chance(0.55))) return stored()
-    const t = fresh((alias) => alias)
-    const where = () =>
-      outer ? `where ${t}.${key()} = ${column(outer)}` : chance(0.5) ? `where ${filter([t], depth - 1)}` : ""
+  const relation = (depth: number): string => (depth <= 0 || chance(0.55) ? stored() : subquery(depth))
+
+  /** `by` is the scope to which a lateral subquery refers, or says that it has a parameter. */
+  const subquery = (depth: number, by?: Scope | "narrowed"): string => {
+    const [t, outer] = [fresh((alias) => alias), by === "narrowed" ? undefined : by]
+    const where = () => {
+      if (by !== undefined) return `where ${t}.${key()} = ${outer ? column(outer) : parameter()}`
+      return chance(0.4) ? `where ${filter([t], depth - 1)}` : ""
+    }
     const from = () => `from ${relation(depth - 1)} ${t} ${where()}`
     const sums = (x: string) =>
       `min(${t}.id) as id, max(${t}.r) as r, ${x} as x, count(*)::int as y, min(${t}.s) as s, sum(${t}.v)::int as v`
@@ -107,6 +112,15 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
     )
   }
 
+  // A narrowed table and a subquery that is joined to it, or the other way round, show a wrong rule soonest.
+  if (chance(0.3)) {
+    const [isOuter, join] = [chance(0.5), `${pick(["", "", "left", "right"])} join`]
+    const [first, second] = [isOuter ? stored() : subquery(1, "narrowed"), isOuter ? subquery(1) : stored()]
+    const where = isOuter ? `where t0.${key()} = ${parameter()}` : ""
+    const text = `select ${all("t0")}, ${all("u")} from ${first} t0 ${join} ${second} u on u.${key()} = t0.${key()} ${where}`
+    return { text, parameters, page: undefined }
+  }
+
   const isPage = chance(0.5)
   const depth = isPage ? 0 : 2
   const scope = ["t0"]
@@ -120,7 +134,7 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
         : oneOf(
             () => ` ${pick(["left", "left", "", "", "right", "full"])} join ${relation(depth)} ${on()}`,
             () => ` ${pick(["left", ""])} join ${relation(depth - 1)} ${on()} and ${comparison([t, ...scope])}`,
-            () => ` ${pick(["left", "left", ""])} join lateral ${relation(Math.max(depth, 1), scope)} ${t} on true`
+            () => ` ${pick(["left", "left", ""])} join lateral ${subquery(Math.max(depth, 1), scope)} ${t} on true`
           )
     scope.push(t)
   }

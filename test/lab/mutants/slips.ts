@@ -28,8 +28,7 @@ export const slips = {
     "at >= 0"
   ],
   "a join that decides only adds columns": ["plan/Pages.ts", "!uses(text, node)", "node"],
-  "a join that multiplies only adds columns": ["plan/Pages.ts", "(!isLimited ||", "(true ||"],
-  "rows that the result has chosen are probed": ["plan/Narrowing.ts", "decorates(target.scan, page)", "page"]
+  "a join that multiplies only adds columns": ["plan/Pages.ts", "(!isLimited ||", "(true ||"]
 } as const satisfies Record<string, Slip>
 
 export const sourceOf = (file: string): string => readFileSync(join(tables, file), "utf8")
