@@ -83,6 +83,8 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     const { hasEscapes, namesTime, operators, words } = Words.of(text)
     if (hasEscapes) refuse("unplanned", "it has Unicode escapes")
     if (namesTime) reach.time ??= "a text such as 'now'"
+    // The parser turns `'today'::date` into a constant.
+    hasFoldedValue ||= namesTime
     for (const word of words) {
       const { isCall, qualifier, text } = word
       reach.words.add(text)
@@ -108,8 +110,7 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
   }
 
   visit(statement, undefined)
-  // The parser turns `'today'::date` into a constant too.
-  if (hasFoldedValue || Words.of(statement).namesTime) for (const relation of named) reach.hidden.add(relation)
+  if (hasFoldedValue) for (const relation of named) reach.hidden.add(relation)
   return reach
 }
 

@@ -118,12 +118,15 @@ const routines = `select json_agg(routine) from (
     from pg_proc as p join pg_language as l on l.oid = prolang where ${isOwn("p.oid")} and ${isCallable} and ${isDoubtful}
   ) as routines`
 
-/** Gives an {@link Answer}. `$1` is a JSON array of the listed tables' quoted names, and `$2` the planning function's signature. */
+/**
+ * Gives an {@link Answer}. `$1` is a JSON array of the listed tables' quoted names, and `$2` the planning function's
+ * signature. Printing a view locks its tables, so the query gives up on a lock soon.
+ */
 export const query = `with recursive family (root, member, at) as (
     select root, root, at - 1 from json_array_elements_text($1::text::json) with ordinality as listed (name, at),
       cast(to_regclass(name) as oid) as root
     union select root, inhrelid, at from family join pg_inherits on inhparent = member)
-  select json_build_object('stamp', ${stamp}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
+  select case when set_config('lock_timeout', '50', true) > '' then json_build_object('stamp', ${stamp}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
     'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
     'hasLooseCollation', exists (select from pg_collation where not collisdeterministic),
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
@@ -133,4 +136,4 @@ export const query = `with recursive family (root, member, at) as (
       select oprname::text, oprcode::oid from pg_operator where ${isOwn()}
       union select case castcontext when 'i' then '' else '::' end, castfunc from pg_cast where ${isOwn()}
     ) as operators (name, routine) join pg_proc as p on p.oid = routine join pg_language as l on l.oid = prolang where ${isDoubtful})
-  )::text as answer`
+  )::text end as answer`

@@ -12,7 +12,7 @@ import { Catalog } from "../catalog/Catalog.ts"
 import * as Reach from "../catalog/Reach.ts"
 import * as Relations from "../catalog/Relations.ts"
 import * as Stamp from "../catalog/Stamp.ts"
-import { driverErrorOf, isRefusal } from "../connection/Pool.ts"
+import { driverErrorOf, hasCode, isRefusal } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import type * as Session from "../connection/Session.ts"
 import { noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
@@ -113,9 +113,9 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
     const names = JSON.stringify(tables.map(({ all }) => all.table))
     use(new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction)))))
   }).pipe(
-    // A role that may not read the catalog can still confirm.
+    // Confirmations go on if the role may not read the catalog, or a table behind a view is locked.
     Effect.catchIf(
-      (error) => isRefusal(error),
+      (error) => isRefusal(error) || hasCode(error, /^55P03$/),
       (error) =>
         Effect.sync(() => {
           withoutCatalog = Plan.refused(

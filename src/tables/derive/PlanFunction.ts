@@ -73,6 +73,10 @@ export interface Failure {
   readonly message: string
 }
 
+/** Those of a load's settings that a plan or a probe needs. The others may differ in each request, or cannot be made here. */
+export const needed = (settings: Settings): Settings =>
+  settings.filter(([name]) => !/^(?:\w+_timeout|transaction_\w+|application_name)$/i.test(name))
+
 /** These follow the load's own settings, so that those cannot undo them. */
 const guards: Settings = [
   ["lock_timeout", "50"],
@@ -87,7 +91,7 @@ export const call = (
   { run }: Source,
   { queries, settings, statement }: Call
 ): Effect.Effect<ReadonlyArray<string>, Failure> => {
-  const parameters = [[...settings, ...guards], statement ?? {}, queries].map((value) => JSON.stringify(value))
+  const parameters = [[...needed(settings), ...guards], statement ?? {}, queries].map((value) => JSON.stringify(value))
   return Effect.suspend(() =>
     run(`select ${name}($1::text::json, $2::text::json, $3::text::json)::text as answer`, parameters)
   ).pipe(

@@ -109,7 +109,7 @@ export class Planner {
       return Effect.succeed(Plan.refused(Refusal.make("unplanned", "it is too long")))
     const types = typesOf(shape, statement)
     // A setting with a dot is the application's, such as the current user, and does not change a generic plan.
-    const own = statement.settings.filter(([name]) => !name.includes("."))
+    const own = PlanFunction.needed(statement.settings).filter(([name]) => !name.includes("."))
     const key = `${this.#requests.idOf(statement.source)} ${types} ${own.length > 0 ? JSON.stringify(own) : ""} ${shape.text}`
     const known = this.#plans.use(key)
     const outcome =

@@ -21,6 +21,8 @@ export interface Options {
   readonly rounds: number
   /** Another derivation than the package's, which lacks a rule. The check then ends with its first old value. */
   readonly make?: typeof Derive.make
+  /** Only the queries that match this are tried. */
+  readonly only?: RegExp | undefined
 }
 
 export interface Report {
@@ -59,7 +61,7 @@ const isNamed = (tags: ReadonlySet<string>, table: string, row: Schemas.Row) => 
   )
 }
 
-export const check = Effect.fnUntraced(function* ({ make, queries, rounds, seed }: Options) {
+export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds, seed }: Options) {
   const report: Report = { old: [], refused: [], narrowed: 0, compared: 0 }
   const [dice, schema] = [Dice.make(seed, "derived"), Schemas.make(Dice.make(seed, "schema"))]
   const ids = Array.from({ length: Schemas.range }, (_, at) => at + 1)
@@ -90,6 +92,13 @@ export const check = Effect.fnUntraced(function* ({ make, queries, rounds, seed 
   })
   const load = (one: Case) => process.read(one.text, one.parameters, one)
 
+  const draw = (): Queries.Query => {
+    for (;;) {
+      const query = Queries.make(dice)
+      if (only?.test(query.text) !== false) return query
+    }
+  }
+
   const cases: Array<Case> = []
   for (let at = 0; at < queries && (make === undefined || report.old.length === 0); at++) {
     const settings: Derive.Settings = dice.chance(0.2)
@@ -98,7 +107,7 @@ export const check = Effect.fnUntraced(function* ({ make, queries, rounds, seed 
           ["app.key", String(dice.upTo(Schemas.range))]
         ]
       : []
-    const one: Case = { ...Queries.make(dice), settings, hasOutput: dice.chance(0.8) }
+    const one: Case = { ...draw(), settings, hasOutput: dice.chance(0.8) }
     // PostgreSQL refuses a few, such as a full join by a condition that it cannot hash.
     const read = yield* Effect.catchDefect(load(one), (error) =>
       Object(error).code === "0A000" ? Effect.undefined : Effect.die(error)

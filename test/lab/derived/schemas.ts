@@ -17,8 +17,7 @@ export interface Schema {
   readonly declarations: ReadonlyArray<PgCache.Table | string>
 }
 
-const tableOf = (dice: Dice, name: string, isOdd: boolean) => {
-  const integer = () => dice.pick(["int", "int", "bigint", "smallint"])
+const tableOf = (dice: Dice, name: string, isOdd: boolean, integer: () => string) => {
   const create = `create table ${name} (id ${integer()} primary key, r ${integer()}, x int, y int, s ${dice.pick(["text", "varchar(9)"])}, v int)`
   const indexes = ["r", "x", "y", "s", "x, y"]
     .filter(() => dice.chance(0.75))
@@ -52,8 +51,11 @@ export const make = (dice: Dice): Schema => {
     "r in (select id from a where x <> current_setting('app.key')::int)",
     "exists (select from a where a.id = c.r and a.v > 20)"
   ])
+  // Casts between the types hide some conditions, so most schemas have one.
+  const types = dice.pick([["int"], ["int"], ["int", "bigint", "smallint"]])
+  const integer = () => dice.pick(types)
   const statements = [
-    ...tables.flatMap((name) => tableOf(dice, name, name === "d")),
+    ...tables.flatMap((name) => tableOf(dice, name, name === "d", integer)),
     `create view w as select b.id, b.r, c.x, b.y, c.s, b.v + coalesce(c.v, 0) as v
       from b ${dice.pick(["left", "left", ""])} join c on c.${dice.pick(keys)} = b.${dice.pick(keys)}`,
     "create function total(bigint) returns int language plpgsql stable as 'begin return (select sum(v) from b where x = $1); end'",

@@ -7,27 +7,38 @@ import type * as Derive from "../../../src/tables/derive/Derive.ts"
 const root = join(import.meta.dirname, "../../..")
 const tables = join(root, "src/tables")
 
-/** A file of `src/tables`, a text in it, and what replaces that. */
-export type Slip = readonly [file: string, from: string, to: string]
+/** A file of `src/tables`, a text in it, what replaces that, and the queries that can show it, if those are rare. */
+export type Slip = readonly [file: string, from: string, to: string, only?: RegExp]
 
 export const slips = {
   "a join narrows either side": ["plan/Joins.ts", 'Left: ["Inner"]', 'Left: ["Inner", "Outer"]'],
-  "a condition passes below a limit": ["plan/Joins.ts", "(?:Hash|", "(?:Limit|Unique|WindowAgg|Hash|"],
+  "a condition passes below a limit": [
+    "plan/Joins.ts",
+    "(?:Hash|",
+    "(?:Limit|Unique|WindowAgg|Hash|",
+    /(?:limit|distinct on).*\) u on/s
+  ],
   "a union's column gives values": [
     "plan/Joins.ts",
     "scan.path.includes(union) && !sharesSubquery(scan, union)",
-    "union"
+    "union",
+    /union.*\) t0 \w* join \w u on/s
   ],
   "one branch of an OR is enough": ["plan/Conditions.ts", '{ _tag: "Or", parts: any', '{ _tag: "And", parts: any'],
   "a list's first member is enough": ["derive/Values.ts", "slice(first, last + 1)", "slice(first, first + 1)"],
-  "renamed columns narrow": ["derive/Plan.ts", "isRenamed(scan.node) ? undefined : scan", "scan"],
+  "renamed columns narrow": ["derive/Plan.ts", "isRenamed(scan.node) ? undefined : scan", "scan", /renamed_/],
   "functions read nothing": ["derive/Derive.ts", ", ...plan.hidden]", "]"],
   "the result gives values for any join": [
     "plan/Narrowing.ts",
     "at >= 0 && decorates(target.scan, column.scan)",
     "at >= 0"
   ],
-  "a join that decides only adds columns": ["plan/Pages.ts", "!uses(text, node)", "node"],
+  "a join that decides only adds columns": [
+    "plan/Pages.ts",
+    "!uses(text, node)",
+    "node",
+    /left join.*order by 1,2 limit/s
+  ],
   "a join that multiplies only adds columns": ["plan/Pages.ts", "(!isLimited ||", "(true ||"]
 } as const satisfies Record<string, Slip>
 

@@ -234,6 +234,15 @@ suite("planning", (test) => {
     assert.strictEqual(t.calls.length, 2, "a plan, and one probe")
   })
 
+  test("lets confirmations pass a lock behind a view, and goes on after it", function* () {
+    const t = yield* open("create table plain (v int); create view over_plain as select v from plain")
+    const other = yield* t.session()
+    yield* other("begin; lock table plain")
+    assert.match((yield* t.read(joined, [3])).refusal?.message ?? "", /cannot read the catalog.*lock timeout/)
+    yield* Effect.andThen(other("rollback"), t.log.deriver.refresh)
+    yield* t.check(joined, [3], rename(2), rename(1))
+  })
+
   test("is refused, while confirmations go on, if the layer may not read the catalog", function* () {
     const w = yield* bare
     const user = yield* w.role("layer")
