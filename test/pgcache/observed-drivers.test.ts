@@ -19,7 +19,10 @@ const other = "create schema b; create table b.users (id int, name text); insert
 const on = (connect, body) => () =>
   Effect.gen(function* () {
     const raw = yield* connect
-    yield* Effect.provide(Effect.gen(() => body(PgCache.driver(raw), raw)), PgCache.layer([users], { driver: yield* secondPool(raw) }))
+    yield* Effect.provide(
+      Effect.gen(() => body(PgCache.driver(raw), raw)),
+      PgCache.layer([users], { driver: yield* secondPool(raw) })
+    )
   }).pipe(Effect.scoped, Effect.provide(Logger.layer([])))
 
 const nameBy = (pool) => promised(async () => (await pool.query(ofAda)).rows[0]?.name)
@@ -37,7 +40,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           const find = Effect.map(db.run(ofAda), ([row]) => row.name)
           for (const body of [find, db.transaction(find), db.untracked(find)]) {
             const read = bare(() => body)()
-            yield* Effect.all([db.run("update users set name = 'Ada' where id = 1"), read, db.run("update users set name = 'B' where id = 2")])
+            yield* Effect.all([
+              db.run("update users set name = 'Ada' where id = 1"),
+              read,
+              db.run("update users set name = 'B' where id = 2")
+            ])
             assert.isTrue(yield* isHit(read))
             assert.strictEqual(yield* Effect.andThen(db.run("update users set name = 'Ann' where id = 1"), read), "Ann")
           }
@@ -81,7 +88,12 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     it.effect(
       "follows each change of a connection's state, and has hits again when that is undone",
       on(drivers.pg, function* (_, raw) {
-        yield* promised(() => exec(raw, `${other}; create function enter(text) returns text language sql as $$ select set_config('search_path', $1, false) $$`))
+        yield* promised(() =>
+          exec(
+            raw,
+            `${other}; create function enter(text) returns text language sql as $$ select set_config('search_path', $1, false) $$`
+          )
+        )
         const changes = [
           ["set search_path = b", "reset search_path"],
           ["select set_config('search_path', 'b', false)", "discard all"],
@@ -132,7 +144,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           pool.options.connectionString = elsewhere.options.connectionString
           yield* promised(async () => (await pool.connect()).release(true))
           yield* until(Effect.map(read, (name) => name === "Other"))
-          assert.deepStrictEqual([yield* isHit(read), Object.keys((yield* lastStats).notStored).at(-1)], [false, "elsewhere"])
+          assert.deepStrictEqual(
+            [yield* isHit(read), Object.keys((yield* lastStats).notStored).at(-1)],
+            [false, "elsewhere"]
+          )
         })()
       }).pipe(Effect.scoped)
     )
