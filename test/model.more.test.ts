@@ -7,6 +7,7 @@ import { firstCongestedSeed } from "./lab/model/generate/congestion.ts"
 import { firstConsistentSeed } from "./lab/model/generate/consistency.ts"
 import { firstDefaultSeed } from "./lab/model/generate/defaults.ts"
 import { firstLostRemovalSeed } from "./lab/model/generate/lostRemovals.ts"
+import { firstOddSeed } from "./lab/model/generate/oddValues.ts"
 import { firstReloadSeed } from "./lab/model/generate/reloads.ts"
 import { firstRepeatSeed } from "./lab/model/generate/repeats.ts"
 import { serverKinds } from "./lab/model/Program.ts"
@@ -15,6 +16,7 @@ import {
   consistentSeeds,
   defaultSeeds,
   lostRemovalSeeds,
+  oddSeeds,
   reloadSeeds,
   repeatSeeds,
   shortRun
@@ -40,6 +42,7 @@ it.skipIf(!isInstalled).each([
   ["congestion", firstCongestedSeed, congestedSeeds],
   ["default options and written values", firstDefaultSeed, defaultSeeds],
   ["servers that miss removals", firstLostRemovalSeed, lostRemovalSeeds],
+  ["odd values and a store without a prefix", firstOddSeed, oddSeeds],
   ["repeated removals", firstRepeatSeed, repeatSeeds]
 ])("the programs with %s break no rule", { timeout }, (_, first, seeds) =>
   expectNoFinding(serverKinds.join(), first, first + seeds - 1)

@@ -127,7 +127,7 @@ export interface Step {
   readonly actions: ReadonlyArray<Action>
 }
 
-export type Action = Read | Write | Expire | Clear | Flush | Transaction | Pause | Fork
+export type Action = Read | Write | Expire | Clear | Flush | Transaction | Pause | Fork | Odd | Trespass
 
 /** The ways that load what they miss. One that does not fit a store falls back to `getOrElse`. */
 export const loadingWays = [
@@ -208,6 +208,21 @@ export interface Transaction {
   readonly isUntracked?: true
   /** It fails in the end. */
   readonly rollsBack?: true
+}
+
+export const oddKinds = ["undefined", "proto", "dates", "union", "unknown"] as const
+
+/** A load or a put of a value that JSON could change, in a store of its own. */
+export interface Odd {
+  readonly do: "odd"
+  readonly kind: (typeof oddKinds)[number]
+  readonly puts?: true
+}
+
+/** A store without a prefix loads and puts key 0 of this store, and a key of another process's store. */
+export interface Trespass {
+  readonly do: "trespass"
+  readonly store: number
 }
 
 export interface Pause {

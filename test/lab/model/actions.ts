@@ -4,6 +4,7 @@ import type { GhostDB } from "effect-ghostdb"
 import { untrackedTransaction } from "../../support/untracked.ts"
 import * as Audits from "./audits.ts"
 import * as H from "./History.ts"
+import { odd } from "./oddValues.ts"
 import * as Operator from "./operator.ts"
 import {
   type Action,
@@ -23,6 +24,7 @@ import {
 import { type Act, inNamespace, keysOf, type Scene } from "./Scene.ts"
 import { inSharedResolver } from "./sharedResolver.ts"
 import { Failed, type Load, placeholder, query, rowOf, type Store, type Thing } from "./stores.ts"
+import { trespass } from "./trespass.ts"
 
 const isTagged = (error: unknown, tag: string) =>
   typeof error === "object" && error !== null && "_tag" in error && error._tag === tag
@@ -482,7 +484,7 @@ const pipeline = (
   const isInSql =
     isUntracked === true &&
     scene.postponed === undefined &&
-    !scene.history.program.clients.some(({ isReleased }) => isReleased) &&
+    !hasReleased(scene) &&
     steps.every(({ targets }) => targets.every((target) => isRepeatedAfterCommit(scene, target)))
   let committedAt = Infinity
   const record = (isRepeat: boolean) =>
@@ -541,6 +543,8 @@ const readInWrite = (scene: Scene, removal: Write | Expire): Act => {
 
 const isReleased = ({ by, history }: Scene) => history.program.clients[by.client]?.isReleased === true
 
+const hasReleased = ({ history }: Scene) => history.program.clients.some(({ isReleased }) => isReleased)
+
 /** R7: in a transaction, a `put` or an `add` is a defect unless its store says `transactional`. */
 const unlessLost = (scene: Scene, action: Write): Act => {
   const { name, options } = scene.entryOf(action.store, action.key, scene.namespace)
@@ -598,6 +602,10 @@ const act = (scene: Scene, action: Exclude<Action, Fork>): Act => {
     case "pause":
       // After the yield, the fiber runs among the scheduler's tasks, where no microtask comes between it and its forks.
       return Effect.andThen(Effect.sleep(action.takes), Effect.yieldNow)
+    case "odd":
+      return hasReleased(scene) ? Effect.void : odd(scene, action)
+    case "trespass":
+      return isReleased(scene) ? Effect.void : trespass(scene, action)
     case "flush":
       return sweep(scene, "flush", undefined, false, false, GhostDB.flush)
     case "expireTags": {

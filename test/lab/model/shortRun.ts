@@ -22,6 +22,9 @@ export const repeatSeeds = 30
 /** So do so many of the seeds that end with a server which has missed removals. */
 export const lostRemovalSeeds = 20
 
+/** So do so many of the seeds with odd values and a store without a prefix. */
+export const oddSeeds = 10
+
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
 export const outboxSeeds = 16
 

@@ -8,6 +8,7 @@ import { withGuesses } from "./guesses.ts"
 import { firstLostRemovalSeed, withLostRemovals } from "./lostRemovals.ts"
 import { mixed } from "./mixed.ts"
 import { withNamespaces } from "./namespaces.ts"
+import { firstOddSeed, lastOddSeed, withOddValues } from "./oddValues.ts"
 import { races } from "./races.ts"
 import { firstReloadSeed, withReloadOptions, withStalePage } from "./reloads.ts"
 import { firstRepeatSeed, withRepeats } from "./repeats.ts"
@@ -48,7 +49,8 @@ export const generate = (seed: number, choices: Choices): Program => {
   const retried = seed >= firstReloadSeed && random.chance(0.5) ? withRetriedWrite(random, paged) : paged
   const drawn = seed >= firstRepeatSeed ? withRepeats(random, retried) : retried
   const whole = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
-  const program = hasDefaults ? withWrittenValues(random, whole) : whole
+  const written = hasDefaults ? withWrittenValues(random, whole) : whole
+  const program = seed >= firstOddSeed && seed <= lastOddSeed ? withOddValues(random, written) : written
   if (isInProcess(program.server)) return inOneProcess(program)
   if (seed >= firstLostRemovalSeed) return withLostRemovals(random, program)
   if (seed % 3 === 1 && seed >= firstCongestedSeed && !hasDefaults) return withCongestion(random, program)
