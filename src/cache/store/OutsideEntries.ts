@@ -2,6 +2,9 @@
  * A tenant's write also ends the entry that was loaded under its key outside any namespace. A session is such an entry
  * if it is read before its tenant is known, and it must not survive the logout. A written entry there is somebody's own
  * data, and stays.
+ *
+ * The other way round, a removal outside namespaces ends the loaded entries of the tenants that this process knows. No
+ * server lists the others, and a version that all tenants shared would cost each of their hits a further key.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -12,6 +15,7 @@ import { withMiddleware } from "../../core/backend/Middleware.ts"
 import * as Outage from "../../core/backend/Outage.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
+import * as Owners from "../context/Owners.ts"
 import { envelopes, nothing } from "../entry/EntryFormat.ts"
 import * as Sparing from "../removals/Sparing.ts"
 
@@ -44,25 +48,27 @@ const endMarked: End = Effect.fnUntraced(function* (backend, keys) {
   return [...results.values()]
 })
 
-const crossing = (backend: Backend, end: End): Backend => {
+/** Gives the keys on the other side of the border whose loaded entries a key's write ends. */
+type Across = (key: string) => ReadonlyArray<string>
+
+const crossing = (backend: Backend, end: End, across: Across): Backend => {
   const strict = FailOpen.strict(backend)
-  /** Runs a write beside the end of its keys' outside entries, and gives the outages of that, by the write's keys. */
+  /** Runs a write beside the end of its keys' other entries, and gives the outages of that, by the write's keys. */
   const beside = <A>(keys: ReadonlyArray<string>, write: Effect.Effect<A>) => {
-    const own = [...new Set(keys)].filter((key) => typeof key === "string" && ReservedKeys.outOfNamespace(key).name)
-    const outsideOf = (key: string) => ReservedKeys.outOfNamespace(key).text
+    const own = new Map(keys.filter((key) => typeof key === "string").map((key) => [key, across(key)]))
     // A retry may have the same key of several tenants.
-    const outside = [...new Set(own.map(outsideOf))]
-    const ended = own.length === 0 ? Effect.succeed([]) : end(strict, outside)
+    const others = [...new Set([...own.values()].flat())]
+    const ended = others.length === 0 ? Effect.succeed([]) : end(strict, others)
     const outages = Effect.map(ended, (results) => {
-      const answers = new Map(Batch.zip(outside, results))
+      const answers = new Map(Batch.zip(others, results))
       return new Map(
-        own.flatMap((key) => {
-          const one = answers.get(outsideOf(key))
-          return one !== undefined && Outage.isOutageResult(one) ? [[key, one.failure] as const] : []
+        [...own].flatMap(([key, theirs]) => {
+          const outage = theirs.flatMap((one) => answers.get(one) ?? []).find(Outage.isOutageResult)
+          return outage === undefined ? [] : [[key, outage.failure] as const]
         })
       )
     })
-    return Effect.zip(write, outages, { concurrent: own.length > 0 })
+    return Effect.zip(write, outages, { concurrent: others.length > 0 })
   }
   // A write that reported a failure would be retried as a removal, although its value is stored.
   const storing =
@@ -115,14 +121,33 @@ const crossing = (backend: Backend, end: End): Backend => {
   })
 }
 
+const deleteAll: End = (backend, keys) => backend.delete(keys)
+
 /** Removals are grouped by their back end, so each back end has one such middleware. */
-const middleware = (end: End) => {
+const middleware = (end: End, across: Across) => {
   const made = new WeakMap<Backend, Backend>()
-  return (backend: Backend): Backend => made.getOrInsertComputed(backend, () => crossing(backend, end))
+  return (backend: Backend): Backend => made.getOrInsertComputed(backend, () => crossing(backend, end, across))
+}
+
+const toOutside: Across = (key) => {
+  const { name, text } = ReservedKeys.outOfNamespace(key)
+  return name === undefined ? [] : [text]
 }
 
 /** The back end for a tenant's writes to a store whose entries say whether they were loaded. */
-export const endingLoaded = middleware(endMarked)
+export const endingLoaded = middleware(endMarked, toOutside)
 
 /** The back end for a tenant's writes to a store that only loads. */
-export const endingAll = middleware((backend, keys) => backend.delete(keys))
+export const endingAll = middleware(deleteAll, toOutside)
+
+interface Tenants {
+  readonly tenants: ReadonlyArray<Owners.Owner>
+}
+
+const ofStores = new WeakMap<Tenants, (backend: Backend) => Backend>()
+
+/** The back end for the removals of a caller who is outside any namespace, and has not said that it means to be. */
+export const endingTenants = (backend: Backend, views: Tenants, onlyLoads: boolean): Backend => {
+  const toTenants: Across = (key) => views.tenants.map((tenant) => Owners.keyOf(tenant, key))
+  return ofStores.getOrInsertComputed(views, () => middleware(onlyLoads ? deleteAll : endMarked, toTenants))(backend)
+}

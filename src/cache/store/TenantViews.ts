@@ -52,6 +52,11 @@ export class Views<A, R, K> {
     return this.#ofTenants !== undefined && this.rule === undefined
   }
 
+  /** The tenants that have lately used the store. */
+  get tenants(): ReadonlyArray<Owners.Owner> {
+    return Array.from(this.#ofTenants ?? [], ([owner]) => owner).filter(Owners.isTenant)
+  }
+
   /** The view of a caller who works for this owner. It throws if the store demands a namespace, and there is none. */
   of(owner: Owners.Owner): View<A, R, K> {
     if (owner === Owners.nobody && this.rule === "required") {

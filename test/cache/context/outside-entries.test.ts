@@ -1,6 +1,6 @@
 /** A tenant's writes to a key that also has an entry outside any namespace. */
 import { assert, describe, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Option, Schema, type Scope } from "effect"
+import { Deferred, Effect, Fiber, Logger, Option, Schema, type Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 
@@ -90,4 +90,34 @@ test("the retry of two tenants' removals of one key comes to an end", function* 
   yield* inBoth(load("first"))
   yield* TestClock.adjust("5 seconds")
   assert.deepStrictEqual(yield* inBoth(load("second")), ["first", "first"])
+})
+
+describe("a removal outside any namespace", () => {
+  const make = (more: { readonly namespace?: "optional" } = {}) =>
+    GhostDB.store("row", Schema.String, { ...options, ...more })
+  const removals: Record<string, (store: ReturnType<typeof make>) => Effect.Effect<unknown, unknown, GhostDB>> = {
+    delete: (store) => store.delete("a"),
+    deleteMany: (store) => store.deleteMany(["b", "a"]),
+    keepStale: (store) => store.expire("a", { keepStale: true }),
+    invalidating: (store) => store.invalidating("a")(Effect.void),
+    "invalidating in a transaction": (store) => Transactions.around(store.invalidating("a")(Effect.void))
+  }
+  /** What two tenants have left, of whom the first has loaded the key and the second has put it. */
+  const leftBy = (store: ReturnType<typeof make>, removal: Effect.Effect<unknown, unknown, GhostDB>) =>
+    Effect.gen(function* () {
+      yield* GhostDB.withNamespace(store.getOrElse("a", Effect.succeed("row")), "acme")
+      yield* GhostDB.withNamespace(store.put("a", "cart"), "globex")
+      yield* Effect.provide(removal, Logger.layer([]))
+      const left = yield* Effect.forEach(["acme", "globex"], (tenant) => GhostDB.withNamespace(store.get("a"), tenant))
+      return left.map(Option.getOrNull)
+    })
+
+  for (const [name, remove] of Object.entries(removals)) {
+    test(`ends the tenants' loaded entries by ${name}, unless it is meant for none`, function* () {
+      const [usual, optional] = [make(), make({ namespace: "optional" })]
+      assert.deepStrictEqual(yield* leftBy(usual, remove(usual)), [null, "cart"])
+      assert.deepStrictEqual(yield* leftBy(usual, GhostDB.withoutNamespace(remove(usual))), ["row", "cart"])
+      assert.deepStrictEqual(yield* leftBy(optional, remove(optional)), ["row", "cart"])
+    })
+  }
 })

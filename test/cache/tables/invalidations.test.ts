@@ -510,12 +510,12 @@ describe("tenants", () => {
     endedBy((call) => inA(call), { namespace: "common" })
   )
   rule(
-    "a call outside any namespace ends no tenant's entry",
+    "a call that leaves its namespace ends no tenant's entry",
     {
       gives: ["outside"],
       except: [unaware, { ways: byTag, gives: everybody, because: "a tag or a clear reaches all tenants" }]
     },
-    endedBy((call) => call)
+    endedBy(GhostDB.withoutNamespace)
   )
 
   rule(

@@ -45,6 +45,16 @@ export const crossesTo = ({ entry: own, isAdd }: Change, entry: Entry): boolean 
   own.store === entry.store &&
   own.key === entry.key
 
+/** R17: whether a change is a write outside any namespace that may end what a tenant has loaded under its key. */
+export const crossesFrom = ({ entry: own }: Change, entry: Entry): boolean =>
+  own !== undefined &&
+  own.owner === undefined &&
+  entry.options.namespace === undefined &&
+  own.tenant === entry.tenant &&
+  own.store === entry.store &&
+  own.key === entry.key &&
+  own !== entry
+
 /** Whether a change names this entry, or one of these tags. */
 export const names = (change: Change, { entry, tags }: Pick<Value, "entry" | "tags">): boolean => {
   // R17: a tag ends the entries of its caller's namespace and the common ones. Outside any namespace, it ends all.

@@ -3,7 +3,7 @@ import type { Read, Report, Value } from "../History.ts"
 import { freshUntil, hasLateTag, lacksTags, threats } from "./Contents.ts"
 import { type Finding, shown } from "./Finding.ts"
 import { dueFor, ends } from "./oldValues.ts"
-import { crossesTo, type Timeline } from "./Timeline.ts"
+import { crossesFrom, crossesTo, type Timeline } from "./Timeline.ts"
 
 /** Entries record whole milliseconds. */
 const rounding = 2
@@ -64,7 +64,12 @@ const isReasonTrue = (time: Timeline, read: Read, _: Value, { outcome, reason }:
     case "version":
     case "negative":
       // R17: a tenant's write leaves a placeholder outside any namespace.
-      if (time.history.changes.some((change) => change.began < ended && crossesTo(change, entry))) return true
+      if (
+        time.history.changes.some(
+          (change) => change.began < ended && (crossesTo(change, entry) || crossesFrom(change, entry))
+        )
+      )
+        return true
       return earlier.some(mayHold) || program.troubles.some(({ is }) => is === "foreign text")
     case "undecodable":
       return program.troubles.some(({ is }) => is === "foreign text")
