@@ -1,4 +1,5 @@
 /** The first step of a lookup: it says what a server's reply means to a call, and decodes the entry that answers it. */
+
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -14,6 +15,9 @@ import * as Databases from "../entry/Databases.ts"
 import type { Entries } from "../entry/Entries.ts"
 import { type Found, holdsWrittenVersion, isNothing, nothing, type StoredEntry } from "../entry/EntryFormat.ts"
 import * as Freshness from "../entry/Freshness.ts"
+import * as Doubts from "../partitions/Doubts.ts"
+import * as PlainCopies from "../partitions/PlainCopies.ts"
+import * as RollCall from "../partitions/RollCall.ts"
 import type { MissReason } from "../stats/Reasons.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 import * as TagState from "../tags/TagState.ts"
@@ -28,7 +32,7 @@ type Meaning<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
  * fresh value is refreshed ahead.
  */
 export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, random = 1): Meaning<A, E, R> => {
-  if (reply._tag === "Found") return ofEntry(call, reply, random)
+  if (reply._tag === "Found") return (isDoubted(call, reply) ? ofDoubted : ofEntry)(call, reply, random)
   if (reply._tag === "Error") return ofError(call, key, reply.error)
   const { compared, fence, isOutage, origin } = reply
   const reason = call.bypass ?? (isOutage === true ? "outage" : "absent")
@@ -114,6 +118,25 @@ const isChanging = <A, E, R>(call: Call<A, E, R>, { changes }: Changing, found: 
   if (Result.isFailure(entry) || !(format.isExact ? entry.success.isLoaded : origins.areLoaded)) return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
   return keys.some((one) => Changes.include(changes, one))
+}
+
+/** Whether a loaded entry may have missed a write in a partial partition. */
+const isDoubted = <A, E, R>({ backend: { context }, entries }: Call<A, E, R>, found: Found): boolean => {
+  if (Result.isFailure(found.entry) || entries.isOnlyCopy === true) return false
+  const entry = found.entry.success
+  const tagKeys = found.compared?.entry?.tagKeys
+  if (entries.format.isExact) return entry.isLoaded && Doubts.concern(context, found, tagKeys, entry)
+  return PlainCopies.isOfLoad(context, found.key, found.json, (loaded) =>
+    Doubts.concern(context, found, tagKeys, loaded)
+  )
+}
+
+/** If the lookup itself has found a node dead, the roll call may yet show that the others miss that node too. */
+const ofDoubted = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
+  const miss = unusable(found, "outage")
+  const wait = RollCall.beforeRead(call.backend.context, call.entries.settings.readTimeout)
+  if (wait === undefined) return miss
+  return Effect.flatMap(wait, () => Eager.toEffect(isDoubted(call, found) ? miss : ofEntry(call, found, random)))
 }
 
 /** Why an entry has ended. */

@@ -34,6 +34,7 @@ export interface Cluster
     LeaderSearch.LeaderSearch,
     FallbackWrites.FallbackWrites,
     FailureDetector.Suspicion,
+    Pick<HandoffClient.Handoff, "deliver">,
     Pick<RetryDelays.Delays, "delay">,
     Pick<AbsentOwners.Absences, "answered" | "protocolFor"> {
   readonly state: StateRef.StateRef
@@ -96,6 +97,7 @@ export const make = Effect.fnUntraced(function* (
       namesakes.used(node, startedAt)
     },
     protocolFor: absences.protocolFor,
+    deliver: handoff.deliver,
     ...revival,
     ...leaderSearch,
     ...suspicion,

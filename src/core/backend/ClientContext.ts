@@ -1,4 +1,5 @@
 /** What all back ends of one client share: where background work runs, who listens, and the cache layer's state. */
+
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
@@ -13,6 +14,7 @@ import type { CacheEvent } from "../telemetry/CacheEvents.ts"
 import { droppedRemovals, outages } from "../telemetry/ClientMetrics.ts"
 import type { Invalidations } from "./Channel.ts"
 import type { Distrust } from "./Distrust.ts"
+import type { Nodes } from "./Nodes.ts"
 import type { RingChanges } from "./RingChanges.ts"
 import type { SnapshotRestarts } from "./SnapshotRestarts.ts"
 
@@ -47,6 +49,10 @@ export interface ClientContext {
   readonly ringChanges?: RingChanges | undefined
   /** Knows which loaded entries may have missed a removal. */
   readonly distrust?: Distrust | undefined
+  /** Only a client of nodes has this, unless no partition can divide it from other clients. */
+  readonly nodes?: Nodes | undefined
+  /** The last client with `nodes` that a service has called which a user has written from scratch. */
+  behind?: ClientContext | undefined
   /** True if the log may show the text of keys and tags. */
   readonly keysInLogs?: boolean | undefined
   readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean

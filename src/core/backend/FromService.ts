@@ -204,6 +204,8 @@ const call = <A, E>(
     // Whoever waits for the wrapper's background work also waits for the background work of the clients behind it.
     const reached = (backend: Backend) => {
       context.tasks.reach(backend.context.tasks)
+      const client = backend.context.behind ?? backend.context
+      if (context.scope === undefined && client.nodes !== undefined) context.behind = client
       return backend
     }
     const interceptor: Interception.Interceptor = {

@@ -4,6 +4,9 @@
  * owners, and a node may answer with a redirect. `server/handoff/README.md` explains the handoff.
  */
 
+/** The key of the note, on each node, in which clients say which nodes they miss: see `cache/partitions/README.md`. */
+export const rollCallKey = "\u0001roll:"
+
 /** A node that owns a key on the ring, and that the client cannot reach. */
 export interface Absent {
   readonly owner: string

@@ -37,6 +37,8 @@ export interface NodeMetrics {
   readonly commandCounts: () => CommandCounts
   readonly outcomeCounts: () => OutcomeCounts
   readonly count: (command: NodeCommand | undefined) => void
+  /** Takes the count of a request back. */
+  readonly discount: (command: NodeCommand) => void
   readonly record: (outcome: CommandOutcome) => void
   /**
    * Adds the rows that are due. No request arrived since the last call, so the counters are correct for each row's
@@ -157,6 +159,9 @@ export const make = ({ emulateQuirks, history, interval, now }: NodeMetricsOptio
     outcomeCounts: () => ({ ...outcomes }),
     count: (command) => {
       counts[command ?? "unknown"]++
+    },
+    discount: (command) => {
+      counts[command]--
     },
     record: (outcome) => {
       outcomes[outcome]++

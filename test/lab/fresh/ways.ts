@@ -287,6 +287,10 @@ export const keyCount = 2 * names.length
 /** The family of a key. */
 export const familyOf = (key: number): Family => Object.values(families)[key % names.length]!
 
+/** Whether the entries that the key's reads load are marked as loaded. */
+export const isMarked = (key: number): boolean =>
+  !Array.of<Family>(families.plain, families.flag, families.keyValueStore, families.persistence).includes(familyOf(key))
+
 /** Whether changing the key ends the entries of all others, too. */
 export const isSweeping = (key: number): boolean => familyOf(key) === families.flushed
 

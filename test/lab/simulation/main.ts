@@ -6,12 +6,15 @@
  *
  * `--fresh`: worlds of clients that read and change the same values in every way, instead of all commands.
  *
+ * `--partitions`: such worlds, in which clients with the default options lose single nodes for seconds.
+ *
  * `--late`: such worlds, in which the last message of a handoff arrives late.
  */
 import { parseArgs } from "node:util"
 import * as Freshness from "./freshness.ts"
 import { violations } from "./invariants.ts"
 import * as LateMessages from "./lateMessages.ts"
+import * as Partitions from "./partitions.ts"
 import * as Scenario from "./Scenario.ts"
 import { shrink } from "./shrink.ts"
 import { story } from "./story.ts"
@@ -27,12 +30,14 @@ const { values } = parseArgs({
     brief: { type: "boolean", default: false },
     fresh: { type: "boolean", default: false },
     "when-down": { type: "boolean", default: false },
+    partitions: { type: "boolean", default: false },
     late: { type: "boolean", default: false }
   }
 })
 
 /** The kinds of worlds that have a flag. */
 const kinds = [
+  ["partitions", Partitions.generate],
   ["late", LateMessages.generate],
   ["when-down", Freshness.whenDown],
   ["fresh", Freshness.generate]

@@ -2,13 +2,25 @@
 import type { Caller, Change, Read, Value } from "../History.ts"
 import { tagOfStore } from "../Program.ts"
 import { type Finding, shown } from "./Finding.ts"
-import { asOutside, crossesTo, isPrivate, latenessOf, names, type Timeline } from "./Timeline.ts"
+import { asOutside, crossesTo, isPrivate, latenessOf, names, type Timeline, within } from "./Timeline.ts"
 
 /** The version that an `expireTags` writes lasts at least so long (V10). */
 const versionLife = 600_000
 
+/** The roll call ends an old value within so many milliseconds, and an outer one within as many more (V18). */
+const rollCallTakes = 1500
+
+/** V18, V19: whether the roll call covers a value. It needs clients that take part, and a node that they all reach. */
+const isOnRoll = ({ history: { program } }: Timeline, { entry: { options }, isWritten }: Value): boolean =>
+  isWritten !== true &&
+  options.expiry !== undefined &&
+  options.transactional !== false &&
+  program.clients.every(({ failover, isReleased }) => failover !== "none" && isReleased !== true) &&
+  program.troubles.length === 1 &&
+  program.troubles[0]?.node !== undefined
+
 /** From when on a reader without a near cache must see a change; `Infinity` if it need never see it. */
-const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => {
+const holdsFrom = (time: Timeline, change: Change, observer: Caller, value?: Value): number => {
   const { began, by, ended, isConfirmed, isDone, isInTransaction } = change
   const isRetried = time.isRetried(change)
   // V1: an invalidation that has failed, and is not sent again, has invalidated nothing.
@@ -26,10 +38,17 @@ const holdsFrom = (time: Timeline, change: Change, observer: Caller): number => 
   const isApart = troubles.some(
     ({ client, isPartition }) => isPartition && (client === by.client || client === observer.client)
   )
+  const toldBy =
+    value !== undefined && !mayHaveFailed && isOnRoll(time, value)
+      ? ended + rollCallTakes * within(value).length
+      : Infinity
   // V19: a client for one request is closed while it is cut off.
-  if (by.isPerRequest && isDisturbed && isApart) return Infinity
+  if (by.isPerRequest && isDisturbed && isApart) return toldBy
   // V3: the invalidation is sent again when the server is back.
-  return Math.max(mayHaveFailed ? time.retriedBy(by, change) : ended, isApart ? time.calmAfter(ended) : ended)
+  return Math.max(
+    mayHaveFailed ? time.retriedBy(by, change) : ended,
+    isApart ? Math.min(time.calmAfter(ended), toldBy) : ended
+  )
 }
 
 /** R15: whether a caller's own client hides the entries of a change until its retry. V18 holds all the same. */
@@ -161,7 +180,7 @@ export const dueFor = (time: Timeline, change: Change, read: Read, value: Value)
   const repairs = rollbacksOf(time, change)
     .filter((stoppedAt) => isBack(stoppedAt) && !isDistrustable(time, value, read))
     .map((stoppedAt) => (change.by?.isPerRequest ? Infinity : time.calmAfter(stoppedAt)))
-  const holds = Math.max(isHiddenFrom(time, change, by) ? change.ended : holdsFrom(time, change, by), ...repairs)
+  const holds = Math.max(isHiddenFrom(time, change, by) ? change.ended : holdsFrom(time, change, by, value), ...repairs)
   // V7: a near cache is late, but not for its own caller's changes. R4: a load does not read from it.
   return read.isNested || (change.by === by && holds === change.ended) ? holds : time.knownTo(read, holds)
 }

@@ -1,6 +1,7 @@
 /** The promise about old values, of all processes together. */
 import { longPause } from "../../../../src/server/handoff/HandoffState.ts"
 import { describe, Judge, type Old } from "../../fresh/judge.ts"
+import { isMarked } from "../../fresh/ways.ts"
 import type { Fault } from "../Scenario.ts"
 import type { History } from "../World.ts"
 import type { Invariant } from "./common.ts"
@@ -39,15 +40,37 @@ const isRepeated = ({ executions, seen }: History, { read: [key, version] }: Old
   )
 }
 
+/** The roll call ends an old value within so many milliseconds. */
+const rollCallTakes = 1500
+
+/** Whether the roll call has had the time and the means to tell the reader of the write (V18). */
+const isTold = ({ scenario: { clients, faults, nodes }, seen }: History, { age, read, write }: Old): boolean => {
+  const [[key, version, , readAt, reader], [, , , , writer]] = [read, write]
+  const plans = clients.filter(({ name }) => name === reader || name === writer)
+  const begun = faults.filter(({ at }) => at <= readAt)
+  const own = begun.filter((fault) => !("client" in fault) || fault.client === reader || fault.client === writer)
+  const skew = begun.reduce((sum, fault) => sum + (fault._tag === "wall clock" ? Math.abs(fault.step) : 0), 0)
+  const isPut = seen.writes.some((one) => one[0] === key && one[1] === version && one[2].startsWith("put"))
+  const readsCopies = own.some((fault) => "node" in fault && (!("client" in fault) || fault.client === reader))
+  return (
+    age > rollCallTakes + skew + Math.max(...plans.map(({ nearCache }) => nearCache?.ttl ?? 0)) &&
+    plans.every(({ failover }) => failover !== "none") &&
+    own.every((fault) => "node" in fault || fault._tag === "wall clock") &&
+    nodes.some(({ address }) => own.every((fault) => !("node" in fault) || fault.node !== address)) &&
+    ((isMarked(key) && !isPut) || !readsCopies)
+  )
+}
+
 /** Whether an old value is within the bounds of the guarantee, which `examples/guide/specification.md` lists. */
-const isExcused = (history: History, { age, read: [, , , readAt, reader], write: [, , , writtenAt, writer] }: Old) => {
+const isExcused = (history: History, old: Old) => {
+  const [{ age }, [, , , readAt, reader], [, , , writtenAt, writer]] = [old, old.read, old.write]
   const { clients, faults, worksAt } = history.scenario
   const plan = clients.find(({ name }) => name === reader)
   const late = plan?.nearCache?.ttl ?? 0
   const [from, until] = [readAt - late, readAt + (plan?.deadline ?? 0)]
+  if (age <= late || faults.some(({ _tag, at }) => _tag === "nodes file" && at <= until)) return true
+  if (isTold(history, old)) return false
   return (
-    age <= late ||
-    faults.some(({ _tag, at }) => _tag === "nodes file" && at <= until) ||
     divisionsOf(history, reader).some((one) => one.from <= until && from <= one.until) ||
     // If the writer has ended, others tell the node.
     divisionsOf(history, writer).some((one) => !one.isNoticed && one.from <= writtenAt && from < (one.back ?? worksAt))

@@ -1,0 +1,212 @@
+/**
+ * One client's part in the notes: it claims that the nodes are missing whose keys it takes elsewhere, and withdraws the
+ * claims on nodes that answer it. README.md says why that ends old values.
+ */
+import type * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import type { Nodes } from "../../core/backend/Nodes.ts"
+import { rollCallKey } from "../../core/model/Fallback.ts"
+import * as Ring from "../../core/ring/Ring.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Later from "../../core/runtime/Later.ts"
+import * as Note from "./Note.ts"
+
+/** After the first answer, the other nodes get so many milliseconds, since a silent one must not hold reads up. */
+const grace = 100
+
+/** No read waits for a call for more than so many milliseconds, and no call for a first answer. */
+export const patience = 500
+
+/** An answer that comes too late for its call counts for the next one, if that begins within so many milliseconds. */
+const memory = 1000
+
+/** How a node has answered. Times are of the monotonic clock. */
+interface Peer {
+  /** Its copy of the note. */
+  note: Note.Note
+  answeredAt: number
+  /** When the request was sent that has no outcome yet. */
+  askedAt: number | undefined
+  /** True if it has kept a call waiting in vain, so that the next one does not wait for it. */
+  isLate: boolean
+}
+
+/** What the claims need of their roll call. */
+export interface Host {
+  readonly nodes: Nodes
+  readonly clock: Clock.Clock
+  /** The dead nodes whose keys this client takes to fallback nodes. */
+  readonly absent: () => ReadonlyArray<string>
+  readonly fork: (work: Effect.Effect<void>) => void
+  /** Called before a new claim is stored. */
+  readonly onClaim: () => void
+  /** Called when an answer that no call waits for has brought news. */
+  readonly onLateNews: () => void
+  /** Runs when others keep reaching a node that is dead for this client. */
+  readonly onPartition: (node: string) => Effect.Effect<void>
+}
+
+export class Claims {
+  /** All that this client has read or made. */
+  note = Note.blank
+  /** When `note` last changed, in milliseconds since 1970. Any later time in it is from a clock that is ahead. */
+  learnedAt = -Infinity
+  /** The live nodes whose hints are being fetched. */
+  readonly repairing = new Set<string>()
+  private readonly host: Host
+  readonly #peers = new Map<string, Peer>()
+  /** The claims under which this client uses fallback nodes. */
+  readonly #held = new Map<string, Note.Absence>()
+  /** The absent nodes whose claims another client has withdrawn. */
+  readonly #contested = new Set<string>()
+  /** When the last call stopped waiting for answers. */
+  #readUntil = -Infinity
+
+  constructor(host: Host) {
+    this.host = host
+  }
+
+  /** Reads the notes, acts on them, and stores what they lack. */
+  readonly call: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
+    const reached = yield* this.#read()
+    if (reached.size === 0 || (this.note === Note.blank && this.host.absent().length === 0)) return
+    yield* this.#release([...reached.values()])
+    const found = this.note.absences.flatMap(({ node }) => (reached.has(node) && Note.claimOf(this.note, node)) || [])
+    yield* Effect.forEach(found, (claim) => this.#withdraw(claim), { concurrency: "unbounded", discard: true })
+    for (const node of this.host.absent()) this.#hold(node)
+    yield* Effect.forEach(reached, ([node, peer]) => this.#write(node, peer), {
+      concurrency: "unbounded",
+      discard: true
+    })
+  })
+
+  get #view() {
+    return this.host.nodes.state.current
+  }
+
+  get #time(): number {
+    return this.host.clock.currentTimeMillisUnsafe()
+  }
+
+  /** Merges a note into this client's, and says whether it has brought news. */
+  #learn(news: Note.Note): boolean {
+    if (news === Note.blank) return false
+    const merged = Note.merge(Ring.nodes(this.#view.ring), this.note, news)
+    if (Note.isSame(merged, this.note)) return false
+    this.note = merged
+    this.learnedAt = this.#time
+    return true
+  }
+
+  /** Asks the live nodes for their notes, and gives those that have answered in time. */
+  #read = Effect.fnUntraced(function* (this: Claims) {
+    const { clock, fork, nodes } = this.host
+    const startedAt = Fibers.now(clock)
+    const lateFrom = Math.max(this.#readUntil, startedAt - memory)
+    const live = new Set(this.#view.nodes.states.flatMap(({ death, node }) => (death === undefined ? node : [])))
+    for (const node of this.#peers.keys()) if (!live.has(node)) this.#peers.delete(node)
+    const awaited = new Set<Peer>()
+    const [first, all] = [Deferred.makeUnsafe<void>(), Deferred.makeUnsafe<void>()]
+    let isOver = false
+
+    const requests = [...live].flatMap((node) => {
+      const peer = this.#peers.get(node) ?? {
+        note: Note.blank,
+        answeredAt: -Infinity,
+        askedAt: undefined,
+        isLate: false
+      }
+      this.#peers.set(node, peer)
+      // On Workers, a request may vanish with its caller, so it holds the next one back only for a while.
+      if (peer.isLate && startedAt < (peer.askedAt ?? -Infinity) + 10 * memory) return []
+      if (!peer.isLate) awaited.add(peer)
+      peer.askedAt = startedAt
+      const end = (note: Note.Note | undefined) => {
+        const now = Fibers.now(clock)
+        peer.askedAt = undefined
+        peer.answeredAt = note === undefined ? -Infinity : now
+        peer.isLate = now >= startedAt + patience
+        peer.note = note ?? peer.note
+        if (note !== undefined && this.#learn(note) && isOver) this.host.onLateNews()
+        awaited.delete(peer)
+        if (note !== undefined || awaited.size === 0) Later.complete(first, Effect.void)
+        if (awaited.size === 0) Later.complete(all, Effect.void)
+      }
+      const note = Effect.map(nodes.get(node, rollCallKey), (read) => Note.of(read._tag === "Hit" && read.value))
+      return [Effect.match(note, { onFailure: () => end(undefined), onSuccess: end })]
+    })
+    for (const request of requests) fork(request)
+    if (awaited.size > 0) {
+      const inTime = Effect.andThen(Deferred.await(first), Effect.timeoutOption(Deferred.await(all), grace))
+      yield* Effect.timeoutOption(inTime, patience)
+    }
+    for (const peer of awaited) peer.isLate = true
+    isOver = true
+    this.#readUntil = Fibers.now(clock)
+    return new Map([...this.#peers].filter(([, { answeredAt }]) => answeredAt >= startedAt || answeredAt > lateFrom))
+  })
+
+  /** Lets go of the claims that no longer cover this client: those that are withdrawn, or that no node holds. */
+  #release = Effect.fnUntraced(function* (this: Claims, reached: ReadonlyArray<Peer>) {
+    const { absent, clock, nodes, onPartition } = this.host
+    for (const node of this.#contested) if (!absent().includes(node)) this.#contested.delete(node)
+    for (const [node, held] of [...this.#held]) {
+      const isAbsent = absent().includes(node)
+      const stands = Note.claimOf(this.note, node)?.round === held.round
+      if (isAbsent && stands && reached.some(({ note }) => Note.claimOf(note, node)?.round === held.round)) continue
+      this.#held.delete(node)
+      this.#learn(Note.ended(held, this.#time))
+      if (!isAbsent) continue
+      if (stands) this.#claim(node)
+      else if (this.#contested.has(node)) yield* onPartition(node)
+      else {
+        // The node has probably just returned for everybody.
+        this.#contested.add(node)
+        yield* nodes.probeDead(Fibers.now(clock) + grace)
+      }
+    }
+  })
+
+  /** Ends the claim on a node that answers, once it has the hints of all nodes that may have taken its writes. */
+  #withdraw = Effect.fnUntraced(function* (this: Claims, claim: Note.Absence) {
+    const { states } = this.#view.nodes
+    const age = this.#time - claim.since
+    const takesHints = states.find(({ node }) => node === claim.node)?.fences !== false
+    const deliveries = states.flatMap(({ death, fences, node }) => {
+      if (node === claim.node) return []
+      // Whoever has made the claim has not used a node that it was missing already.
+      const isUnused = (Note.claimOf(this.note, node)?.since ?? Infinity) <= claim.since
+      const hasHints = takesHints && death === undefined && fences !== false
+      const delivered = hasHints ? this.host.nodes.deliver(node, claim.node) : Effect.undefined
+      return [Effect.map(delivered, (keptFor) => isUnused || (keptFor !== undefined && keptFor >= age))]
+    })
+    this.repairing.add(claim.node)
+    const delivered = yield* Effect.all(deliveries, { concurrency: "unbounded" })
+    this.repairing.delete(claim.node)
+    this.#learn(Note.withdrawal(claim, !delivered.includes(false), this.#time))
+  })
+
+  #claim(node: string): void {
+    this.host.onClaim()
+    this.#learn(Note.claim(this.note, node, this.#time))
+  }
+
+  #hold(node: string): void {
+    if (Note.claimOf(this.note, node) === undefined) this.#claim(node)
+    const claim = Note.claimOf(this.note, node)
+    if (claim !== undefined) this.#held.set(node, claim)
+  }
+
+  #write(node: string, peer: Peer): Effect.Effect<void> {
+    const { note } = this
+    const addresses = Ring.nodes(this.#view.ring)
+    if (Note.isSame(Note.merge(addresses, peer.note), Note.merge(addresses, peer.note, note))) return Effect.void
+    return Effect.match(this.host.nodes.put(node, rollCallKey, note), {
+      onFailure: () => {},
+      onSuccess: (written) => {
+        if (written === "STORED") peer.note = note
+      }
+    })
+  }
+}

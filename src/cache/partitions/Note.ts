@@ -1,0 +1,102 @@
+/**
+ * The note of the roll call, of which each node holds a copy. Two notes merge in any order to the same result, so
+ * clients need no more than `get` and `put`. Times are milliseconds since 1970. Pure.
+ */
+import * as Schema from "effect/Schema"
+
+/** What is known of a node that some client has missed. */
+const Absence = Schema.Struct({
+  node: Schema.String,
+  /** It is odd while a claim stands that the node is missing, and even once that is withdrawn. */
+  round: Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: 2 ** 30 })),
+  /** When the latest claim was made. */
+  since: Schema.Finite,
+  /** The node's own entries that were loaded before this time may have missed a write, whose hint it did not get. */
+  distrusted: Schema.optionalKey(Schema.Finite)
+})
+export type Absence = typeof Absence.Type
+
+const Span = Schema.Tuple([Schema.Finite, Schema.Finite])
+export type Span = typeof Span.Type
+
+const Note = Schema.Struct({
+  absences: Schema.Array(Absence),
+  /** The times of ended claims, in which a load may have used an old entry. */
+  spans: Schema.Array(Span)
+})
+export type Note = typeof Note.Type
+
+export const blank: Note = { absences: [], spans: [] }
+
+const isNote = Schema.is(Note)
+
+/** The note that a node's JSON stands for. */
+export const of = (json: unknown): Note => (isNote(json) ? json : blank)
+
+export const absenceOf = ({ absences }: Note, node: string): Absence | undefined =>
+  absences.find((absence) => absence.node === node)
+
+/** The claim that a node is missing, if one stands. */
+export const claimOf = (note: Note, node: string): Absence | undefined => {
+  const absence = absenceOf(note, node)
+  return absence !== undefined && absence.round % 2 === 1 ? absence : undefined
+}
+
+/** Beyond so many spans, the oldest two become one. */
+const maxSpans = 16
+
+const joined = (spans: ReadonlyArray<Span>): ReadonlyArray<Span> => {
+  const apart: Array<[number, number]> = []
+  for (const [from, until] of spans.toSorted(([one], [other]) => one - other)) {
+    const last = apart.at(-1)
+    if (last !== undefined && from <= last[1]) last[1] = Math.max(last[1], until)
+    else apart.push([from, until])
+  }
+  const [first, kept] = [apart[0], apart.slice(-maxSpans)]
+  if (first !== undefined && kept[0] !== undefined) kept[0][0] = first[0]
+  return kept
+}
+
+/** All that the notes say together. It leaves out the nodes that are not among `nodes`. */
+export const merge = (nodes: ReadonlyArray<string>, ...notes: ReadonlyArray<Note>): Note => {
+  const byNode = Map.groupBy(
+    notes.flatMap(({ absences }) => absences),
+    ({ node }) => node
+  )
+  const absences = [...byNode]
+    .filter(([node]) => nodes.includes(node))
+    .map(([node, all]): Absence => {
+      const round = all.reduce((round, one) => Math.max(round, one.round), 0)
+      const since = all.reduce((since, one) => (one.round === round ? Math.max(since, one.since) : since), 0)
+      const distrusted = all.reduce((time, one) => Math.max(time, one.distrusted ?? time), -Infinity)
+      return { node, round, since, ...(Number.isFinite(distrusted) && { distrusted }) }
+    })
+    .sort((one, other) => (one.node < other.node ? -1 : 1))
+  return { absences, spans: joined(notes.flatMap(({ spans }) => spans)) }
+}
+
+/** Whether two results of {@link merge} say the same. */
+export const isSame = (one: Note, other: Note): boolean => JSON.stringify(one) === JSON.stringify(other)
+
+// Each of the following gives a change, which is to be merged.
+
+/** A claim that a node is missing. One that stands already begins anew. */
+export const claim = (note: Note, node: string, now: number): Note => {
+  const round = (absenceOf(note, node)?.round ?? 0) | 1
+  return { absences: [{ node, round, since: now }], spans: [] }
+}
+
+/** A span begins so many milliseconds before its claim, since writes precede the claim, and clocks differ. */
+const margin = 500
+
+/** The span of a claim that has ended. */
+export const ended = ({ since }: Absence, now: number): Note => ({
+  absences: [],
+  spans: [[Math.min(since, now) - margin, now]]
+})
+
+/** The end of a claim. `isWhole` says that the node has got the hints of all writes that it has missed. */
+export const withdrawal = (claim: Absence, isWhole: boolean, now: number): Note => ({
+  ...ended(claim, now),
+  absences: [{ ...claim, round: claim.round + 1, ...(!isWhole && { distrusted: now }) }]
+})

@@ -1,0 +1,50 @@
+/**
+ * The plain JSON that a client has loaded while it misses a node. Such an entry has no room for a mark or a time, so
+ * only its loader can tell it from a written one.
+ */
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import { isRecord } from "../../core/model/JsonCodec.ts"
+import { crc32 } from "../../core/ring/Ring.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Loaded } from "./Doubts.ts"
+import * as RollCall from "./RollCall.ts"
+
+const maxKeys = 10_000
+
+const copiesOf = ClientContext.slot((context) => {
+  const copies = new Lru<string, Loaded & { readonly checksum: number }>(maxKeys)
+  context.writeListeners.push({
+    beforeWrite: (keys) => {
+      for (const key of keys) copies.delete(key)
+      return undefined
+    },
+    beforeFlush: () => copies.clear()
+  })
+  return copies
+})
+
+const missesNode = (context: ClientContext.ClientContext) => (RollCall.of(context)?.absent.length ?? 0) > 0
+
+/** It leaves out the order of members, which GhostDB's Go servers change. */
+const checksumOf = (json: unknown): number =>
+  crc32(
+    JSON.stringify(json, (_, part: unknown) =>
+      isRecord(part) ? Object.fromEntries(Object.entries(part).sort(([one], [other]) => (one < other ? -1 : 1))) : part
+    )
+  )
+
+/** Notes that a load, which began at `loadedAt`, has stored this JSON. */
+export const stored = (context: ClientContext.ClientContext, key: string, json: unknown, loadedAt: number): void => {
+  if (missesNode(context)) copiesOf(context).set(key, { loadedAt, checksum: checksumOf(json) })
+}
+
+/** Whether this JSON is from a load of this client that `isDoubted`. */
+export const isOfLoad = (
+  context: ClientContext.ClientContext,
+  key: string,
+  json: unknown,
+  isDoubted: (loaded: Loaded) => boolean
+): boolean => {
+  const copy = missesNode(context) ? copiesOf(context).use(key) : undefined
+  return copy !== undefined && isDoubted(copy) && copy.checksum === checksumOf(json)
+}

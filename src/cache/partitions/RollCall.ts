@@ -1,0 +1,262 @@
+/**
+ * The roll call, by which clients that disagree about a node learn of each other's writes: see README.md. This file
+ * says when a client makes a call, and who waits for it. Times are milliseconds of the monotonic clock.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import type { Nodes } from "../../core/backend/Nodes.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import { warn } from "../../core/backend/WarningLog.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Later from "../../core/runtime/Later.ts"
+import { Claims, patience } from "./Claims.ts"
+import * as Note from "./Note.ts"
+
+/**
+ * A client in use begins a call every `interval`, and its reads wait if none has begun within the `lease`. One that
+ * uses a fallback node calls more often, since its delay adds to that of the writer.
+ */
+const usual = { interval: 750, lease: 1000 }
+const onFallback = { interval: 250, lease: 400 }
+
+/** A write is followed by a call that begins at least so much later, when the claims that it has raced are stored. */
+const afterRaces = 100
+
+const cutOff =
+  "GhostDB: other processes reach a node that is dead for this one, which therefore loads the node's keys again " +
+  "every second. Restore its connection to the node"
+
+export class RollCall {
+  readonly nodes: Nodes
+  readonly claims: Claims
+  /** False where all clients find a key in the same place: on a single node, in a raft cluster, or behind gateways. */
+  isNeeded = false
+  /** The dead nodes whose keys this client takes to fallback nodes. */
+  absent: ReadonlyArray<string> = []
+  private readonly context: ClientContext
+  readonly #clock: Clock.Clock
+  #dueAt = -Infinity
+  #validUntil = -Infinity
+  /** When the latest call began, and when the latest complete one did by the wall clock. */
+  #startedAt = -Infinity
+  #calledAt = -Infinity
+  /** The call that is running. Callers go on when `ready` is done. */
+  #running: { readonly ready: Deferred.Deferred<void>; readonly done: Deferred.Deferred<void> } | undefined
+  /** Counts the changes of `absent`. */
+  #changes = 0
+  /** True if no call has begun since the last write. */
+  #isOwed = false
+  /** A call must begin at this time or later, which the `follower` sees to. */
+  #owedAt = -Infinity
+  #follower: Fiber.Fiber<void> | undefined
+  #isClosing = false
+
+  constructor(context: ClientContext, nodes: Nodes) {
+    this.context = context
+    this.nodes = nodes
+    this.#clock = Context.get(nodes.services, Clock.Clock)
+    this.claims = new Claims({
+      nodes,
+      clock: this.#clock,
+      absent: () => this.absent,
+      fork: (work) => void this.#fork(work),
+      onClaim: () => this.#expire(),
+      onLateNews: () => this.owe(),
+      onPartition: (node) => warn(context, cutOff, "a partial partition", { subject: ["node", node] })
+    })
+    this.#look()
+    nodes.state.onChange(() => this.#look())
+    context.writeListeners.push({
+      beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.owe()),
+      beforeFlush: () => this.owe()
+    })
+    const close = Effect.sync(() => this.#close())
+    if (context.scope !== undefined) this.#run(Scope.addFinalizer(context.scope, close))
+  }
+
+  /** All claims that had ended by this time, in milliseconds since 1970, are known to this client. */
+  get knownAt(): number {
+    return Math.max(this.#calledAt, this.claims.learnedAt, 0)
+  }
+
+  /** Whether any client is known to have missed a node. Until then, no entry is in doubt. */
+  get hasNews(): boolean {
+    return this.claims.note !== Note.blank || this.absent.length > 0
+  }
+
+  /** Whether reads go on although the last call is too old, because the running one takes too long. */
+  get isOverdue(): boolean {
+    return this.#now >= this.#validUntil
+  }
+
+  /** Starts a call if one is due. If the last one is too old to vouch for entries, it gives the wait for that. */
+  attend(): Effect.Effect<void> | undefined {
+    const now = this.#now
+    if (now < this.#dueAt || this.context.tasks.isClosed) return undefined
+    if (this.context.isolatesCallers) return now < this.#validUntil ? undefined : this.#alone()
+    const { ready } = this.#running ?? this.#start()
+    return now < this.#validUntil || Deferred.isDoneUnsafe(ready) ? undefined : Deferred.await(ready)
+  }
+
+  /** Makes sure that a call follows, also if the client then idles or closes. */
+  owe(): void {
+    if (!this.isNeeded) return
+    this.#isOwed = true
+    if (this.context.isolatesCallers) return
+    this.#owedAt = this.#now + afterRaces
+    this.#follow()
+  }
+
+  /** Follows a write. On Workers no timer may outlive its caller, so the call is made at once. */
+  wrote(): Effect.Effect<void> | undefined {
+    this.owe()
+    return this.context.isolatesCallers ? this.#alone() : this.attend()
+  }
+
+  get #now(): number {
+    return Fibers.now(this.#clock)
+  }
+
+  get #pace() {
+    return this.absent.length === 0 ? usual : onFallback
+  }
+
+  #look(): void {
+    const { failover, state } = this.nodes
+    const { states } = state.current.nodes
+    this.isNeeded = states.length > 1 && !states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey)
+    const before = this.absent
+    this.absent = states.flatMap(({ death, node }) =>
+      death === undefined || (failover === "whenDown" && death.reason !== "Refused") ? [] : node
+    )
+    if (this.absent.join() === before.join()) return
+    this.#changes++
+    if (this.absent.some((node) => !before.includes(node))) this.#expire()
+    this.#dueAt = this.#startedAt = -Infinity
+    this.owe()
+  }
+
+  #expire(): void {
+    this.#dueAt = this.#validUntil = -Infinity
+  }
+
+  #run<A>(work: Effect.Effect<A>): Fiber.Fiber<A> {
+    const run = () => Effect.runForkWith(this.nodes.services)(Effect.interruptible(work))
+    return this.context.isolatesCallers ? run() : AsyncContext.outside(run)
+  }
+
+  /** Runs work until it ends or the connections close. */
+  #fork(work: Effect.Effect<void>): Fiber.Fiber<void> {
+    return Fiber.runIn(this.#run(Effect.andThen(Effect.yieldNow, work)), Context.get(this.nodes.services, Scope.Scope))
+  }
+
+  /** Calls until the absent nodes are the same at the end as at the start. */
+  #call = Effect.fnUntraced(function* (this: RollCall) {
+    for (let seen = -1; seen !== this.#changes; ) {
+      const [startedAt, calledAt] = [this.#now, this.#clock.currentTimeMillisUnsafe()]
+      seen = this.#changes
+      this.#startedAt = startedAt
+      this.#isOwed = false
+      yield* this.claims.call
+      if (seen !== this.#changes) continue
+      this.#calledAt = calledAt
+      this.#dueAt = startedAt + this.#pace.interval
+      // Distant nodes leave the next call as much time to end before reads wait for it.
+      this.#validUntil = startedAt + this.#pace.lease + Math.min(this.#now - startedAt, patience)
+    }
+  })
+
+  /** Starts the call that all callers share. */
+  #start() {
+    const running = { ready: Deferred.makeUnsafe<void>(), done: Deferred.makeUnsafe<void>() }
+    this.#running = running
+    const impatient = Effect.map(Effect.sleep(patience), () => Later.complete(running.ready, Effect.void))
+    this.#fork(Effect.andThen(Effect.forkChild(impatient), this.#call())).addObserver(() => {
+      this.#running = undefined
+      Later.complete(running.ready, Effect.void)
+      Later.complete(running.done, Effect.void)
+    })
+    return running
+  }
+
+  /** A call of the caller's own, for a transport that isolates callers. */
+  #alone(): Effect.Effect<void> {
+    return Effect.suspend(() => Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#fork(this.#call())), patience)))
+  }
+
+  /** Starts the fiber that makes the calls which are owed. A closing client waits for it, and it does not pause then. */
+  #follow(): void {
+    if (this.#follower !== undefined || this.context.tasks.isClosed) return
+    const isOwed = () => this.#isOwed || (!this.#isClosing && this.#startedAt < this.#owedAt)
+    const calls = Effect.gen({ self: this }, function* () {
+      for (;;) {
+        if (this.#running !== undefined) yield* Deferred.await(this.#running.done)
+        if (!isOwed()) return
+        const before = this.#startedAt
+        const at = Math.max(before + this.#pace.interval, before === -Infinity ? before : this.#owedAt)
+        if (!this.#isClosing && at > this.#now) yield* Fibers.sleepUntil(this.#clock, at)
+        if (this.#running === undefined && this.#startedAt <= before) this.#start()
+      }
+    })
+    const follower = this.#fork(calls)
+    this.#follower = follower
+    follower.addObserver(() => {
+      if (this.#follower === follower) this.#follower = undefined
+    })
+    if (this.#isClosing) this.#run(this.context.forkWrite(Effect.asVoid(Fiber.await(follower))))
+  }
+
+  #close(): void {
+    this.#isClosing = true
+    if (this.#follower === undefined && !this.#isOwed) return
+    this.#follower?.interruptUnsafe()
+    this.#follower = undefined
+    this.#follow()
+  }
+}
+
+const rollCalls = new WeakMap<ClientContext, RollCall>()
+
+/** The roll call of a client, or of the last one that a wrapper has called. It begins with this call, if it is needed. */
+export const of = (given: ClientContext): RollCall | undefined => {
+  const context = given.behind ?? given
+  if (context.nodes === undefined) return undefined
+  let rollCall = rollCalls.get(context)
+  if (rollCall === undefined) {
+    rollCall = new RollCall(context, context.nodes)
+    rollCalls.set(context, rollCall)
+  }
+  return rollCall.isNeeded ? rollCall : undefined
+}
+
+/** What a read has to wait for before it asks the cache, if anything. `readTimeout` is in milliseconds. */
+export const beforeRead = (context: ClientContext, readTimeout = Infinity): Effect.Effect<unknown> | undefined => {
+  const wait = of(context)?.attend()
+  return wait === undefined || readTimeout >= patience ? wait : Effect.timeoutOption(wait, readTimeout)
+}
+
+/** Runs a load once the claims under which its value would be stored stand. */
+export const beforeLoad = <A, E, R>(context: ClientContext, load: () => Effect.Effect<A, E, R>) => {
+  const rollCall = of(context)
+  if (rollCall === undefined || rollCall.absent.length === 0) return load()
+  // The load may use an old copy, which only a later call can tell.
+  const owing = () => Effect.onExit(load(), () => Effect.sync(() => rollCall.owe()))
+  const wait = rollCall.attend()
+  return wait === undefined ? owing() : Effect.flatMap(wait, owing)
+}
+
+/** Runs an invalidation, which a call must follow. After a pause it waits for that, since the process may end at once. */
+export const aroundWrite = <A, E, R>(context: ClientContext, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  context.nodes === undefined && context.scope !== undefined
+    ? write
+    : Effect.suspend(() => {
+        // This also covers a write that fails, and is retried.
+        of(context)?.owe()
+        return Effect.tap(write, () => of(context)?.wrote() ?? Effect.void)
+      })

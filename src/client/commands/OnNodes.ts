@@ -1,0 +1,48 @@
+/** Requests for one node's own entry, whatever the ring says. No metric or span shows them. */
+import * as Effect from "effect/Effect"
+import type { Nodes } from "../../core/backend/Nodes.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { stringify } from "../../core/model/JsonCodec.ts"
+import { Ttl } from "../../core/model/Ttl.ts"
+import * as ClusterState from "../cluster/ClusterState.ts"
+import { protocolOf } from "../protocol/Dialects.ts"
+import { inOrder } from "../transport/PostOnly.ts"
+import { type Environment, earlierOn, now, type ToRequest } from "./Command.ts"
+import { lateHandoff } from "./FailoverState.ts"
+
+const ask = Effect.fnUntraced(function* <A>(
+  env: Environment,
+  node: string,
+  key: string,
+  toRequest: ToRequest<A>
+): Effect.fn.Return<A, Fault> {
+  const { cluster } = env
+  const deadline = now(env) + env.settings.deadline
+  // Each step of a handoff redirects once.
+  for (let left = 4; left > 0; left--) {
+    const { dialect } = yield* cluster.handshake(node, deadline)
+    const to = cluster.state.current.nodes.get(node)
+    const request = toRequest(protocolOf(dialect, to?.fences))
+    const earlier = earlierOn(env, request, key, to)
+    const reply = yield* inOrder((...one) => env.post(node, ...one, deadline), request.command, request.encode, earlier)
+    const decoded = request.decode(reply)
+    if (decoded.ok) return decoded.answer
+    const { fault } = decoded
+    if (fault.reason !== "Redirected") return yield* Effect.fail(fault)
+    const { redirect } = fault
+    // Unlike a command, the roll call waits until the hints have arrived.
+    yield* redirect._tag === "HasHints" && ClusterState.isLive(cluster.state.current, redirect.owner)
+      ? cluster.deliver(node, redirect.owner)
+      : cluster.follow(node, redirect, deadline)
+  }
+  return yield* Effect.fail(lateHandoff(node))
+})
+
+export const get = (env: Environment, node: string, key: string): ReturnType<Nodes["get"]> =>
+  Effect.tapError(
+    ask(env, node, key, (protocol) => protocol.get(key)),
+    (fault) => Effect.sync(() => ClusterState.blamesNode(fault) && env.abandoned.report(node, fault))
+  )
+
+export const put = (env: Environment, node: string, key: string, value: unknown): ReturnType<Nodes["put"]> =>
+  ask(env, node, key, (protocol) => protocol.put(key, () => stringify(key, value), Ttl.forever))

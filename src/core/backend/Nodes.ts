@@ -1,0 +1,42 @@
+/** The single nodes of a client, as the roll call needs them. It is in the cache layer, which plain programs lack. */
+import type * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Read, Written } from "../model/Answer.ts"
+import type { Dialect } from "../model/Dialect.ts"
+import type { Settings } from "../model/GhostDBConfig.ts"
+import type { Fault, NodeFailure } from "../model/GhostDBError.ts"
+import type { Ring } from "../ring/Ring.ts"
+
+export interface Nodes {
+  /** The client's services. Their scope ends with its connections. */
+  readonly services: Context.Context<Scope.Scope>
+  readonly failover: Settings["failover"]
+  readonly state: { readonly current: View; readonly onChange: (look: () => void) => void }
+  /** Reads a node's own entry in one attempt. A failure makes the client find out whether the node is dead. */
+  readonly get: (node: string, key: string) => Effect.Effect<Read, Fault>
+  readonly put: (node: string, key: string, value: unknown) => Effect.Effect<Written, Fault>
+  /**
+   * Passes a node's hints on to their owner. It gives the milliseconds for which that node has kept its hints, or
+   * undefined if they have not arrived.
+   */
+  readonly deliver: (node: string, owner: string) => Effect.Effect<number | undefined>
+  /** Pings the dead nodes, and waits for that until a time of the monotonic clock. */
+  readonly probeDead: (deadline: number) => Effect.Effect<void>
+}
+
+/** What the client knows of its nodes. `states` is in the order of the ring's positions. */
+export interface View {
+  readonly ring: Ring
+  readonly nodes: { readonly states: ReadonlyArray<NodeView> }
+}
+
+export interface NodeView {
+  readonly node: string
+  readonly dialect: Dialect | undefined
+  readonly death: NodeFailure | undefined
+  /** False for a server without fences and hints. */
+  readonly fences?: boolean
+  /** True for a gateway. */
+  readonly fencesByKey?: boolean
+}
