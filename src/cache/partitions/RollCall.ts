@@ -97,6 +97,9 @@ export class RollCall {
 
   /** Starts a call if one is due. If the last one is too old to vouch for entries, it gives the wait for that. */
   attend(): Effect.Effect<void> | undefined {
+    // A hit goes by the wall clock, which is cheaper to read.
+    const age = this.#clock.currentTimeMillisUnsafe() - this.#calledAt
+    if (age >= 0 && age < this.#pace.interval && this.#dueAt !== -Infinity) return undefined
     const now = this.#now
     if (now < this.#dueAt || this.context.tasks.isClosed) return undefined
     if (this.context.isolatesCallers) return now < this.#validUntil ? undefined : this.#alone()
