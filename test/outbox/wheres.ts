@@ -170,7 +170,7 @@ const ignoredIn: Readonly<Record<string, string>> = {
   "select label(p), seen from players p where club = $1": "seen",
   "select seen as advisory from players where club = $1": "seen",
   "values ((select max(seen) from players where club = $1))": "seen",
-  'select "public"."players"."Hits" from "public"."players" where club = $1': "Hits",
+  'select "public"."players"."Hits" from "public"."players" where club = $1 for update': "",
   "select * from players where club = $1": "Hits, seen",
   "select p.* from players p join teams on teams.id = club where club = $1": "Hits, seen",
   "select json_agg(p) from players p where club = $1": "Hits, seen",

@@ -32,7 +32,7 @@ const patch = (): (() => void) => {
   }
   const construct = (_: unknown, parts: Array<unknown>, target: NewableFunction): object => {
     if (parts.length === 0) onRead(construct)
-    return Reflect.construct(original, parts, target === patched ? original : target)
+    return Reflect.construct(original, parts, Object.is(target, patched) ? original : target)
   }
   const patched: DateConstructor = new Proxy<DateConstructor>(original, {
     construct,

@@ -87,7 +87,7 @@ export const processOn = (
     ) =>
       Effect.gen(function* () {
         yield* confirm
-        const [load, finish] = [new Load(log, "test", true, undefined), deriver.begin()]
+        const [load, finish] = [new Load(log, { name: "test", hasTtl: true }, true, undefined), deriver.begin()]
         const result = yield* fresh(text, parameters, settings)
         const output = hasOutput ? (at: number) => result.map((row) => row[at]) : undefined
         const derived = yield* finish([{ source, text, parameters, settings, output }])

@@ -8,6 +8,7 @@ import { Flight } from "../../../../src/pgcache/read/Flight.ts"
 import { Habits } from "../../../../src/pgcache/read/Habits.ts"
 import { Load } from "../../../../src/pgcache/read/Load.ts"
 import { Caller } from "../../../../src/pgcache/read/Sharing.ts"
+import { Spy } from "../../../../src/pgcache/read/Spy.ts"
 import { Surroundings } from "../../../../src/pgcache/read/Surroundings.ts"
 
 /** Replaces a method until the scope closes. */
@@ -114,11 +115,11 @@ export const faults = {
   },
   "a load ends with its first caller": {
     rule: "a load that ends with its first caller",
-    planted: replacing(Surroundings.prototype, "areHeldBy", () => () => false)
+    planted: replacing(Surroundings.prototype, "storesAreHeldBy", () => () => false)
   },
   "a load outlives its first caller's services": {
     rule: "a fallback of a closed service",
-    planted: replacing(Surroundings.prototype, "areHeldBy", () => () => true)
+    planted: replacing(Spy.prototype, "differenceTo", () => () => undefined)
   },
   "callers take the first failure": {
     rule: "another caller's failure",

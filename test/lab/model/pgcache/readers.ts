@@ -12,7 +12,11 @@ import { longestWait, orgs } from "./Program.ts"
 import { items } from "./writers.ts"
 
 type Part = Omit<Value, "load">
-type Place = Pick<Read, "from" | "hasConnection" | "isInner" | "isInTransaction"> & { readonly namespace: string }
+type Place = Pick<Read, "from" | "hasConnection" | "isInner" | "isInTransaction"> & {
+  readonly namespace: string
+  /** Stands for the connection of the outermost read. Each load reads that service, so it is part of the key. */
+  readonly connection?: number
+}
 type Services = PgCache.PgCache | SqlClient.SqlClient
 
 /** The index of the read whose load is running. It is no service, so that load may outlive its caller. */
@@ -165,10 +169,11 @@ export const make = (
     hold: Effect.Effect<unknown> = sometimesSlow
   ): Effect.Effect<Value, never, Services> =>
     Effect.suspend(() => {
-      const { namespace, ...where } = place
-      const read: Read = { ...history.open(), ...where, by, key: `${namespace}/${name}(${argument})`, fate }
+      const { namespace, connection = history.reads.length, ...where } = place
+      const key = `${namespace}/${name}(${argument})${place.hasConnection ? ` on connection ${connection}` : ""}`
+      const read: Read = { ...history.open(), ...where, by, key, fate }
       const at = history.reads.push(read) - 1
-      calls.set(at, { place, hold })
+      calls.set(at, { place: { ...place, connection }, hold })
       history.pace.onRead()
       const called = calling.locallyWith(queries[name](argument), () => at)
       return (place.hasConnection && !place.isInner ? withConnection(called) : called).pipe(
@@ -226,7 +231,7 @@ export const make = (
         duration: longestWait,
         orElse: () =>
           Effect.sync(() => {
-            history.reads.find(({ key }, index) => index >= at && key === `/${name}(${argument})`)!.hasTimedOut = true
+            history.reads.find(({ key }, index) => index >= at && key.startsWith(`/${name}(${argument})`))!.hasTimedOut = true
             history.pace.end()
           })
       })
@@ -254,7 +259,7 @@ export const make = (
     const other = Effect.forkScoped(patiently(name, argument), { startImmediately: true })
     const others = yield* Effect.replicateEffect(other, int(1, 3))
     // If this is a hit, the others have had their confirmation.
-    yield* read("plain", 1, here())
+    yield* read("plain", 1, { ...here(), hasConnection: false })
     if (fate !== "hangs" && chance(0.7)) yield* Fiber.interrupt(first)
     yield* Effect.andThen(goOn.open, Fiber.joinAll(others))
   })
@@ -305,7 +310,7 @@ export const make = (
     /** Reads one key, and says whether that has needed no load. */
     isHit: Effect.suspend(() => {
       const loads = history.loads.length
-      return Effect.map(read("plain", 1, here()), ({ load }) => load < loads)
+      return Effect.map(read("plain", 1, { ...here(), hasConnection: false }), ({ load }) => load < loads)
     })
   }
 }
