@@ -19,8 +19,8 @@ type Place = Pick<Read, "from" | "hasConnection" | "isInner" | "isInTransaction"
 }
 type Services = PgCache.PgCache | SqlClient.SqlClient
 
-/** The index of the read whose load is running. It is no service, so that load may outlive its caller. */
-const calling = Fibers.inherited("test/model/pgcache/calling", -1)
+/** The index of the read whose load is running. Its name keeps it out of the keys. */
+const calling = Fibers.inherited("effect-ghostdb/test/model/calling", -1)
 
 class Connection extends Context.Service<Connection, { readonly isOpen: () => boolean }>()(
   "test/model/pgcache/Connection"
@@ -231,7 +231,9 @@ export const make = (
         duration: longestWait,
         orElse: () =>
           Effect.sync(() => {
-            history.reads.find(({ key }, index) => index >= at && key.startsWith(`/${name}(${argument})`))!.hasTimedOut = true
+            history.reads.find(
+              ({ key }, index) => index >= at && key.startsWith(`/${name}(${argument})`)
+            )!.hasTimedOut = true
             history.pace.end()
           })
       })
