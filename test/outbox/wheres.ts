@@ -157,7 +157,7 @@ const ofClub = only(players.where({ club: 7 }), teams.all)
 const ignoredIn: Readonly<Record<string, string>> = {
   "select name from players where club = $1": "",
   "select count(*)::int from players where club = $1": "",
-  "select name as seen, 'seen' from players where club = $1 order by seen -- seen": "seen",
+  "select name as seen, 'seen' from players where club = $1 order by seen -- seen": "",
   "select title from teams where exists (select * from players where club = $1)": "",
   "select json_agg(name) from (select * from players where club = $1 limit 3) as own": "",
   "select teams.* from players join teams on teams.id = club where club = $1": "",

@@ -55,7 +55,10 @@ export interface Options {
   readonly tables: ReadonlyArray<Table>
   /** The columns that a table's triggers note, by its quoted name, as `Rows.tagsFor` takes them. */
   readonly columnsOf: (table: string) => ReadonlySet<string> | undefined
-  /** Runs a query on the layer's own pool, and gives the column `answer` of its only row. */
+  /**
+   * Runs a query on the layer's own pool, and gives the column `answer` of its only row. One with parameters needs `jit`
+   * off, as a session's transaction has it, since compiling the catalog's query takes seconds.
+   */
   readonly ask: (text: string, ...parameters: ReadonlyArray<string>) => Session.Query<string>
   /** The quoted name under which the migration has installed `PlanFunction.ts`. */
   readonly planFunction: string

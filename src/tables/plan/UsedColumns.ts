@@ -8,6 +8,8 @@ const isPadded = ({ node, path }: Pick<Scan, "node" | "path">) =>
   (sideOf(node) === "Outer" || sideOf(node) === "Inner") &&
   /^(?:Nested Loop|Aggregate|Group|Hash Join|Merge Join)$/.test(path.at(-2)?.["Node Type"] ?? "")
 
+const withoutStrings = (text: string) => text.replace(/"[^"]*"|'[^']*'/g, (token) => (token[0] === "'" ? "''" : token))
+
 /** `words` are those that the statement reaches. */
 export const make = (
   root: Node,
@@ -16,6 +18,7 @@ export const make = (
   const all = pathsOf(root)
   const text = all
     .flatMap((one) => [...textsOf(one.node), ...(isPadded(one) ? [] : (one.node.Output ?? []))])
+    .map(withoutStrings)
     .join("\n")
   // The plan does not print the test of a subquery, the rows of `VALUES`, or the count of a limit.
   const hasUnprinted =
