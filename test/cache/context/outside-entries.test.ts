@@ -121,3 +121,21 @@ describe("a removal outside any namespace", () => {
     })
   }
 })
+
+test("while a tenant's removal waits for its retry, its client hides the loaded entry, and not a written one", function* () {
+  const cluster = yield* TestCluster
+  yield* Effect.all([load("old"), sessions.put("b", "cart")])
+  const refusal = { reply: "", status: 429 }
+  for (const node of cluster.nodes) yield* cluster.inject(node, refusal, { command: ["delete", "put", "add"] })
+  yield* GhostDB.withNamespace(
+    Effect.all([Effect.flip(sessions.delete("a")), Effect.flip(sessions.delete("b"))]),
+    "acme"
+  )
+  assert.deepStrictEqual(yield* Effect.all([sessions.get("a"), sessions.get("b")]), [
+    Option.none(),
+    Option.some("cart")
+  ])
+  assert.strictEqual(yield* load("new"), "new")
+  yield* Effect.andThen(cluster.heal(), TestClock.adjust("5 seconds"))
+  assert.deepStrictEqual([yield* load("newer"), yield* load("newest")], ["newer", "newer"])
+})
