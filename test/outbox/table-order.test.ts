@@ -5,6 +5,7 @@ import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
+import { holdsReceipts } from "../../src/redis/connection/ReceiptKeys.ts"
 import * as RedisPrograms from "../redis/programs.ts"
 import * as RedisServers from "../redis/servers.ts"
 import * as CountingProxy from "../support/CountingProxy.ts"
@@ -53,6 +54,7 @@ const start = ({ above, lacks, rewrite, rules = [a, b, c] }: Options = {}) =>
       yield* until(Effect.sync(() => commands.includes("echo end")))
       return commands
         .splice(0)
+        .filter((command) => !holdsReceipts(command))
         .flatMap((command) => /^set .*:(\w)$/i.exec(command)?.[1] ?? [])
         .join("")
     })
@@ -123,7 +125,8 @@ describe.skipIf(!Postgres.isInstalled || !RedisPrograms.isInstalled)("with Postg
             statement
           )
         )
-        assert.deepStrictEqual([order, yield* count()], ["abcaabc", 0])
+        // Redis recognizes the repeat, but the client cannot know that the first attempt had arrived.
+        assert.deepStrictEqual([order, yield* count()], ["abcabc", 0])
       }).pipe(withSingleWrites, isolated())
     )
   })
