@@ -161,6 +161,8 @@ const excuseAfter = (timeline: Timeline, load: Load, earlier: ReadonlyArray<Load
   const invalidates = (commit: Commit) =>
     commit.at < began && dependencies.some((one) => timeline.heardBy(loader, reachOf(timeline, commit, one)) > from)
   if (commits.some(invalidates)) return "R8"
+  // A load may name a rule's tags after it has waited, and then cannot be sure of their versions.
+  if (dependencies.some(({ source }) => source.rule === "tags")) return "L32"
   return pathOf(timeline, read) === "local" ? (endOfLocal(timeline, last, began) ?? last) : last
 }
 
