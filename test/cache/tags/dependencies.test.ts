@@ -1,7 +1,7 @@
 /** Values made of values: what a load takes from the entries that it reads. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Layer, Logger, Option, Request, Schema } from "effect"
-import { GhostDB, NearCache, Resolver, TestCluster } from "effect-ghostdb"
+import { GhostDB, GhostDBTest, NearCache, Resolver, TestCluster } from "effect-ghostdb"
 import { all, counter, settle } from "../../support/cache.ts"
 import { inProcess } from "../../support/clusters.ts"
 import * as Requests from "../../support/Requests.ts"
@@ -164,6 +164,22 @@ describe("dependsOn", () => {
         }
       }
     }).pipe(Effect.provide(cluster))
+  )
+
+  it.effect("leaves no old value in a store that cannot hold tags, or in a load around it", () =>
+    Effect.gen(function* () {
+      let row = "old"
+      const inner = GhostDB.forSchema(Schema.String, { prefix: "tagless:" })
+      const plain = inner.getOrElse(
+        "k",
+        Effect.map(GhostDB.dependsOn(["row"]), () => row)
+      )
+      const outer = GhostDB.store("around", Schema.String, { ttl: "1 hour" }).getOrElse("k", plain)
+      expect([yield* outer, yield* plain]).toEqual(["old", "old"])
+      row = "new"
+      yield* GhostDB.expireTags(["row"])
+      expect([yield* outer, yield* plain]).toEqual(["new", "new"])
+    }).pipe(Effect.provide(GhostDBTest))
   )
 
   it.effect("warns once in a store that cannot hold tags", () =>

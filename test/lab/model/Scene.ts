@@ -27,6 +27,8 @@ export interface Scene {
   readonly loading?: ReadonlyArray<H.Value>
   /** Whether one of the loads around may store its value, which those in a transaction do not. */
   readonly isNested?: boolean
+  /** Whether the innermost such load is one of plain JSON, which holds no tags. */
+  readonly dropsTags?: boolean
 }
 
 export type Act = Effect.Effect<void, never, GhostDB>

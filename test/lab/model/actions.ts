@@ -230,7 +230,9 @@ const read = (scene: Scene, action: Read): Act => {
   const load: Load = (missing, mayOmit) =>
     Effect.suspend(() => {
       const kind = action.gives === "failure" ? "failure" : action.gives === "absence" && mayOmit ? "absence" : "value"
-      const { dependsOn } = action
+      // A load that names a tag which its entry cannot hold is not stored. `test/cache/tags` has that case.
+      const dropsTags = isInTransaction ? scene.dropsTags === true : options.expiry === undefined
+      const dependsOn = dropsTags ? undefined : action.dependsOn
       const tags = [dependsOn, ...callTags]
       const made = missing.map((key) =>
         produce(scene, action, key, { askedAt: began, kind, read: reads[keys.indexOf(key)] }, tags)
@@ -266,7 +268,7 @@ const read = (scene: Scene, action: Read): Act => {
       const wait = scene.step.isBatched ? query(action.takes ?? 1) : Effect.sleep(action.takes ?? 1)
       return Effect.all([
         declare,
-        run({ ...scene, loading: values, isNested: scene.isNested || !isInTransaction }, inner),
+        run({ ...scene, dropsTags, loading: values, isNested: scene.isNested || !isInTransaction }, inner),
         wait,
         Effect.withFiber((fiber) => Effect.sync(() => action.takes !== 0 && loadEnds.set(fiber, moment())))
       ]).pipe(
