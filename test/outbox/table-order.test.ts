@@ -5,7 +5,6 @@ import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
-import { holdsReceipts } from "../../src/redis/connection/ReceiptKeys.ts"
 import * as RedisPrograms from "../redis/programs.ts"
 import * as RedisServers from "../redis/servers.ts"
 import * as CountingProxy from "../support/CountingProxy.ts"
@@ -54,7 +53,7 @@ const start = ({ above, lacks, rewrite, rules = [a, b, c] }: Options = {}) =>
       yield* until(Effect.sync(() => commands.includes("echo end")))
       return commands
         .splice(0)
-        .filter((command) => !holdsReceipts(command))
+        .filter((command) => !command.includes("receipts:"))
         .flatMap((command) => /^set .*:(\w)$/i.exec(command)?.[1] ?? [])
         .join("")
     })
