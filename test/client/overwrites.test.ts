@@ -7,6 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Effect, Layer, Option, Schema } from "effect"
 import { FetchHttpClient } from "effect/http"
 import { Client, type ClientOptions, FetchTransport, GhostDB, HttpClientTransport, NodeServer } from "effect-ghostdb"
+import { isPolled } from "../../src/core/model/Fallback.ts"
 import { clientOf } from "../support/clients.ts"
 import * as HostileServer from "../support/HostileServer.ts"
 import { host } from "../support/host.ts"
@@ -22,7 +23,7 @@ const keys = Arr.makeBy(50, (i) => `key:${i}`)
 const published = Effect.fnUntraced(function* (options: Partial<ClientOptions> = {}) {
   const node = yield* HostileServer.make()
   const context = yield* Layer.build(client([node], { dialect: "v2", ...options }))
-  const sent = () => node.requests.map(({ command, key }) => `${command} ${key}`)
+  const sent = () => node.requests.flatMap(({ command, key }) => (isPolled(key) ? [] : `${command} ${key}`))
   return { node, context, sent }
 })
 

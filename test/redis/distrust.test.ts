@@ -1,7 +1,7 @@
 /** Real servers lose removals whose writer has exited, so that no repair helps. */
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Context, Effect, Layer, Logger, Option, Schema, type Scope } from "effect"
-import { GhostDB, NearCache } from "effect-ghostdb"
+import { Client, Gateway, GhostDB, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { slotOf } from "../../src/redis/servers/ClusterRoute.ts"
 import * as Clocks from "../support/Clocks.ts"
@@ -88,6 +88,16 @@ describe.skipIf(!isInstalled)("after a restart from a snapshot", () => {
     const reloaded = { old: 0, loads: one.size }
     expect([yield* near(one.read), yield* wrapped(other.read)]).toEqual([reloaded, reloaded])
     expect([yield* briefly(options, one.read), yield* wrapped(other.read)]).toEqual([hits, hits])
+  })
+
+  test("the clients of a gateway serve no old value", function* () {
+    const { options, server } = yield* single()
+    const { address } = yield* Effect.provide(Gateway.make(), yield* Layer.build(layerOf(options)))
+    const client = Layer.provide(Client.layer({ nodes: [address], ...patient }), SocketTransport.layer)
+    const { raise, read, size } = shop()
+    yield* Effect.all([briefly(options, read), Servers.save(server), briefly(options, raise), crash(server)])
+    expect(yield* Effect.provide(read, client)).toEqual({ old: 0, loads: size })
+    expect([yield* Effect.provide(read, client), yield* briefly(options, read)]).toEqual([hits, hits])
   })
 
   test("clocks that differ by a day cost no load and give no old value", function* () {

@@ -3,16 +3,18 @@ import * as Effect from "effect/Effect"
 import type { Located } from "../../core/backend/Backend.ts"
 import type { Distrust } from "../../core/backend/Distrust.ts"
 import { isElsewhere } from "../../core/backend/Origins.ts"
+import * as NodeKeeper from "../distrust/NodeKeeper.ts"
 import type { Found } from "../entry/EntryFormat.ts"
 import type { Access, Call } from "./Call.ts"
 
 type Reader<A, R> = Pick<Access<A, R>, "backend" | "entries">
 
 /** Behind a wrapper, keys may lie with other clients than the back end's own. */
-const clientsOf = <A, R>({ backend }: Reader<A, R>, keys: ReadonlyArray<Located>): ReadonlyArray<Distrust> => {
-  const all = new Set([backend.context.distrust])
-  for (const { origin } of keys) for (const place of origin?.places ?? []) all.add(place.backend.context.distrust)
-  return [...all].filter((distrust) => distrust !== undefined)
+const clientsOf = <A, R>({ backend, entries }: Reader<A, R>, keys: ReadonlyArray<Located>): ReadonlyArray<Distrust> => {
+  if (!entries.format.isExact) return []
+  const all = new Set([backend.context])
+  for (const { origin } of keys) for (const place of origin?.places ?? []) all.add(place.backend.context)
+  return [...all].flatMap((context) => NodeKeeper.use(context) ?? [])
 }
 
 /** The test that an ordinary hit passes. */
@@ -25,7 +27,6 @@ export const catchUp = <A, R>(
   keys: ReadonlyArray<Located>,
   now: number
 ): Effect.Effect<unknown> | undefined => {
-  if (!reader.entries.format.isExact) return undefined
   const waits = clientsOf(reader, keys).flatMap((distrust) => distrust.catchUp(now) ?? [])
   return waits.length === 0 ? undefined : Effect.timeoutOption(Effect.all(waits), reader.entries.settings.readTimeout)
 }

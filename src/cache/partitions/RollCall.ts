@@ -229,7 +229,8 @@ const rollCalls = new WeakMap<ClientContext, RollCall>()
 /** The roll call of a client, or of the last one that a wrapper has called. It begins with this call, if it is needed. */
 export const of = (given: ClientContext): RollCall | undefined => {
   const context = given.behind ?? given
-  if (context.nodes === undefined) return undefined
+  // No partition divides the clients of nodes in this process, or those that never fail over.
+  if (context.nodes === undefined || context.isInProcess === true || context.nodes.failover === "none") return undefined
   let rollCall = rollCalls.get(context)
   if (rollCall === undefined) {
     rollCall = new RollCall(context, context.nodes)

@@ -1,6 +1,7 @@
 /**
  * Invalidations by tags, which stores and `GhostDB` itself both offer.
  */
+
 import type * as Effect from "effect/Effect"
 import type { CommandError } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
@@ -8,6 +9,7 @@ import * as Service from "../../core/backend/Service.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import * as Namespaces from "../context/Namespaces.ts"
 import * as Owners from "../context/Owners.ts"
+import * as NodeKeeper from "../distrust/NodeKeeper.ts"
 import type { Caller } from "../lookup/Caller.ts"
 import { keepsStale } from "../options/checkOptions.ts"
 import type { ExpireOptions, Expiry, StoreKeyOptions } from "../options/StoreOptions.ts"
@@ -46,7 +48,7 @@ export const make = <Self>(
   }
   const backendOf = (service: GhostDBService) => {
     const backend = Service.backendOf(service)
-    backend.context.distrust?.use()
+    NodeKeeper.use(backend.context)
     return backend
   }
   const expireVersions = (keysOf: KeysOf, given?: ExpireOptions): Effect.Effect<void, CommandError, Self> =>

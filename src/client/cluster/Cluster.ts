@@ -6,6 +6,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import type { NameFaults } from "../../core/backend/Nodes.ts"
 import type { RingChanges } from "../../core/backend/RingChanges.ts"
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
 import type { Role } from "../../core/model/RingId.ts"
@@ -41,6 +42,7 @@ export interface Cluster
   /** The ring of `state`, without the dead nodes whose keys have failed over. */
   readonly ring: Effect.Effect<Ring>
   readonly ringChanges: RingChanges
+  readonly names: NameFaults
   /**
    * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader
    * until it confirms that.
@@ -90,6 +92,7 @@ export const make = Effect.fnUntraced(function* (
     state: ref,
     ring,
     ringChanges,
+    names: namesakes,
     ...handshake,
     answered: (node, startedAt) => {
       absences.answered(node, startedAt)

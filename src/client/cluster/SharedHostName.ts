@@ -7,6 +7,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import type { NameFaults } from "../../core/backend/Nodes.ts"
 import * as Fence from "../../core/model/Fence.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Dialects from "../protocol/Dialects.ts"
@@ -113,7 +114,7 @@ interface Watched {
   addresses?: string | undefined
 }
 
-export interface Namesakes {
+export interface Namesakes extends NameFaults {
   /**
    * Records that the node has answered a command that began at `at`, and checks the node's host name if that is due.
    * Commands trigger the checks instead of a timer, so that an idle client sends nothing.
@@ -128,11 +129,18 @@ export const make = Effect.fnUntraced(function* (
   onMistake: ((node: string, mistake: string) => Effect.Effect<void>) | undefined
 ): Effect.fn.Return<Namesakes, never, Scope.Scope> {
   const { names } = connections
-  if (names === undefined || onMistake === undefined) return { used: () => {}, forget: () => {} }
+  const [shared, listeners] = [new Set<string>(), names?.onMisled ?? new Set<(node: string) => void>()]
+  if (names === undefined || onMistake === undefined) return { shared, listeners, used: () => {}, forget: () => {} }
   const clock = yield* Clock.Clock
   const scope = yield* Effect.scope
   const runtime = yield* Effect.context()
   const nodes = new Map<string, Watched>()
+
+  const note = (node: string, isShared: boolean) => {
+    if (isShared) shared.add(node)
+    else if (!shared.delete(node)) return
+    for (const tell of listeners) tell(node)
+  }
 
   const look = Effect.fnUntraced(function* (node: string, watched: Watched) {
     const addresses = yield* names.addressesOf(node)
@@ -143,12 +151,17 @@ export const make = Effect.fnUntraced(function* (
     const isNew = watched.lookups === 0 ? addresses.length > 1 : text !== watched.addresses
     const isDue = watched.lookups++ % lookupsPerSurvey === 1
     const found = isNew || isDue ? yield* survey(connections, names, node, addresses, true) : undefined
-    watched.addresses = found?.mistake === undefined ? text : undefined
+    // Where a name has moved, only the clients of its old node see both, so the others go by their report.
+    const isShared = found?.mistake !== undefined || found?.isReported === true
+    watched.addresses = isShared ? undefined : text
+    note(node, isShared)
     watched.dueAt = Fibers.now(clock) + lookupInterval
     if (found?.mistake !== undefined) yield* onMistake(node, found.mistake)
   })
 
   return {
+    shared,
+    listeners,
     used: (node, at) => {
       const watched = nodes.get(node) ?? { dueAt: at, lookups: 0 }
       if (at < watched.dueAt) return
@@ -157,6 +170,9 @@ export const make = Effect.fnUntraced(function* (
       nodes.set(node, watched)
       Effect.runForkWith(runtime)(Fibers.forkIn(scope)(Effect.interruptible(look(node, watched))))
     },
-    forget: (node) => void nodes.delete(node)
+    forget: (node) => {
+      nodes.delete(node)
+      note(node, false)
+    }
   }
 })

@@ -37,7 +37,7 @@ const logChanges = (before: ClusterState.ClusterState, after: ClusterState.Clust
   if (before.ring.replicas !== after.ring.replicas && before.nodes.states.length > 1) {
     logs.push(
       Effect.logWarning(
-        `GhostDB replicas changed from ${before.ring.replicas} to ${after.ring.replicas}: most keys move, and may find old values. Flush when all clients have the new number`
+        `GhostDB replicas changed from ${before.ring.replicas} to ${after.ring.replicas}: most keys move, and are loaded again`
       )
     )
   }

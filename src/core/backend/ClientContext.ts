@@ -47,9 +47,9 @@ export interface ClientContext {
   readonly snapshotRestarts?: SnapshotRestarts | undefined
   /** Only a client of nodes has this. Redis moves its keys with their values. */
   readonly ringChanges?: RingChanges | undefined
-  /** Knows which loaded entries may have missed a removal. */
-  readonly distrust?: Distrust | undefined
-  /** Only a client of nodes has this, unless no partition can divide it from other clients. */
+  /** Knows which loaded entries may have missed a removal. A client of nodes gets it from its first store. */
+  distrust?: Distrust | undefined
+  /** Only a client of nodes has this. */
   readonly nodes?: Nodes | undefined
   /** The last client with `nodes` that a service has called which a user has written from scratch. */
   behind?: ClientContext | undefined

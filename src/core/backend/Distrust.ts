@@ -23,6 +23,8 @@ export interface Keeper {
    * once, when reads may go on.
    */
   readonly sync: (onRead: () => void) => void
+  /** If this is true, each caller has a sync of its own: see `ClientContext`. */
+  readonly isolatesCallers?: boolean | undefined
 }
 
 /** One fault often brings another, as when processes take a new list of nodes one by one. Times are milliseconds. */
@@ -57,7 +59,16 @@ export class Distrust {
   use(): void {
     if (this.isUsed) return
     this.isUsed = true
-    this.sync()
+    if (this.#keeper.isolatesCallers !== true) this.sync()
+  }
+
+  get hasSuspects(): boolean {
+    return this.#suspects.size > 0
+  }
+
+  /** The milliseconds between two syncs of a client that is in use. */
+  get interval(): number {
+    return this.#maxAge(this.#clock.currentTimeMillisUnsafe()) / 2
   }
 
   /** The test that an ordinary hit passes. Otherwise {@link catchUp} and {@link distrusts} decide. */
@@ -69,6 +80,8 @@ export class Distrust {
   catchUp(now: number): Effect.Effect<void> | undefined {
     if (now < this.#dueAt && now >= this.#readAt) return undefined
     this.isUsed = true
+    if (this.#keeper.isolatesCallers === true)
+      return Effect.callback((resume) => this.#start(() => resume(Effect.void)))
     this.sync()
     if (this.#running === undefined || (now >= this.#readAt && now < this.#readAt + this.#maxAge(now))) return undefined
     return Effect.callback((resume) => {
@@ -128,18 +141,18 @@ export class Distrust {
   /** Starts a sync, unless one is running. */
   sync(): void {
     if (this.#running !== undefined) return
-    const running = { isOutdated: false }
-    const startedAt = this.#clock.currentTimeMillisUnsafe()
-    this.#running = running
-    this.#keeper.sync(() => {
-      this.#running = undefined
-      if (running.isOutdated) return this.sync()
-      this.#readAt = startedAt
-      this.#dueAt = startedAt + this.#maxAge(startedAt) / 2
+    this.#start(() => {
       const waiting = [...this.#waiting]
       this.#waiting.clear()
       for (const go of waiting) go()
     })
+  }
+
+  /** Takes eras that have begun elsewhere than in the servers' copies, and passes them on. */
+  adopt(other: Ledger.Ledger): void {
+    const before = this.ledger
+    this.merge(other)
+    if (this.ledger !== before) this.expire()
   }
 
   merge(other: Ledger.Ledger): void {
@@ -158,6 +171,19 @@ export class Distrust {
     if (all.length === 0) return
     this.#suspects.clear()
     this.merge(Ledger.advance(this.ledger, all, this.#clock.currentTimeMillisUnsafe()))
+  }
+
+  #start(onRead: () => void): void {
+    const running = { isOutdated: false }
+    const startedAt = this.#clock.currentTimeMillisUnsafe()
+    if (this.#keeper.isolatesCallers !== true) this.#running = running
+    this.#keeper.sync(() => {
+      this.#running = undefined
+      if (running.isOutdated) return this.#start(onRead)
+      this.#readAt = startedAt
+      this.#dueAt = startedAt + this.#maxAge(startedAt) / 2
+      onRead()
+    })
   }
 
   #maxAge(now: number): number {

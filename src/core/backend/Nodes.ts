@@ -1,4 +1,4 @@
-/** The single nodes of a client, as the roll call needs them. It is in the cache layer, which plain programs lack. */
+/** The single nodes of a client, for the roll call and the ledger. Those are in the cache layer, which plain programs lack. */
 import type * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -13,6 +13,7 @@ export interface Nodes {
   readonly services: Context.Context<Scope.Scope>
   readonly failover: Settings["failover"]
   readonly state: { readonly current: View; readonly onChange: (look: () => void) => void }
+  readonly names: NameFaults
   /** Reads a node's own entry in one attempt. A failure makes the client find out whether the node is dead. */
   readonly get: (node: string, key: string) => Effect.Effect<Read, Fault>
   readonly put: (node: string, key: string, value: unknown) => Effect.Effect<Written, Fault>
@@ -23,6 +24,14 @@ export interface Nodes {
   readonly deliver: (node: string, owner: string) => Effect.Effect<number | undefined>
   /** Pings the dead nodes, and waits for that until a time of the monotonic clock. */
   readonly probeDead: (deadline: number) => Effect.Effect<void>
+}
+
+/** The nodes whose host names have led to other servers. */
+export interface NameFaults {
+  /** The name of each of these leads to several nodes. */
+  readonly shared: ReadonlySet<string>
+  /** They are told whenever a name is found to mislead, and when that has ended. */
+  readonly listeners: Set<(node: string) => void>
 }
 
 /** What the client knows of its nodes. `states` is in the order of the ring's positions. */

@@ -3,9 +3,13 @@
  * node on the ring) is unreachable, a fallback node serves the key. A request to a fallback node names the absent
  * owners, and a node may answer with a redirect. `server/handoff/README.md` explains the handoff.
  */
+import { key as ledgerKey } from "./Ledger.ts"
 
 /** The key of the note, on each node, in which clients say which nodes they miss: see `cache/partitions/README.md`. */
 export const rollCallKey = "\u0001roll:"
+
+/** Whether clients read a key on each node for their own upkeep: that note, or the ledger of faults. */
+export const isPolled = (key: string | undefined): boolean => key === rollCallKey || key === ledgerKey
 
 /** A node that owns a key on the ring, and that the client cannot reach. */
 export interface Absent {

@@ -7,6 +7,9 @@ import { isRecord } from "./JsonCodec.ts"
 
 export type Ledger = ReadonlyMap<string, number>
 
+/** The key of a server's copy. On Redis, a number follows that puts it on its master. */
+export const key = "\u0001ledger:"
+
 export const empty: Ledger = new Map()
 
 /** The scope of all keys. A reader treats any scope that it does not know like this one. */
@@ -27,13 +30,14 @@ export const merge = (self: Ledger, other: Ledger): Ledger => {
 }
 
 /**
- * Begins an era for some scopes. It is at least the time `now` in seconds, so that it exceeds the eras in a copy that a
- * server has lost, and so that processes which meet one fault together agree.
+ * The number of a new era. It is at least the time `now` in seconds, so that it exceeds the eras in a copy that a server
+ * has lost, and so that processes which meet one fault together agree.
  */
-export const advance = (self: Ledger, scopes: Iterable<string>, now: number): Ledger => {
-  const era = Math.max(latest(self) + 1, Math.floor(now / 1000))
-  return merge(self, new Map(Array.from(scopes, (scope) => [scope, era])))
-}
+export const eraAfter = (era: number, now: number): number => Math.max(era + 1, Math.floor(now / 1000))
+
+/** Begins an era for some scopes. */
+export const advance = (self: Ledger, scopes: Iterable<string>, now: number): Ledger =>
+  merge(self, new Map(Array.from(scopes, (scope) => [scope, eraAfter(latest(self), now)])))
 
 export const isSame = (self: Ledger, other: Ledger): boolean =>
   self.size === other.size && [...self].every(([scope, era]) => other.get(scope) === era)

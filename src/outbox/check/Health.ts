@@ -35,6 +35,8 @@ export interface Health {
   readonly failed: (message: string, cause: Cause.Cause<unknown>, subject?: string) => Effect.Effect<void>
   /** Logs a message at most once a minute for each `subject`, such as a table or a node that only the detail names. */
   readonly warn: (message: string, detail: unknown, subject?: string) => Effect.Effect<void>
+  /** Tells a listener whenever changes are set aside, in place of an earlier listener. */
+  readonly onRejected: (listener: () => void) => void
   /** Makes all rules unhealthy for as long as a condition holds, in place of an earlier condition. */
   readonly unhealthyWhile: (condition: () => boolean) => void
   /** Keeps the gauges up to date until it is interrupted. */
@@ -73,6 +75,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     let check = { at: now(), unserved: [] as ReadonlyArray<string> }
     let hasChecked = false
     let isUnhealthy = () => false
+    let tellRejected = () => {}
     let reportedLoss: number | undefined
 
     const throttle = new LogThrottle()
@@ -104,6 +107,9 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
 
     return {
       warn,
+      onRejected: (listener) => {
+        tellRejected = listener
+      },
       unhealthyWhile: (condition) => {
         isUnhealthy = condition
       },
@@ -118,7 +124,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
           const some = named(rules, broken)
           yield* alarm(
             `changes ${some.every(({ kinds }) => kinds) ? "to" : "for"} ${describe(...some)} are not recorded`,
-            "a table, column or trigger is missing. Check the names in your code, run the SQL of Outbox.migration, then flush the cache"
+            "a table, column or trigger is missing. Check the names in your code, and run the SQL of Outbox.migration"
           )
         }
         for (const [release, some] of Object.entries(outdated)) {
@@ -133,10 +139,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
           // loss long after it.
           for (const rule of queues.keys()) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
           const when = new Date(lastLoss.at).toISOString()
-          yield* alarm(
-            "a trigger has failed to record a change",
-            `it was at ${when}. PostgreSQL's log says why. Flush the cache`
-          )
+          yield* alarm("a trigger has failed to record a change", `it was at ${when}. PostgreSQL's log says why`)
         }
         hasChecked = true
         yield* publish(now())
@@ -144,7 +147,10 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
       count: (rule, outcome, rows) =>
         Effect.suspend(() => {
           const counter = queues.get(rule)?.[outcome]
-          if (outcome === "rejected" && rows > 0) raise(rule, now() + alarmTime)
+          if (outcome === "rejected" && rows > 0) {
+            raise(rule, now() + alarmTime)
+            tellRejected()
+          }
           return counter === undefined ? Effect.void : Metric.update(counter, rows)
         }),
       // PostgreSQL's reason is the cause of an `SqlError`, whose own message is always the same.

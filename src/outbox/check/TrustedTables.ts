@@ -1,7 +1,8 @@
 /**
  * Keeps the cached values of declared tables from going stale when the catalog shows a problem. A load may depend on a
  * table only if its triggers work and no other program takes its notes, and on a column only if its type is of the
- * declared kind. A table's entries are invalidated whenever a change may have left no note.
+ * declared kind. A table's entries are invalidated whenever a change may have left no note, and `marks/RuleMarks.ts` does the
+ * like for rules.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -15,6 +16,7 @@ import type { Health } from "./Health.ts"
 import type { Installation } from "./Installation.ts"
 import { changeOf, isGuest, isReliable, tableStatesOf } from "./marks/DatabaseMarks.ts"
 import * as Reconciler from "./marks/Reconciler.ts"
+import * as RuleMarks from "./marks/RuleMarks.ts"
 import * as SettledLoss from "./marks/SettledLoss.ts"
 import * as OwnDatabase from "./OwnDatabase.ts"
 import * as SharedQueues from "./SharedQueues.ts"
@@ -131,6 +133,11 @@ export const make = Effect.fnUntraced(function* ({
   let [latest, tables] = [unlessSettled(installation), cachedOf(rules, installation)]
   const tableStates = tableStatesOf(rules, latest, trustsRestarts)
   const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
+  const others = all.filter(({ kinds }) => kinds === undefined)
+  const ofRules =
+    others.length === 0
+      ? undefined
+      : yield* RuleMarks.make({ backend, health, installation, rules: others, trustsRestarts })
   const onChecked = (found: Installation) =>
     Effect.suspend(() => {
       const checked = unlessSettled(found)
@@ -138,7 +145,17 @@ export const make = Effect.fnUntraced(function* ({
       latest = checked
       tables = cachedOf(rules, checked)
       const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
-      return Effect.asVoid(Effect.all([warned, identify(checked.serverInfo), updated]))
+      return Effect.asVoid(
+        Effect.all([warned, identify(checked.serverInfo), updated, ofRules?.onChecked(found) ?? Effect.void])
+      )
     })
-  return { start, tables: (includesUncached) => (includesUncached ? tablesOf(rules, latest) : tables), onChecked }
+  return {
+    start: (backlog) =>
+      Effect.all([ofRules?.start ?? Effect.void, installation.declared.size === 0 ? Effect.void : start(backlog)], {
+        concurrency: 2,
+        discard: true
+      }),
+    tables: (includesUncached) => (includesUncached ? tablesOf(rules, latest) : tables),
+    onChecked
+  }
 })

@@ -7,7 +7,6 @@
  */
 import type * as Clock from "effect/Clock"
 import { Distrust, type Keeper } from "../../core/backend/Distrust.ts"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { parse } from "../../core/model/JsonCodec.ts"
 import * as Ledger from "../../core/model/Ledger.ts"
@@ -132,7 +131,7 @@ export class LedgerKeeper implements Keeper {
 
   #read(master: Server): void {
     const { connection } = master
-    const key = connection && this.#servers.keyOn(master, `${this.#prefix}${ReservedKeys.ledger}`)
+    const key = connection && this.#servers.keyOn(master, `${this.#prefix}${Ledger.key}`)
     if (connection === undefined || key === undefined) return
     const visit = this.#visit(master, connection)
     if (visit.isBusy) return

@@ -311,7 +311,8 @@ describe("the price of the roll call", () => {
     yield* (yield* start()).read
     expect(db.loads).toBe(1)
     expect((yield* nodes.c.commandCounts).get).toBe(0)
-    expect(yield* nodes.c.size).toBe(0)
+    // The one entry is the ledger, which the write has left.
+    expect(yield* nodes.c.size).toBe(1)
   })
 
   for (const how of ["refused", "silent"] as const) {

@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from "@effect/vitest"
 import { Effect, Layer, References, Schedule } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Lookups from "../../../src/client/transport/Lookups.ts"
+import * as Service from "../../../src/core/backend/Service.ts"
 import * as NameServer from "../../support/NameServer.ts"
 import { isLinux } from "../../support/tools.ts"
 import { until } from "../../support/until.ts"
@@ -84,9 +85,13 @@ describe("names that get no answer", () => {
         SocketTransport.layer
       )
       expect(yield* eventually(db.get("k"))).toMatchObject({ value: 1 })
+      const misled: Array<string> = []
+      Service.backendOf(db).context.nodes?.names.listeners.add((node) => misled.push(node))
       names.set("moving", ["127.0.0.2"])
       yield* names.unstick
       yield* Effect.repeat(eventually(db.get("k")), { until: ({ _tag }) => _tag === "None" })
+      // The node has missed what was sent to the other server, so stores distrust its entries.
+      expect(misled).toContain(name)
     })
   )
 })

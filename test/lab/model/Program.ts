@@ -256,6 +256,8 @@ export type Trouble = { readonly at: number; readonly node?: number } & (
   /** What the client's channels get is `delay` late, or else held until the end. Its commands are not disturbed. */
   | { readonly is: "stall"; readonly lasts: number; readonly client: number; readonly delay?: number }
   | { readonly is: "pause"; readonly lasts: number; readonly client: number }
+  /** The node is missing from all clients' lists for a while, and keeps running. */
+  | { readonly is: "unlisted"; readonly lasts: number }
   /** A node returns empty if it `loses`, and Redis as it was so long before it stopped. */
   | { readonly is: "restart"; readonly lasts: number; readonly loses?: number }
 )

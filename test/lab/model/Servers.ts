@@ -32,6 +32,8 @@ export interface Servers extends Cache {
   readonly save?: () => unknown
   /** Makes Redis answer reads and refuse writes, until the returned function is called. */
   readonly refuseWrites?: () => () => void
+  /** Takes a node out of the list, until the returned function is called. */
+  readonly unlist?: (node: number | undefined) => () => void
   readonly stop: (node: number | undefined) => void
   readonly start: (node: number | undefined, loses: boolean) => unknown
 }

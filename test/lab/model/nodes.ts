@@ -1,4 +1,4 @@
-import { Effect, Layer } from "effect"
+import { Effect, Layer, Queue, Stream } from "effect"
 import { type CacheNode, RaftGroup, Ring } from "effect-ghostdb"
 import { jsonText, stringOf } from "../../../src/core/model/JsonCodec.ts"
 import * as Keyspace from "../../../src/server/node/Keyspace.ts"
@@ -27,7 +27,7 @@ const replicas = 20
 const asksForWrites = /POST \/writes |\{"Writes":null/
 
 export const nodes = (
-  { clients, seed, server }: Program,
+  { clients, seed, server, troubles }: Program,
   loop: Loop,
   code: Code,
   trace: ((line: string) => void) | undefined
@@ -88,18 +88,34 @@ export const nodes = (
     return socket
   }
 
+  let listed = addresses
+  const followers: Array<Queue.Queue<ReadonlyArray<string>>> = []
+  const list = (nodes: Array<string>) => {
+    listed = nodes
+    for (const queue of followers) Queue.offerUnsafe(queue, Object.assign([...nodes], { replicas }))
+  }
+
   return {
     channels,
+    unlist: (node) => {
+      list(addresses.filter((address) => address !== chosen(addresses, node)[0]))
+      return () => list(addresses)
+    },
     client: ({ Client, NodesFile, SocketTransport }, plan) =>
       Effect.gen(function* () {
         const { failOpen, failover } = plan
         const { nodes } = yield* Effect.fromResult(
-          NodesFile.parse("gdb.conf", [`# ghostdb: replicas=${replicas}`, ...addresses].join("\n"))
+          NodesFile.parse("gdb.conf", [`# ghostdb: replicas=${replicas}`, ...listed].join("\n"))
         )
         // Every other process takes the ring from the file.
-        const ring = clients.indexOf(plan) % 2 === 1 ? { nodes: addresses, replicas } : { nodes }
+        const ring = clients.indexOf(plan) % 2 === 1 ? { nodes: listed, replicas } : { nodes }
+        const queue = troubles.some(({ is }) => is === "unlisted")
+          ? yield* Queue.unbounded<ReadonlyArray<string>>()
+          : undefined
+        if (queue !== undefined) followers.push(queue)
+        const changes = queue && Stream.fromQueue(queue)
         return yield* Effect.provide(
-          Client.make({ ...ring, metrics: false, keysInLogs: true, failOpen, failover, maxRequestBytes }),
+          Client.make({ ...ring, changes, metrics: false, keysInLogs: true, failOpen, failover, maxRequestBytes }),
           yield* Layer.build(SocketTransport.layer)
         )
       }),

@@ -142,6 +142,11 @@ export const schedule = (world: World, servers: Servers, trouble: Trouble): void
       loop.at(at, () => loop.at(ends, servers.cut(process, node)))
       return
     }
+    case "unlisted":
+      // The node returns to the list as it was before, like a Redis from its snapshot.
+      disturbs({ rollsBackAt: ends, strikes: undefined })
+      loop.at(at, () => loop.at(ends, servers.unlist?.(node) ?? (() => {})))
+      return
     case "restart": {
       const isLossy = trouble.loses !== undefined
       if (program.server.kind === "redis") {

@@ -27,7 +27,7 @@ import {
   type Topology
 } from "effect-ghostdb"
 import * as Watched from "../../../src/client/discovery/Watched.ts"
-import { rollCallKey } from "../../../src/core/model/Fallback.ts"
+import { isPolled } from "../../../src/core/model/Fallback.ts"
 import * as Later from "../../../src/core/runtime/Later.ts"
 import * as Clocks from "../../support/Clocks.ts"
 import * as Tracers from "../../support/Tracers.ts"
@@ -380,7 +380,7 @@ class World {
 
   private readonly onExecution = (execution: Execution): void => {
     // The notes of the roll call belong to no command.
-    if (execution.key !== rollCallKey) this.executions.push(execution)
+    if (!isPolled(execution.key)) this.executions.push(execution)
     const { command, key, message, node, process, value } = execution
     this.mark(`${node} ${process} ${command} ${key} ${message}`)
     this.trace(node, () => `${command} ${key ?? ""} ${value ?? ""} for ${process}: ${message ?? execution.status}`)

@@ -17,7 +17,15 @@ export const isReliable = ({ name }: Rule, { broken, shared }: Installation): bo
 export const isGuest = ({ name }: Rule, { standing }: Installation): boolean =>
   standing.guests.includes(Names.queue(name))
 
-const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
+export const hash = (parts: unknown): string => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
+
+/** A text that changes when the database may have lost commits or notes. */
+export const historyOf = ({ file, serverInfo }: Installation, trustsRestarts: boolean): string =>
+  `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
+
+/** The last recovery, if restarts are trusted and the server still knows of one. */
+export const recoveryOf = ({ serverInfo }: Installation, trustsRestarts: boolean): ReadonlyArray<string> =>
+  trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
 
 /**
  * Computes each declared table's tags and three marks, which are texts whose change invalidates the table. The first
@@ -33,10 +41,8 @@ export const tableStatesOf = (
   installation: Installation,
   trustsRestarts: boolean
 ): ReadonlyArray<Reconciler.TableState> => {
-  const { declared, file, lastLoss, serverInfo, suspects } = installation
-  const history = `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
-  const recovery =
-    trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
+  const { declared, lastLoss, suspects } = installation
+  const [history, recovery] = [historyOf(installation, trustsRestarts), recoveryOf(installation, trustsRestarts)]
   // While there are suspects, the cache never has the mark without them, so a process that starts invalidates too.
   const unsettled = suspects === undefined ? [] : [suspects.below, suspects.open]
   const members = new Map<string, ReadonlyArray<string>>()

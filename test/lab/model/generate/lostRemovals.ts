@@ -1,15 +1,14 @@
 /** Draws faults by which a server misses a removal that no client remembers. */
-import { type Action, listedTag, type Program, type Step, tagOfKey } from "../Program.ts"
+import { type Action, listedTag, type Program, type Step, type Trouble, tagOfKey } from "../Program.ts"
 import type { Draw } from "./draws.ts"
 
 export const firstLostRemovalSeed = 9_000_001
 
 /**
  * Ends a program with a loaded and a written value in each store. A client that then ends invalidates the loaded ones,
- * and Redis loses that. All clients read afterwards, twice, since one load must be enough.
+ * while Redis is about to lose that, or a node is out of the list. All clients read afterwards, twice, since one load must be enough.
  */
 export const withLostRemovals = (random: Draw, program: Program): Program => {
-  if (program.server.kind !== "redis") return program
   const { int, pick } = random
   const at = Math.max(...program.steps.map(({ at }) => at), ...program.troubles.map(({ at }) => at)) + 40_000
   const clients = [...program.clients, { layers: [], isPerRequest: true } as const]
@@ -39,6 +38,10 @@ export const withLostRemovals = (random: Draw, program: Program): Program => {
     ...reads(6000),
     ...reads(12_000)
   ]
-  const fault = { is: "restart", at: at + 4000, lasts: 100, loses: 2000 } as const
-  return { ...program, clients, steps: [...program.steps, ...steps], troubles: [...program.troubles, fault] }
+  const isRedis = program.server.kind === "redis"
+  const fault: Trouble = isRedis
+    ? { is: "restart", at: at + 4000, lasts: 100, loses: 2000 }
+    : { is: "unlisted", at: at + 2000, lasts: 2000, node: int(0, 2) }
+  const server = isRedis ? program.server : ({ ...program.server, isCluster: true } as const)
+  return { ...program, server, clients, steps: [...program.steps, ...steps], troubles: [...program.troubles, fault] }
 }

@@ -175,6 +175,31 @@ export class Timeline {
     return !disabled.includes(table) && touches.every((touch) => touch.note === "written" || touch.table !== table)
   }
 
+  #isDisabled(source: Watched): boolean {
+    return this.history.commits.some(({ disabled }) => disabled.includes(nameOf(source)))
+  }
+
+  /** L33: whether a layer with rules may have begun an era in that time, for changes that they may have missed. */
+  mayDistrust(from: number, until: number): boolean {
+    const { commits, lives, program, restarts } = this.history
+    if (!program.stores.some(({ sources }) => sources.some(({ rule }) => rule))) return false
+    const isAmiss = ({ disabled, touches, write }: Commit, at: number) =>
+      write === "restore" ||
+      touches.some(({ note }) => note !== "written") ||
+      disabled.join() !== (commits[at - 1]?.disabled.join() ?? "")
+    const amiss = commits.filter(isAmiss).map(({ at }) => at)
+    const firstLoss = commits.find(({ touches }) => touches.some(({ note }) => note === "lost"))?.at ?? Infinity
+    // Each transaction that was open at the check of a loss counts again when it ends.
+    const suspects = commits.filter(
+      ({ at, write }) => typeof write !== "string" && at > firstLoss && write.began < at - margin
+    )
+    return [...amiss, ...restarts, ...suspects.map(({ at }) => at)].some(
+      (at) =>
+        at < until &&
+        lives.some((life) => life.gone > at && life.began < until && from < this.#noticedBy(life, at, checkInterval))
+    )
+  }
+
   /** The time from which a process's reads of a source may not get what a commit has replaced. */
   due(commit: Commit, source: Watched, reader: Life): number {
     const { commits, loads } = this.history
@@ -189,8 +214,10 @@ export class Timeline {
     // V36: a restore drops the notes that wait.
     const isDropped = commits.some((later) => later.write === "restore" && at < later.at && later.at < applied)
     if (this.isNoted(commit, nameOf(source)) && !isDropped) return applied
-    // V17 and V36: only a declared table is invalidated without a note, by the next check or start.
-    if (source.rule !== undefined) return Infinity
+    // V17 and V36: a change without a note is mended by the next check or start. Until then, a process without the rule
+    // may miss that, and a rule's disabled triggers count only when they are found, and when they work again.
+    if (source.rule !== undefined && (!this.watches(reader.process, source) || this.#isDisabled(source)))
+      return Infinity
     // A layer that starts later gives no hit before it has compared the cache with the database, even in an outage.
     if (at < reader.began && this.watches(reader.process, source)) return at
     return Math.min(...this.#livesOf(source).map((life) => this.#noticedBy(life, at, checkInterval)))
@@ -214,14 +241,6 @@ export class Timeline {
     // The notes may wait for another process's attempt, and for an earlier rule's.
     const polled = at + pollInterval + 3 * attemptTimeout + margin
     return isRefused && this.isCalm(life.process, at, polled, ["refusal"]) ? polled : Infinity
-  }
-
-  /** V26: whether a snapshot of Redis may have undone a commit's invalidation, and the read's process cannot mend that. */
-  isUndone({ at }: Commit, source: Watched, { ended, life }: Read): boolean {
-    const isWatched = source.rule === undefined && this.watches(life.process, source)
-    return this.history.troubles.some(
-      (one) => one.snapshotAt !== undefined && at < one.at && one.at < ended && !isWatched
-    )
   }
 
   /** V39: whether the writer of an update that changes nothing waits for the notes of earlier commits. */

@@ -16,7 +16,6 @@ const ofSource = (timeline: Timeline, read: Read, source: Watched, got: string):
   const last = states.lastIndexOf(got)
   if (last < 0) return [{ rule: "R7, rows that were never committed", detail }]
   const heardBy = (commit: Commit) => {
-    if (timeline.isUndone(commit, source, read)) return Infinity
     const due = Math.min(timeline.due(commit, source, read.life), timeline.flushedBy(commit.at))
     const applied = timeline.heardBy(read.life.process, due)
     return Math.min(applied, timeline.knownSince(commit, source, read))

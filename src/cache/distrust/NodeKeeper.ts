@@ -1,0 +1,269 @@
+/**
+ * Keeps the ledger of `Distrust` on nodes. A node misses a removal when the writer places the key elsewhere, by another
+ * list of nodes, or because it stands in for a server that gets no hints. So the `holder` of a copy is the placement by
+ * which clients have written lately, and a client with another placement begins an era for that one:
+ *
+ * 1. Clients write by the ring A, which becomes the holder.
+ * 2. A fourth node is added. A client with the ring B begins an era for A, and writes, so B becomes the holder.
+ * 3. The node is taken out. A client with the ring A begins an era for B, so the keys that have moved back are misses.
+ *
+ * While two placements write, they take turns, and the keys between them are loaded again about every second.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
+import * as Scope from "effect/Scope"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { Distrust, type Keeper } from "../../core/backend/Distrust.ts"
+import type { Nodes, NodeView } from "../../core/backend/Nodes.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as Ledger from "../../core/model/Ledger.ts"
+import * as Ring from "../../core/ring/Ring.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import * as Placement from "./Placement.ts"
+
+/**
+ * For how many milliseconds a client goes by its copy. It is shortest where a fault may pass unseen: on servers without
+ * hints, and behind a gateway.
+ */
+const maxAges = { unseen: 1000, ring: 10_000, single: 120_000 }
+
+/** A sync reads so many nodes at most, since all get each change. */
+const sampleSize = 5
+
+/** Once one node has answered, or most have, the others get this share of `deadline`: 100 or 10 ms by default. */
+const grace = { one: 1 / 50, most: 1 / 500 }
+
+const atOnce = { concurrency: "unbounded", discard: true } as const
+
+const isDown = (state: NodeView | undefined) => state?.death?.reason === "Refused"
+
+const sampleOf = (nodes: ReadonlyArray<string>) => {
+  const size = Math.min(sampleSize, nodes.length)
+  return Array.from({ length: size }, (_, at) => nodes[Math.floor((at * nodes.length) / size)] ?? "")
+}
+
+const eraOf = (ledger: Ledger.Ledger, scope: string) => ledger.get(scope) ?? ledger.get(Ledger.everything) ?? 0
+
+class NodeKeeper implements Keeper {
+  readonly distrust: Distrust
+  readonly isolatesCallers: boolean
+  readonly #context: ClientContext
+  readonly #nodes: Nodes
+  readonly #clock: Clock.Clock
+  readonly #rings = new Lru<string, Ring.Ring>(32)
+  /** The nodes as they were last seen, and all of them as a placement. */
+  #states: ReadonlyArray<NodeView> = []
+  #listed = ""
+  /** The client's placement. It is empty where every node has every key: in a raft cluster, and behind gateways. */
+  #own = ""
+  #lacksHints = false
+  /** Nodes in this process have no other clients that need telling, until the first fault. */
+  #isQuiet: boolean
+  /** The holder that the last sync has left. */
+  #holder = ""
+  /** The placements by which the client has written since then, and the time of the last write. */
+  readonly #written = new Set<string>()
+  #wroteAt = -Infinity
+  #isFollowing = false
+  readonly #doubts = new Map<string, () => void>()
+
+  constructor(context: ClientContext, nodes: Nodes) {
+    this.#context = context
+    this.#nodes = nodes
+    this.#clock = Context.get(nodes.services, Clock.Clock)
+    this.#isQuiet = context.isInProcess === true
+    this.isolatesCallers = context.isolatesCallers
+    this.distrust = new Distrust(this, this.#clock)
+    this.#look()
+    nodes.state.onChange(() => this.#look())
+    nodes.names.listeners.add((node) => this.#onMisled(node))
+    for (const node of nodes.names.shared) this.#onMisled(node)
+    context.writeListeners.push({
+      beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.#wrote()),
+      beforeFlush: () => {
+        this.#written.clear()
+        this.#holder = ""
+      }
+    })
+    const close = Effect.suspend(() => (this.#owes ? context.forkWrite(Effect.flatten(this.#round())) : Effect.void))
+    if (context.scope !== undefined) this.#run(Scope.addFinalizer(context.scope, close))
+  }
+
+  maxAge(): number {
+    if (this.#isQuiet) return Infinity
+    if (this.#lacksHints || this.#states.some(({ fencesByKey }) => fencesByKey === true)) return maxAges.unseen
+    return Placement.nodesOf(this.#own).length > 1 ? maxAges.ring : maxAges.single
+  }
+
+  covers(scope: string, key: string): boolean {
+    if (!Placement.is(scope)) return true
+    return this.#own !== "" && scope !== this.#own && this.#ownerIn(scope, key) !== this.#ownerIn(this.#own, key)
+  }
+
+  sync(onRead: () => void): void {
+    this.#isQuiet &&= !this.#lacksHints && !this.distrust.hasSuspects && this.distrust.era === 0
+    if (this.#isQuiet || this.#context.tasks.isClosed) onRead()
+    else this.#fork(Effect.flatMap(this.#round(), this.#context.forkWrite)).addObserver(onRead)
+  }
+
+  get #owes(): boolean {
+    return !this.#isQuiet && (this.#written.size > 0 || this.distrust.hasSuspects)
+  }
+
+  #ownerIn(placement: string, key: string): string | undefined {
+    let ring = this.#rings.use(placement)
+    if (ring === undefined) {
+      ring = Placement.ringOf(placement)
+      this.#rings.set(placement, ring)
+    }
+    return Ring.owner(ring, key)
+  }
+
+  #run(work: Effect.Effect<unknown>): Fiber.Fiber<unknown> {
+    const run = () => Effect.runForkWith(this.#nodes.services)(Effect.interruptible(work))
+    return this.isolatesCallers ? run() : AsyncContext.outside(run)
+  }
+
+  /** Runs work until it ends or the connections close. */
+  #fork(work: Effect.Effect<unknown>): Fiber.Fiber<unknown> {
+    return Fiber.runIn(this.#run(Effect.andThen(Effect.yieldNow, work)), Context.get(this.#nodes.services, Scope.Scope))
+  }
+
+  /** Follows the client's view of its nodes. */
+  #look(): void {
+    const { failover, state } = this.#nodes
+    const { nodes, ring } = state.current
+    const [before, listedBefore, statesBefore, lackedHints] = [this.#own, this.#listed, this.#states, this.#lacksHints]
+    const { states } = nodes
+    const isReplicated = states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey === true)
+    // The client forgets that a node has no fences whenever its connection ends.
+    this.#lacksHints =
+      !isReplicated && states.some(({ fences }) => fences === false || (lackedHints && fences === undefined))
+    const failsOver = (one: NodeView) =>
+      this.#lacksHints && (failover === "standIn" ? one.death !== undefined : failover === "whenDown" && isDown(one))
+    const absent = states.filter(failsOver).map(({ node }) => node)
+    this.#states = states
+    this.#listed = isReplicated || states.length === 0 ? "" : Placement.make(ring.replicas, Ring.nodes(ring))
+    this.#own = this.#listed && Placement.without(this.#listed, absent)
+    if (this.#own !== "" && before !== "" && this.#own !== before) {
+      // A write that is on its way may take the new placement.
+      if (this.#clock.currentTimeMillisUnsafe() < this.#wroteAt + this.#context.deadline) this.#written.add(this.#own)
+      // Processes that do not keep the ledger may have written by the former list too.
+      if (this.#listed !== listedBefore) for (const scope of this.#missedBy(before, [])) this.distrust.suspect(scope)
+      else this.distrust.expire()
+    } else if (this.#lacksHints && !lackedHints) this.distrust.expire()
+    if (!this.#lacksHints) return
+    // A Go server of version 1 starts from a snapshot, which may be an hour old.
+    for (const { death, dialect, node } of states) {
+      const hasRestarted = death === undefined && isDown(statesBefore.find((one) => one.node === node))
+      if (hasRestarted && dialect === "v1") this.distrust.suspect(Placement.without(this.#own, [node]))
+    }
+  }
+
+  /**
+   * The scopes that writes by another placement have missed. A node that has left the list takes its hints with it, so
+   * the keys of the nodes that are dead or have `failed` then count too.
+   */
+  #missedBy(placement: string, failed: ReadonlyArray<string>): ReadonlyArray<string> {
+    const listed = Placement.nodesOf(this.#listed)
+    const absent = [...failed, ...this.#states.flatMap(({ death, node }) => (death === undefined ? [] : node))]
+    const losesHints = absent.length > 0 && Placement.nodesOf(placement).some((node) => !listed.includes(node))
+    return losesHints ? [placement, Placement.without(placement, absent)] : [placement]
+  }
+
+  /** A node's name has led to another server. While it leads to several, none of the node's loaded entries is served. */
+  #onMisled(node: string): void {
+    if (this.#own === "") return
+    const scope = Placement.without(this.#own, [node])
+    this.distrust.suspect(scope)
+    this.#doubts.get(node)?.()
+    if (this.#nodes.names.shared.has(node)) this.#doubts.set(node, this.distrust.doubt(scope))
+    else this.#doubts.delete(node)
+  }
+
+  /** Sees to it that a sync follows a write: at once if its placement is not the holder, and otherwise in time. */
+  #wrote(): void {
+    if (this.#own === "") return
+    const isNew = this.#holder !== this.#own && !this.#written.has(this.#own) && !this.#isAlone(this.#own)
+    this.#written.add(this.#own)
+    this.#wroteAt = this.#clock.currentTimeMillisUnsafe()
+    if (isNew) this.distrust.sync()
+    if (this.#isQuiet || this.#isFollowing || this.isolatesCallers) return
+    this.#isFollowing = true
+    this.#fork(Effect.sleep(this.distrust.interval)).addObserver(() => {
+      this.#isFollowing = false
+      if (this.#owes) this.distrust.sync()
+    })
+  }
+
+  /** Whether a placement has a single node, like the client's list. It is then the same node, under whatever name. */
+  #isAlone(placement: string): boolean {
+    return this.#states.length === 1 && Placement.nodesOf(placement).length === 1
+  }
+
+  /** Reads the copies of some nodes. A node without one gives undefined, and one that is too slow is left out. */
+  #read = Effect.fnUntraced(function* (this: NodeKeeper, nodes: ReadonlyArray<string>) {
+    const [answers, failed] = [new Map<string, Ledger.Copy | undefined>(), Array.of<string>()]
+    const [byOne, byMost] = [yield* Latch.make(), yield* Latch.make()]
+    const read = (node: string) =>
+      Effect.matchEffect(this.#nodes.get(node, Ledger.key), {
+        onFailure: () => Effect.succeed(failed.push(node)),
+        onSuccess: (found) => {
+          answers.set(node, found._tag === "Hit" ? Ledger.fromJson(found.value) : undefined)
+          return answers.size > nodes.length / 2 ? byMost.open : byOne.open
+        }
+      })
+    const after = (answered: Latch.Latch, share: number) =>
+      Effect.andThen(answered.await, Effect.sleep(this.#context.deadline * share))
+    yield* Effect.raceAllFirst([
+      Effect.forEach(nodes, read, atOnce),
+      after(byOne, grace.one),
+      after(byMost, grace.most)
+    ])
+    return { answers, failed }
+  })
+
+  /** Brings the client's copy up to date, and gives the effect that does the same for the nodes. */
+  #round = Effect.fnUntraced(function* (this: NodeKeeper) {
+    const live = () => this.#states.flatMap(({ death, node }) => (death === undefined ? node : []))
+    const { answers, failed } = yield* this.#read(sampleOf(live()))
+    if (answers.size === 0) return Effect.void
+    const { distrust } = this
+    const own = this.#own
+    const copies = [...answers.values()].filter((copy) => copy !== undefined)
+    for (const { ledger } of copies) distrust.merge(ledger)
+    // A copy that has missed its holder's era is outdated, as on a node that refuses writes.
+    const holders = copies.flatMap(({ holder, ledger }) =>
+      Placement.is(holder) && eraOf(ledger, holder) === eraOf(distrust.ledger, holder) ? holder : []
+    )
+    const writers = own === "" ? [] : [...holders.map((one) => (this.#isAlone(one) ? own : one)), ...this.#written]
+    const others = new Set(writers.filter((placement) => placement !== own))
+    distrust.settle(...[...others].flatMap((placement) => this.#missedBy(placement, failed)))
+    this.#written.clear()
+    this.#holder = writers.includes(own) ? own : ""
+    const next = { ledger: distrust.ledger, holder: this.#holder }
+    // A single node needs no holder until a client with other nodes has left a copy there.
+    if (next.ledger.size === 0 && (next.holder === "" || (copies.length === 0 && this.#isAlone(own))))
+      return Effect.void
+    const isCurrent = (copy: Ledger.Copy | undefined) =>
+      copy !== undefined &&
+      Ledger.isSame(copy.ledger, next.ledger) &&
+      (copy.holder === next.holder || (this.#isAlone(copy.holder) && this.#isAlone(next.holder)))
+    if ([...answers.values()].every(isCurrent)) return Effect.void
+    const behind = live().filter((node) => !isCurrent(answers.get(node)) && !failed.includes(node))
+    const put = (node: string) => Effect.ignore(this.#nodes.put(node, Ledger.key, Ledger.toJson(next)))
+    return Effect.forEach(behind, put, atOnce)
+  })
+}
+
+/** Starts a client's distrust, and gives it. That of nodes is made here, so that plain programs lack its code. */
+export const use = (given: ClientContext): Distrust | undefined => {
+  const context = given.behind ?? given
+  context.distrust ??= context.nodes && new NodeKeeper(context, context.nodes).distrust
+  context.distrust?.use()
+  return context.distrust
+}

@@ -1,0 +1,157 @@
+/**
+ * Mends the changes that rules have missed. A rule may name any key or tag, so it has nothing to invalidate them by. The
+ * layer therefore begins an era of `Distrust` for all keys.
+ *
+ * Each rule has a mark in the cache, since no process may have seen the loss. The mark names the state of the database
+ * and the era that accounts for it, so the other processes take that era and begin none.
+ */
+import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
+import * as NodeKeeper from "../../../cache/distrust/NodeKeeper.ts"
+import type { Backend } from "../../../core/backend/Backend.ts"
+import * as Batch from "../../../core/backend/Batch.ts"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
+import * as Service from "../../../core/backend/Service.ts"
+import { isRecord } from "../../../core/model/JsonCodec.ts"
+import * as Ledger from "../../../core/model/Ledger.ts"
+import { Ttl } from "../../../core/model/Ttl.ts"
+import * as Fibers from "../../../core/runtime/Fibers.ts"
+import * as Later from "../../../core/runtime/Later.ts"
+import * as RealTime from "../../../tables/connection/RealTime.ts"
+import type { Rule } from "../../../tables/declare/Rule.ts"
+import type { Health } from "../Health.ts"
+import type { Installation } from "../Installation.ts"
+import { changeOf, hash, historyOf, recoveryOf } from "./DatabaseMarks.ts"
+
+/** The pause after the cache has failed, in milliseconds. */
+const retryDelay = 200
+
+/**
+ * Marks are read this often, so that a full server keeps them. And a rule that fails again and again begins only one
+ * era in this time.
+ */
+const interval = 60_000
+
+const message =
+  "the rules may have missed changes, so all values that were loaded before are loaded again. With declared tables, only their own values are"
+
+/** A mark's JSON, which is a stored format. `recovery` is that of `DatabaseMarks.ts`. */
+interface Stored {
+  readonly state: string
+  readonly recovery?: string | undefined
+  readonly era: number
+}
+
+const isStored = (json: unknown): json is Stored =>
+  isRecord(json) && typeof json.state === "string" && Number.isSafeInteger(json.era)
+
+export interface Settings {
+  /** These have functions, and declare no tables. */
+  readonly rules: ReadonlyArray<Rule>
+  /** The back end of the layer's client, which must not fail open. */
+  readonly backend: Backend
+  readonly health: Health
+  readonly installation: Installation
+  readonly trustsRestarts: boolean
+}
+
+/** Follows the layer's checks until the scope closes. `start` makes the first attempt to compare the marks. */
+export const make = Effect.fnUntraced(function* ({ backend, health, installation, rules, trustsRestarts }: Settings) {
+  const clock = yield* Clock.Clock
+  const contexts = rules.map(({ client }) => (client === undefined ? backend : Service.backendOf(client)).context)
+  const clients = [...new Set(contexts)].flatMap((context) => NodeKeeper.use(context) ?? [])
+  const keys = rules.map(({ name }) => ReservedKeys.ofOutbox(`rule/${name}`))
+  /** The loss that the marks showed to be settled at the start. Whichever transactions are open then are no suspects. */
+  let settledLoss: number | undefined
+  const statesOf = (found: Installation) => {
+    const { below, open } = (found.lastLoss?.at === settledLoss ? undefined : found.suspects) ?? {}
+    const history = historyOf(found, trustsRestarts)
+    return rules.map(({ name }) => hash([history, found.lastLoss?.at, below, open, found.broken.includes(name)]))
+  }
+
+  let latest = installation
+  /**
+   * What is to be done: to `"compare"` the marks and accept missing ones, to `"expect"` that they show a change which
+   * this process has seen, or to `"begin"` an era in any case.
+   */
+  let due: { readonly step: "compare" | "expect" | "begin" } | undefined
+  let endDoubts: ReadonlyArray<() => void> = []
+  const owe = (step: "compare" | "expect" | "begin") => {
+    if (due === undefined) endDoubts = clients.map((distrust) => distrust.doubt(Ledger.everything))
+    due = { step: due?.step === "begin" ? "begin" : step }
+  }
+  const endDoubt = () => {
+    due = undefined
+    for (const end of endDoubts) end()
+  }
+  yield* Effect.addFinalizer(() => Effect.sync(endDoubt))
+
+  let isStarting = true
+  const reconcile = Effect.gen(function* () {
+    const [task, found] = [due, latest]
+    const reads = yield* Effect.fromResult(Result.all(yield* backend.getMany(keys, { fresh: true })))
+    const stored = reads.map((read) => (read._tag === "Hit" && isStored(read.value) ? read.value : undefined))
+    const [recovery] = recoveryOf(found, trustsRestarts)
+    const outdatedIn = (states: ReadonlyArray<string>) =>
+      stored.map((mark, at) => mark && (mark.state !== states[at] || mark.recovery !== (recovery ?? mark.recovery)))
+    if (isStarting && !outdatedIn(statesOf({ ...found, suspects: undefined })).includes(true))
+      settledLoss = found.lastLoss?.at
+    isStarting = false
+    const states = statesOf(found)
+    const outdated = outdatedIn(states)
+    const isMissed =
+      task !== undefined &&
+      (task.step === "begin" || outdated.some((is) => is === true || (is === undefined && task.step === "expect")))
+    if (isMissed)
+      for (const distrust of clients) yield* distrust.catchUp(clock.currentTimeMillisUnsafe()) ?? Effect.void
+    const known = Math.max(0, ...stored.map((mark) => mark?.era ?? 0))
+    const after = Math.max(known, ...clients.map(({ era }) => era))
+    const era = isMissed ? Ledger.eraAfter(after, clock.currentTimeMillisUnsafe()) : known
+    for (const distrust of clients) distrust.adopt(new Map([[Ledger.everything, era]]))
+    if (isMissed) yield* health.warn(message, rules.map(({ name }) => name).join(", "))
+    const entries = [...Batch.zip(keys, states)].flatMap(([key, state], at) =>
+      isMissed || stored[at] === undefined ? { key, value: { state, recovery, era }, ttl: Ttl.forever } : []
+    )
+    if (due === task) endDoubt()
+    // A mark that is not stored costs the next process another era.
+    if (entries.length > 0) yield* backend.put(entries)
+  })
+
+  const [isUnfinished, hasRejected] = [yield* Latch.make(), yield* Latch.make()]
+  const settle = Semaphore.makeUnsafe(1).withPermits(1)(
+    Effect.catchCause(reconcile, (cause) =>
+      due === undefined || Cause.hasInterruptsOnly(cause)
+        ? Effect.void
+        : Effect.andThen(health.warn("the rules' marks cannot be compared", Cause.pretty(cause)), isUnfinished.open)
+    )
+  )
+  health.onRejected(() => Later.open(hasRejected))
+  const pause = Effect.sleep(interval)
+  const loops: ReadonlyArray<Effect.Effect<unknown>> = [
+    Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
+    Effect.all([hasRejected.await, hasRejected.close, Effect.sync(() => owe("begin")), settle, pause]),
+    Effect.andThen(pause, settle)
+  ]
+  for (const loop of loops) yield* Fibers.forkScoped(Effect.withTracerEnabled(Effect.forever(loop), false))
+  owe("compare")
+
+  return {
+    start: settle,
+    onChecked: (found: Installation): Effect.Effect<void> =>
+      Effect.suspend(() => {
+        const [change, before] = [changeOf(latest, found, trustsRestarts), latest]
+        latest = found
+        const [recovery] = recoveryOf(found, trustsRestarts)
+        const isSame =
+          statesOf(found).join() === statesOf(before).join() &&
+          (recovery === undefined || recovery === recoveryOf(before, trustsRestarts)[0])
+        if (isSame && change !== "rewound") return Effect.void
+        owe(change === "in place" ? "expect" : "begin")
+        return Effect.asVoid(settle)
+      })
+  }
+})
