@@ -53,6 +53,7 @@ const start = ({ above, lacks, rewrite, rules = [a, b, c] }: Options = {}) =>
       yield* until(Effect.sync(() => commands.includes("echo end")))
       return commands
         .splice(0)
+        .filter((command) => !command.includes("receipts:"))
         .flatMap((command) => /^set .*:(\w)$/i.exec(command)?.[1] ?? [])
         .join("")
     })
@@ -123,7 +124,8 @@ describe.skipIf(!Postgres.isInstalled || !RedisPrograms.isInstalled)("with Postg
             statement
           )
         )
-        assert.deepStrictEqual([order, yield* count()], ["abcaabc", 0])
+        // Redis recognizes the repeat, but the client cannot know that the first attempt had arrived.
+        assert.deepStrictEqual([order, yield* count()], ["abcabc", 0])
       }).pipe(withSingleWrites, isolated())
     )
   })

@@ -134,6 +134,7 @@ const excuseAfter = (timeline: Timeline, load: Load, earlier: ReadonlyArray<Load
   if (timeline.hasFailover(from, began)) return "a failover"
   const hasRestarted = troubles.some(({ at, is }) => is === "outage" && from < at && at < began)
   if (hasRestarted && program.server.kind === "redis") return "L13"
+  if (timeline.mayDistrust(from, began)) return "L33"
   if (flushes.some((flush) => flush.began < began && from < timeline.heardBy(loader, flush.ended))) return "R1"
   if (declaresMore(timeline, read, last.read)) return "another declaration"
   if ([read, last.read].some((one) => pathOf(timeline, one) === "either")) return "either path"
@@ -161,6 +162,8 @@ const excuseAfter = (timeline: Timeline, load: Load, earlier: ReadonlyArray<Load
   const invalidates = (commit: Commit) =>
     commit.at < began && dependencies.some((one) => timeline.heardBy(loader, reachOf(timeline, commit, one)) > from)
   if (commits.some(invalidates)) return "R8"
+  // A load may name a rule's tags after it has waited, and then cannot be sure of their versions.
+  if (dependencies.some(({ source }) => source.rule === "tags")) return "L32"
   return pathOf(timeline, read) === "local" ? (endOfLocal(timeline, last, began) ?? last) : last
 }
 
