@@ -177,12 +177,11 @@ describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () =
         )
     )
 
-    it.effect("passes the audit of PgCache only if it names the membership", () =>
+    it.effect("passes the audit of PgCache, whether or not it names the membership", () =>
       Effect.gen(function* () {
         const code = edited(asPasted, [patient, [/layer\(tables\)/, "layer(tables, { audit: true })"]])
         yield* serving(code, ({ listDrafts }) => listDrafts(ann))
-        const forgetful = serving(edited(code, [withoutMembership]), ({ listDrafts }) => listDrafts(ann))
-        expect(yield* failureOf(forgetful)).toContain("reads the table memberships without declaring")
+        yield* serving(edited(code, [withoutMembership]), ({ listDrafts }) => listDrafts(ann))
       })
     )
 
@@ -241,12 +240,12 @@ describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () =
       )
     }
 
-    it.effect("would serve a former member if it did not name the membership", () =>
+    it.effect("serves no former member even if it does not name the membership", () =>
       serving(edited(services["Effect SQL"], [withoutMembership]), ({ execute, readAll }) =>
         Effect.gen(function* () {
           yield* readAll
           yield* execute(revoke)
-          expect(yield* readAll).toEqual(ownDrafts)
+          expect(yield* readAll).toEqual(withoutAnn)
         })
       )
     )

@@ -47,7 +47,7 @@ const program = Effect.gen(function* () {
   deepStrictEqual(yield* audited(Effect.andThen(nameOf(1), nameOf(1))), "Bea")
   const exit = yield* Effect.exit(audited(wrong()))
   ok(Exit.isFailure(exit))
-  match(Cause.pretty(exit.cause), /query "wrong" .*the table pets/)
+  match(Cause.pretty(exit.cause), /query "wrong" .*the table public\.pets/)
 })
 
 await Effect.runPromise(Effect.provide(Effect.scoped(program), GhostDBTest))
