@@ -12,6 +12,9 @@ const mostGrowth = 64
 /** V8 keeps an object that gets more members than this, one by one, as a hash table. */
 const mostFastMembers = 19
 
+/** V8 takes two bytes for each character of a text that is not all Latin-1. */
+export const ofText = (text: string): number => (/[\u0100-\uffff]/.test(text) ? 2 * text.length : text.length)
+
 /**
  * The bytes that a decoded value counts. `jsonBytes` are those of its entry. All values share the names that their schema
  * has declared, but not others, such as the keys of a record.
@@ -23,7 +26,7 @@ export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyK
   const visited = new Set<object>()
   const add = (part: unknown) => {
     bytes += sizes.reference
-    if (typeof part === "string") bytes += sizes.string + part.length
+    if (typeof part === "string") bytes += sizes.string + ofText(part)
     else if (typeof part === "bigint") bytes += sizes.object
     else if (typeof part === "function") bytes += sizes.closure
     // A shared date has members that hide its setters.
@@ -49,8 +52,9 @@ export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyK
         const isNew = !isDeclared(name) && ownNames.size < ownNames.add(name).size
         if (isNew) bytes += sizes.string + sizes.reference + String(name).length
         if (isNew || names.length > mostFastMembers) bytes += sizes.slot
-        // A descriptor gives the value without running a getter.
-        const member: unknown = Object.getOwnPropertyDescriptor(part, name)?.value
+        // A descriptor gives the value without running a getter. A value without JSON is a copy, which has none.
+        const member: unknown =
+          jsonBytes === Infinity ? Reflect.get(part, name) : Object.getOwnPropertyDescriptor(part, name)?.value
         if (typeof member === "number" && member !== (member | 0)) bytes += sizes.boxedNumber
         add(member)
       }

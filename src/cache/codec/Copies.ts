@@ -6,6 +6,10 @@ import * as Option from "effect/Option"
 import { maxDepth } from "../../core/model/JsonLosses.ts"
 import { isObject } from "./SchemaNodes.ts"
 
+/** A shallow copy. With objects of many shapes, `assign` is several times as fast as a spread, but it would set a prototype. */
+export const membersOf = (whole: object): Record<string, unknown> =>
+  Object.hasOwn(whole, "__proto__") ? { ...whole } : Object.assign<Record<string, unknown>, object>({}, whole)
+
 /**
  * A new object of the same kind, with `f` applied to its parts. It is undefined for an instance of any other class,
  * which may have private fields.
@@ -18,10 +22,7 @@ export const withParts = (whole: object, f: (part: unknown) => unknown): object 
   }
   const prototype = Object.getPrototypeOf(whole)
   if (prototype === Object.prototype || prototype === null) {
-    // With objects of many shapes, `assign` is several times as fast as a spread, but it would set a prototype.
-    const copy: Record<string, unknown> = Object.hasOwn(whole, "__proto__")
-      ? { ...whole }
-      : Object.assign<Record<string, unknown>, object>({}, whole)
+    const copy = membersOf(whole)
     for (const name in copy) {
       const part = copy[name]
       if (isObject(part)) copy[name] = f(part)

@@ -26,7 +26,7 @@ const ofList = (list: ReadonlyArray<unknown>, copy: Copy): object | undefined =>
 const withParts = (whole: object, copy: Copy): object | undefined => {
   if (Array.isArray(whole)) return ofList(whole, copy)
   if (Kinds.isPlain(whole) || Kinds.isOfDataClass(whole)) {
-    const made: Record<string, unknown> = { ...whole }
+    const made = Copies.membersOf(whole)
     for (const name in made) made[name] = copy(made[name])
     const prototype = Object.getPrototypeOf(whole)
     return prototype === Object.prototype ? made : Object.setPrototypeOf(made, prototype)
@@ -41,6 +41,14 @@ const withParts = (whole: object, copy: Copy): object | undefined => {
 /** A caller's own form of what {@link ofLoaded} has given. */
 export const handOut: Copy = (value) => (isObject(value) ? withParts(value, handOut) : value)
 
+/** An excerpt would keep its whole string alive. V8 makes none of a short string. */
+const ofString = (text: string) => (text.length < 13 ? text : ` ${text}`.slice(1))
+
+/** A copy of a value that a schema has decoded, and that therefore has no cycle and hides nothing. */
+export const ofData = <A>(value: A): A =>
+  // The copy has the shape of the original.
+  (typeof value === "string" ? ofString(value) : isObject(value) ? (withParts(value, ofData) ?? value) : value) as A
+
 /** Whether a copy would lack some members. */
 const hidesMembers = (value: object): boolean =>
   Kinds.isProxy(value) ||
@@ -52,8 +60,7 @@ const hidesMembers = (value: object): boolean =>
 export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
   let [unfit, depth] = [undefined as string | undefined, 0]
   const copy: Copy = (value) => {
-    // An excerpt would keep its whole string alive.
-    if (typeof value === "string") return value.length < 13 ? value : ` ${value}`.slice(1)
+    if (typeof value === "string") return ofString(value)
     if (typeof value === "function") unfit ??= "a function"
     if (!isObject(value) || unfit !== undefined) return value
     if (++depth > maxDepth) unfit = "a cycle"
