@@ -109,9 +109,12 @@ export const isAboutTls = (detail: string): boolean => /CERT|SSL|TLS|ISSUER|SIGN
 export const isHangUp = ({ detail, reason }: Fault): boolean =>
   reason === "Reset" && /^the node closed|ECONNRESET|EPIPE|UND_ERR_SOCKET/.test(detail)
 
+const isOfRedis = ({ node }: NodeFailure): boolean => node.startsWith("redis:")
+
 /** The advice that an error message gives if all nodes have failed in this way; undefined if there is none. */
-const adviceOn = ({ detail, node, reason, status }: NodeFailure): string | undefined => {
-  if (node.startsWith("redis:")) return undefined
+const adviceOn = (failure: NodeFailure): string | undefined => {
+  if (isOfRedis(failure)) return undefined
+  const { detail, reason, status } = failure
   if (detail === cutOff.detail) return "split or compress the value"
   if (detail.includes("name servers")) return "check the node's name, and the name servers of this machine"
   if (reason === "Unreachable" && isAboutTls(detail)) {
@@ -160,7 +163,7 @@ export class NoMoreServers extends Schema.TaggedError<NoMoreServers>()("NoMoreSe
     // If only this client was slow, the nodes may be healthy, so the message does not blame them.
     const what = failures.every(({ reason }) => isSlowClient(reason))
       ? "this client could not handle the GhostDB command in time"
-      : "no GhostDB node served the command"
+      : `no ${failures.every(isOfRedis) ? "Redis server" : "GhostDB node"} served the command`
     const nodes = failures.map(
       ({ detail, node, reason }) =>
         `${escaped(node)} ${reason}${detail === "" ? "" : ` (${escaped(detail.replaceAll("\n", " "))})`}`

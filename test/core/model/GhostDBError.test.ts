@@ -146,6 +146,11 @@ describe("NoMoreServers", () => {
     )
   })
 
+  it("does not call Redis a GhostDB node", () => {
+    const { message } = new NoMoreServers({ failures: [{ ...refused, node: "redis://cache:6379" }] })
+    strictEqual(message, "no Redis server served the command: redis://cache:6379 Refused (ECONNREFUSED)")
+  })
+
   it("lists the failures in the order of the attempts", () => {
     const { message } = new NoMoreServers({ failures: [reset, refused] })
     assertTrue(message.indexOf(reset.node) < message.indexOf(refused.node))
