@@ -137,11 +137,11 @@ const configure = (configuration: string) =>
     `printf 'root:x:0:0::${homedir()}:/bin/sh\\n' >/etc/passwd`
   ].join(" && ")
 
-/** The package's own node, as an operator starts it. */
+/** The package's own node, as an operator starts it. It needs no token, since only the tests reach its network. */
 const ownCommand = (address: string) => [
   process.execPath,
   process.env.GHOSTDB_COMMAND ?? "",
-  ...["serve", "--nodes", "1", "--host", address, "--memory", "512m"]
+  ...["serve", "--nodes", "1", "--host", address, "--open", "--memory", "512m"]
 ]
 
 const makeNode = Effect.fnUntraced(function* (
