@@ -5,6 +5,8 @@ import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import { Effect, type Scope } from "effect"
 import { NodeServer } from "effect-ghostdb"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Ring from "../../src/core/ring/Ring.ts"
 import { host } from "../support/host.ts"
 import { type Ended, runHere } from "./support.ts"
 
@@ -50,6 +52,19 @@ export const cluster = (options: NodeServer.NodeServerClusterOptions = {}) =>
     const file = fileOf(addresses.join("\n"))
     return { servers, addresses, file, ...cliFor(file) }
   })
+
+/** A nodes file whose ring is even. With one point each, a node's share could be too small for {@link keyOn}. */
+export const evenFileOf = (nodes: ReadonlyArray<string>): string =>
+  fileOf([...nodes, "# ghostdb: replicas=40"].join("\n"))
+
+/** A key that `node` owns by the file of {@link evenFileOf}, and whose entry for a query it owns too. */
+export const keyOn = (nodes: ReadonlyArray<string>, node: string): string => {
+  const ring = Ring.make(nodes, { replicas: 40 })
+  const keys = Array.from({ length: 2000 }, (_, at) => `key:${at}`)
+  const key = keys.find((key) => [key, ReservedKeys.ofQuery(key)].every((one) => Ring.owner(ring, one) === node))
+  assert.isDefined(key)
+  return key
+}
 
 /** Two tests at a time: enough to keep two cores busy. */
 export const both = { concurrency: 2 } as const

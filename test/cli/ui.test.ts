@@ -2,18 +2,23 @@
 import { appendFileSync } from "node:fs"
 import { type RequestOptions, request } from "node:http"
 import { afterAll, assert, beforeAll, describe, expect, it } from "@effect/vitest"
-import { Effect, Option } from "effect"
+import { Effect, Option, Schema } from "effect"
+import { Gateway, GhostDB, GhostDBTest } from "effect-ghostdb"
+import { period } from "../../src/cli/commands/ui/page/format.ts"
 import { axisTop, summed, timeLines, timeRange } from "../../src/cli/commands/ui/page/series.ts"
 import { summary } from "../../src/cli/commands/ui/page/summary.ts"
+import { recentGets } from "../../src/cli/commands/ui/recentGets.ts"
 import { sickFirst } from "../../src/cli/reports/MonitorSnapshot.ts"
 import { summarize } from "../../src/cli/reports/sumReports.ts"
 import { takeSnapshot } from "../../src/cli/reports/takeSnapshot.ts"
 import * as MonitorState from "../../src/client/operator/MonitorState.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import { WatchdogMetrics } from "../../src/core/model/Metrics.ts"
+import * as Ring from "../../src/core/ring/Ring.ts"
 import { clientOf } from "../support/clients.ts"
 import { patient } from "../support/patient.ts"
 import { until } from "../support/until.ts"
-import { cluster, fileOf, live } from "./scene.ts"
+import { cliFor, cluster, evenFileOf, fileOf, keyOn, live } from "./scene.ts"
 import { database, userOf } from "./sharedQueries.ts"
 import { build, start } from "./support.ts"
 
@@ -181,6 +186,144 @@ describe("a request of the page", () => {
   )
 })
 
+describe("with a node down", () => {
+  const saying = (members: Readonly<Record<string, unknown>>) => ({
+    status: 200,
+    document: expect.objectContaining(members)
+  })
+  const text = (pattern: RegExp) => expect.stringMatching(pattern)
+
+  /** Three nodes, of which the first has ended after its key was put. */
+  const outage = Effect.fnUntraced(function* (options?: Parameters<typeof cluster>[0]) {
+    const { addresses, servers } = yield* cluster(options)
+    const [owner] = servers
+    const file = evenFileOf(addresses)
+    const key = keyOn(addresses, owner!.address)
+    const { ghostdb } = cliFor(file)
+    yield* ghostdb(["put", key, '"old"'])
+    yield* owner!.stop
+    const { post } = yield* ui(file, "--write")
+    return { ghostdb, key, owner: owner!, post }
+  })
+
+  live("a flush that finds it down says to flush again, which ends its entries", () =>
+    Effect.gen(function* () {
+      const { ghostdb, key, owner, post } = yield* outage()
+      const note = text(new RegExp(`^${owner.address} is down .* has kept its entries\\. Flush again`))
+      expect(yield* post("flush", {})).toEqual(saying({ result: "ERR_FLUSH", note }))
+      expect(yield* post("flush", {})).toEqual(saying({ result: "ERR_FLUSH", note: text(/drops its entries/) }))
+      yield* owner.start({ keep: true })
+      assert.strictEqual((yield* ghostdb(["get", key])).code, 1)
+    })
+  )
+
+  live("nothing is promised for a Go server, which returns with its old value", () =>
+    Effect.gen(function* () {
+      const { ghostdb, key, owner, post } = yield* outage({ emulateQuirks: true })
+      expect(yield* post("put", { key, value: "2" })).toEqual(saying({ note: text(/may return with an old value/) }))
+      expect(yield* post("delete", { key })).toEqual(saying({ note: text(/may return with its own value/) }))
+      expect(yield* post("flush", {})).toEqual(saying({ note: text(/may return with its entries/) }))
+      yield* owner.start({ keep: true })
+      expect(yield* post("lookup", { key })).toEqual(saying({ value: '"old"', notes: [] }))
+      assert.strictEqual((yield* ghostdb(["get", key])).stdout, '"old"\n')
+    })
+  )
+
+  live("the other members of a raft cluster have its keys", () =>
+    Effect.gen(function* () {
+      const { key, post } = yield* outage({ dialect: "raft" })
+      const where = text(/Every member of its raft cluster holds every key/)
+      expect(yield* post("lookup", { key })).toEqual(saying({ value: '"old"', where, notes: [] }))
+      expect(yield* post("delete", { key })).toEqual({ status: 200, document: { result: "REMOVED" } })
+    })
+  )
+
+  live("another gateway has its keys", () =>
+    Effect.gen(function* () {
+      const { address } = yield* Gateway.make({ port: 0 })
+      const { addresses, servers } = yield* cluster({ nodes: 1 })
+      yield* servers[0]!.stop
+      const nodes = [...addresses, address]
+      const key = keyOn(nodes, addresses[0]!)
+      yield* GhostDB.put(key, 1)
+      const { post } = yield* ui(evenFileOf(nodes))
+      expect(yield* post("lookup", { key })).toEqual(saying({ value: "1", notes: [text(/serves the same data$/)] }))
+    }).pipe(Effect.provide(GhostDBTest))
+  )
+
+  live("an entry that has lost its tag's version names the node that had it", () =>
+    Effect.gen(function* () {
+      const { addresses, servers } = yield* cluster({ nodes: 2 })
+      const key = keyOn(addresses, addresses[0]!)
+      const ring = Ring.make(addresses, { replicas: 40 })
+      const tags = Array.from({ length: 200 }, (_, at) => `tag:${at}`)
+        .filter((tag) => Ring.owner(ring, ReservedKeys.tag(tag)) === addresses[1])
+        .slice(0, 1)
+      const store = GhostDB.store("key", Schema.Number, { ttl: "1h", tags, readTimeout: "1m" })
+      const client = clientOf(servers, { ...patient, replicas: 40 })
+      yield* Effect.provide(store.getOrElse(key.slice("key:".length), Effect.succeed(1)), client)
+      yield* servers[1]!.stop
+      const { post } = yield* ui(evenFileOf(addresses))
+      const notes = [text(new RegExp(`^${addresses[1]} is down .* the version of a tag`))]
+      expect(yield* post("lookup", { key })).toEqual(
+        saying({ entries: [expect.objectContaining({ state: "ended" })], notes })
+      )
+    })
+  )
+})
+
+describe("the recent gets", () => {
+  const stateOf = (rows: Readonly<Record<string, ReadonlyArray<WatchdogMetrics>>>) =>
+    Object.entries(rows).reduce(
+      (state, [node, watchdog]) => MonitorState.rowsRead(state, node, { snitch: [], watchdog }, 0),
+      MonitorState.make(Object.keys(rows), 0)
+    )
+  const none = () => []
+
+  it("are those of the last minute, or of the last interval if that is longer", () => {
+    const a = [row(0, 1000, 1000), row(60, 2000, 2000), row(90, 2100, 2025), row(120, 2100, 2025)]
+    const nodes = [{ node: "a", hits: 75, misses: 25 }]
+    assert.deepStrictEqual(recentGets(stateOf({ a }), none), { nodes, period: 60_000, until: +at(120) })
+    const seldom = stateOf({ a: [row(0, 10, 10), row(300, 110, 35)] })
+    assert.deepStrictEqual(recentGets(seldom, none), { nodes, period: 300_000, until: +at(300) })
+  })
+
+  it("count from the start of a young or restarted node, and leave out a dead one", () => {
+    const state = stateOf({ young: [row(100, 4, 1)], restarted: [row(0, 50, 0), row(30, 60, 0), row(60, 3, 3)] })
+    assert.deepStrictEqual(recentGets(state, none)?.nodes, [
+      { node: "young", hits: 3, misses: 1 },
+      { node: "restarted", hits: 10, misses: 3 }
+    ])
+    const dead = MonitorState.unanswered(state, "restarted", { reason: "Refused", detail: "" }, 0)
+    assert.deepStrictEqual(recentGets(dead, none), {
+      nodes: [{ node: "young", hits: 3, misses: 1 }],
+      period: null,
+      until: +at(100)
+    })
+    assert.isNull(recentGets(stateOf({ silent: [] }), none))
+  })
+
+  it("lack the page's own reads of that period, and no others", () => {
+    const state = stateOf({ a: [row(0, 0, 0), row(60, 10, 10), row(120, 20, 14)] })
+    const own = [59, 61, 120.5, 121].flatMap((second) => [true, false].map((isHit) => ({ at: +at(second), isHit })))
+    assert.deepStrictEqual(recentGets(state, () => own)?.nodes, [{ node: "a", hits: 4, misses: 2 }])
+  })
+
+  it("have a named period, with its end if that is long ago", () => {
+    const named = (millis: number | null, now: number) => period({ nodes: [], period: millis, until: 0 }, now)
+    const end = new Date(0).toLocaleTimeString()
+    assert.deepStrictEqual(
+      [named(60_000, 2000), named(300_000, 200_000), named(null, 2000), named(null, 200_000)],
+      [
+        "in the last 60 seconds",
+        `in the 5 minutes until ${end}`,
+        "since the nodes' start",
+        `from the nodes' start until ${end}`
+      ]
+    )
+  })
+})
+
 live("--port is the port of the nodes, and ui says that the page's port is set by --listen", () =>
   Effect.gen(function* () {
     const [host = "", port = ""] = (yield* cluster({ nodes: 1 })).addresses.join().split(":")
@@ -281,7 +424,8 @@ describe("a snapshot", () => {
 })
 
 it("the page leads with the hit rate of the stores, and gives that of the nodes only if no store reports", () => {
-  const nodes = { entries: 5, hitRate: 0.98, live: 1, nodes: [{}], placement: "ring", requestsPerSecond: null }
+  const gets = { nodes: [{ node: "a", hits: 98, misses: 2 }], period: 60_000, until: 0 }
+  const nodes = { entries: 5, gets, time: 0, live: 1, nodes: [{}], placement: "ring", requestsPerSecond: null }
   const line = (...stores: ReadonlyArray<readonly [store: string, hits: number, misses: number]>) => {
     const rest = { loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0, audited: 0, outdated: 0 }
     const numbers = stores.map(([store, hits, misses]) => ({ store, hits, misses, ...rest }))
@@ -294,6 +438,6 @@ it("the page leads with the hit rate of the stores, and gives that of the nodes 
     0.05,
     null
   ])
-  assert.deepStrictEqual(line(), ["1 of 1 live · 5 entries · 98.0 % of gets found an entry"])
+  assert.deepStrictEqual(line(), ["1 of 1 live · 5 entries · 98.0 % of 100 gets found an entry in the last 60 seconds"])
   assert.strictEqual(summary(nodes as never, undefined), "1 of 1 live · 5 entries")
 })

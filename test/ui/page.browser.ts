@@ -4,21 +4,17 @@ import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Layer, References, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { type Browser, chromium, type Page } from "playwright-core"
+import type { Browser, BrowserContextOptions, Page } from "playwright-core"
 import * as Reports from "../../src/cache/stats/Reports.ts"
-import type { StreamStart } from "../../src/cli/commands/ui/wire.ts"
-import type { Snapshot } from "../../src/cli/reports/MonitorSnapshot.ts"
+import type { NodesState, StreamStart } from "../../src/cli/commands/ui/wire.ts"
 import { causes, sixStores, traffic } from "../cli/causes.ts"
 import { fileOf, folder } from "../cli/scene.ts"
-import { build, start } from "../cli/support.ts"
+import { build } from "../cli/support.ts"
 import { isInstalled } from "../redis/programs.ts"
 import * as Servers from "../redis/servers.ts"
 import { clientOf } from "../support/clients.ts"
 import * as RawServer from "../support/RawServer.ts"
-import { until } from "../support/until.ts"
-
-const flags =
-  "--no-sandbox --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync"
+import { launch, openIn, operatorOf, run, startUi } from "./support.ts"
 
 let browser: Browser
 let main = ""
@@ -28,11 +24,7 @@ beforeAll(async () => {
   const built = await build()
   main = built.main
   removeBuild = built.remove
-  browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    headless: true,
-    args: flags.split(" ")
-  })
+  browser = await launch()
 })
 
 afterAll(async () => {
@@ -43,38 +35,11 @@ afterAll(async () => {
 
 const live = (name: string, test: () => Effect.Effect<unknown, unknown, Scope.Scope>) => it.live(name, test, 120_000)
 
-const run = <A>(thunk: () => Promise<A>) => Effect.promise(thunk)
+/** Starts `ghostdb ui` with a timeout of a minute, because a busy machine would otherwise make live nodes look dead. */
+const ui = (nodes: ReadonlyArray<string>, ...args: ReadonlyArray<string>) =>
+  startUi(main, nodes, "--timeout", "1m", ...args)
 
-/** Starts `ghostdb ui` for these nodes, and returns its address. */
-const startUi = (nodes: ReadonlyArray<string>, ...args: ReadonlyArray<string>) =>
-  Effect.gen(function* () {
-    const all = [main, "ui", "--interval", "300ms", "--nodes", nodes.join(","), ...args]
-    const running = yield* start(process.execPath, all, { input: "open" })
-    yield* until("the address is there", () => running.stdout().endsWith("/\n"))
-    return { running, url: running.stdout().trim() }
-  })
-
-/** Starts it with a timeout of a minute, because a busy machine would otherwise make live nodes look dead. */
-const ui = (nodes: ReadonlyArray<string>, ...args: ReadonlyArray<string>) => startUi(nodes, "--timeout", "1m", ...args)
-
-const open = (url: string, options: NonNullable<Parameters<Browser["newContext"]>[0]> = {}) =>
-  Effect.gen(function* () {
-    const context = yield* Effect.acquireRelease(
-      run(() => browser.newContext({ viewport: { width: 1280, height: 1000 }, ...options })),
-      (context) => run(() => context.close())
-    )
-    // The limit only catches hangs. It must outlast the 30 seconds for which an idle page does not ask for stores.
-    context.setDefaultTimeout(90_000)
-    const page = yield* run(() => context.newPage())
-    const problems: Array<string> = []
-    page.on("pageerror", (error) => problems.push(error.message))
-    page.on("console", (message) => {
-      if (message.type() === "error") problems.push(message.text())
-    })
-    yield* run(() => page.goto(url))
-    yield* run(() => page.waitForSelector("#nodes tbody tr, [data-servers=redis]"))
-    return { page, problems, context }
-  })
+const open = (url: string, options?: BrowserContextOptions) => openIn(browser, url, options)
 
 const rowOf = (page: Page, node: string) => page.locator("#nodes tbody tr", { hasText: node })
 
@@ -218,7 +183,7 @@ describe("the page", () => {
       const { address } = yield* NodeServer.make({ port: 0 })
       const { page } = yield* open((yield* ui([address])).url)
       const snapshot = yield* run(() =>
-        page.evaluate<Snapshot>(`new Promise((resolve) =>
+        page.evaluate<NodesState>(`new Promise((resolve) =>
           new EventSource("events").addEventListener("snapshot", ({ data }) => resolve(JSON.parse(data))))`)
       )
       const started: StreamStart = { source: address, hasNodes: true, writes: false }
@@ -227,8 +192,9 @@ describe("the page", () => {
         [888_888, "889K"],
         [88_888_888, "88.9M"]
       ] as const) {
-        const node = { ...snapshot.nodes[0], entries, since: snapshot.time - 3_599_000, lastMillis: 88.8, hitRate: 1 }
-        const body = Object.entries({ started, snapshot: { ...snapshot, nodes: [node] } })
+        const node = { ...snapshot.nodes[0], entries, since: snapshot.time - 3_599_000, lastMillis: 88.8 }
+        const gets = { nodes: [{ node: address, hits: 1, misses: 0 }], period: 60_000, until: snapshot.time }
+        const body = Object.entries({ started, snapshot: { ...snapshot, gets, nodes: [node] } })
           .map(([event, data]) => `retry: 100\nevent: ${event}\ndata: ${JSON.stringify(data)}\n\n`)
           .join("")
         const memory = { bytes: 2 ** 29, maxBytes: 1023 * 2 ** 20, maxEntries: entries, evictions: 100 * entries }
@@ -342,7 +308,7 @@ describe("the page", () => {
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 49 })
       const frozen = yield* RawServer.listen(() => undefined)
-      const { url } = yield* startUi([...servers.map(({ address }) => address), frozen.address])
+      const { url } = yield* startUi(main, [...servers.map(({ address }) => address), frozen.address])
       const { page } = yield* open(url)
       yield* run(() => page.getByText("49 of 50 live").waitFor())
       yield* run(() => rowOf(page, frozen.address).getByText("does not answer in time").waitFor())
@@ -372,7 +338,7 @@ describe("the page", () => {
       )
       assert.match(
         (yield* run(() => page.locator("#answer p").textContent())) ?? "",
-        /^Found on 127.* Owner: 127.*; if it is down, 127/
+        /^"k": Found on 127.*, its owner\. If that is down, 127/
       )
       assert.strictEqual(yield* run(() => page.locator("img").count()), 0)
       assert.strictEqual(yield* run(() => page.title()), "GhostDB")
@@ -572,22 +538,13 @@ for (const [name, servers, isSkipped] of [
           quotes.getOrElse("AMZN", Effect.succeed(value)).pipe(GhostDB.withNamespace(namespace), Effect.provide(client))
         yield* Effect.all([read(1), read(1, "other")])
         const { page, problems } = yield* open((yield* ui(addresses, ...args, "--write")).url)
-        const fill = (name: string, text: string) =>
-          run(() => page.getByRole("textbox", { name, exact: true }).fill(text))
-        /** Presses buttons in turn, and gives the answer. */
-        const press = (...names: ReadonlyArray<string>) =>
-          run(async () => {
-            await page.evaluate("document.getElementById('answer').replaceChildren()")
-            for (const name of names) await page.getByRole("button", { name, exact: true }).click()
-            await page.locator("#answer:not(:empty)").waitFor()
-            return (await page.locator("#answer").allInnerTexts()).join().replace(/\s+/g, " ")
-          })
+        const { fill, press } = operatorOf(page)
         yield* fill("Key", "quote:AMZN")
-        assert.match(yield* press("Look up"), /^Not found on /)
+        assert.match(yield* press("Look up"), /^"quote:AMZN": Not found on /)
         yield* fill("Namespace, if any", tenant)
         assert.match(
           yield* press("Look up"),
-          /^Found on .* value 1 state fresh age .* time left (59m|1h).* tags "<img src=x .*>\\u202e" As it is stored$/
+          /^"quote:AMZN" in the namespace "<img src=y>": Found on .* value 1 state fresh age .* time left (59m|1h).* tags "<img src=x .*>\\u202e" As it is stored$/
         )
         yield* fill("Tag", "typo")
         assert.match(
@@ -596,12 +553,12 @@ for (const [name, servers, isSkipped] of [
         )
         yield* fill("Tag", tag)
         assert.match(yield* press("Expire", "Do it"), /: EXPIRED$/)
-        assert.match(yield* press("Look up"), /^A miss for its store.* state ended.* ended by the tag "<img/)
+        assert.match(yield* press("Look up"), /: A miss for its store.* state ended.* ended by the tag "<img/)
         assert.deepStrictEqual([yield* read(2), yield* read(2, "other")], [2, 1])
         yield* fill("Clearable store", "quote")
-        assert.strictEqual(yield* press("Clear", "Do it"), '"quote": CLEARED')
+        assert.strictEqual(yield* press("Clear", "Do it"), '"quote" in the namespace "<img src=y>": CLEARED')
         assert.deepStrictEqual([yield* read(3), yield* read(3, "other")], [3, 1])
-        assert.strictEqual(yield* press("Delete"), '"quote:AMZN": REMOVED')
+        assert.strictEqual(yield* press("Delete"), '"quote:AMZN" in the namespace "<img src=y>": REMOVED')
         assert.deepStrictEqual([yield* read(4), yield* read(4, "other")], [4, 1])
         assert.deepStrictEqual([yield* run(() => page.locator("img").count()), problems], [0, []])
       })

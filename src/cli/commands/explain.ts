@@ -1,32 +1,18 @@
 /** `ghostdb get --explain`: where an entry is, how old it is, how long it lasts, and what has invalidated it. */
-import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Owners from "../../cache/context/Owners.ts"
 import { type Located, locate } from "../../client/operator/Locate.ts"
-import * as Ring from "../../core/ring/Ring.ts"
 import { GhostDB } from "../../GhostDB.ts"
 import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRedis } from "../connect/client.ts"
-import { replicasOf, topologyNow, withConnections } from "../connect/nodeClient.ts"
+import { ringOf, topologyNow, withConnections } from "../connect/nodeClient.ts"
 import * as View from "../entries/EntryView.ts"
 import * as InspectEntry from "../entries/InspectEntry.ts"
+import { inspectKey } from "../entries/inspectKey.ts"
 import * as QueryEntry from "../entries/QueryEntry.ts"
-import { keyOf } from "../line/tenant.ts"
+import { routeOf } from "../entries/Route.ts"
 import { NegativeAnswer, UsageError } from "../terminal/exit.ts"
 import { escapeControls, print, toJson } from "../terminal/output.ts"
-
-/** Finds the node that serves a key. If that is a fallback node, it also names the dead owner. */
-const placeOf = (key: string, replicas: number) =>
-  Effect.map(topologyNow, ({ dead, leader, live }) => {
-    const nodes = [...live, ...dead].map(({ node }) => node)
-    const owners = Ring.owners(Ring.make(nodes, { replicas }), key)
-    const [serving] = owners.flatMap((owner) => live.filter(({ node }) => node === owner))
-    const [owner = ""] = owners
-    const node = serving?.node ?? owner
-    return serving !== undefined && Option.contains(serving.dialect, "raft")
-      ? { node: Option.getOrElse(leader, () => node), replicated: true, standsInFor: null }
-      : { node, replicated: false, standsInFor: node === owner ? null : owner }
-  })
 
 const block = (lines: ReadonlyArray<View.Line>): string =>
   lines.flatMap(([name, text]) => (text === "" ? [] : `${name.padEnd(11)}${escapeControls(text)}`)).join("\n")
@@ -57,17 +43,11 @@ export const explain = Effect.fnUntraced(function* (
   if (!key.startsWith(clearable ?? "")) {
     return yield* new UsageError({ message: `KEY is the whole key, which begins with ${toJson(clearable)}` })
   }
-  const own = keyOf(owner, key)
   const show = Effect.fnUntraced(function* (findPlace: (key: string) => Effect.Effect<Place, never, GhostDB>) {
-    const db = yield* GhostDB
-    const stored = yield* db.get(own)
-    const ofQuery = yield* QueryEntry.get(db, own)
-    const found = Option.isSome(stored) || ofQuery !== undefined
-    const { keptFor, server = null, ...place } = yield* findPlace(Option.isSome(stored) ? own : (ofQuery?.key ?? own))
-    const explained = Option.isSome(stored) ? yield* InspectEntry.explain(db, owner, key, stored.value, clearable) : []
-    const now = yield* Clock.currentTimeMillis
-    const ofStores = explained.map((one) => View.documentOf(one, keptFor, now))
-    const ofQueries = ofQuery === undefined ? [] : [QueryEntry.documentOf(ofQuery.entry, now)]
+    const inspected = yield* inspectKey(yield* GhostDB, owner, key, clearable, findPlace)
+    const { now, ofQueries, ofStores } = inspected
+    const { keptFor: _, server = null, ...place } = inspected.place
+    const found = Option.isSome(inspected.json)
     const entries = [...ofStores, ...ofQueries]
     const head: ReadonlyArray<View.Line> = [
       ["key", `${toJson(key)}${found ? "" : yield* underPrefix(connection)}`],
@@ -92,10 +72,11 @@ export const explain = Effect.fnUntraced(function* (
   }
   yield* refuseRedisOptions(connection)
   yield* withConnections(connection, (connections, nodes) =>
-    show((key) =>
-      Effect.flatMap(placeOf(key, replicasOf(connection, nodes)), (place) =>
-        Effect.map(locate(connections, place.node, key), (located) => ({ ...place, ...located }))
-      )
+    show(
+      Effect.fnUntraced(function* (key) {
+        const { absent, node, replicated } = routeOf(yield* topologyNow, ringOf(connection, nodes), key)
+        return { node, replicated, standsInFor: absent[0]?.node ?? null, ...(yield* locate(connections, node, key)) }
+      })
     )
   )
 })

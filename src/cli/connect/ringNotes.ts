@@ -30,9 +30,11 @@ export const indifferent: RingId.Role = { claims: false, onDifference: () => Eff
 export interface Noting extends RingId.Role {
   /** Whether a node has reported that running programs use another ring. */
   readonly hasNoted: () => boolean
-  /** Forgets the differences, because the command's ring has changed. */
-  readonly forget: () => void
 }
+
+/** The warning that the clients of a node have a ring with this difference to the command's. */
+export const otherRingText = (node: string, difference: string): string =>
+  `the programs that use ${node} have another ring, and keep keys on other nodes: ${difference}. Check --nodes and --replicas`
 
 /** Makes a {@link Noting} role, which prints a note once for each difference between the rings. */
 export const noting = (): Noting => {
@@ -40,14 +42,11 @@ export const noting = (): Noting => {
   return {
     claims: false,
     hasNoted: () => noted.size > 0,
-    forget: () => noted.clear(),
     onDifference: (node, own, others) => {
       const difference = RingId.difference(own, others)
       if (noted.has(difference)) return Effect.void
       noted.add(difference)
-      return printNote(
-        `ghostdb: the programs that use ${node} have another ring, and keep keys on other nodes: ${difference}. Check --nodes and --replicas`
-      )
+      return printNote(`ghostdb: ${otherRingText(node, difference)}`)
     }
   }
 }

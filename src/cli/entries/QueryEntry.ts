@@ -27,24 +27,20 @@ const hasFields = Schema.is(
 const isEntry = (json: Json): json is Json & SharedEntry => hasFields(json) && "value" in json
 
 /**
- * Reads the entry of the query whose key is spelled like a store's `key`, which has its namespace in it. It may be on
- * another server than the store's, whose failure must not fail the lookup of a store's entry.
+ * Reads the entry of the query whose key is spelled like `storeKey`, which has its namespace in it. It may be on
+ * another server than the store's, whose failure must not fail the lookup of a store's entry. The result has the key
+ * under which the servers have the entry.
  */
-export const find = <Read extends { readonly stored: Option.Option<Json> }, E>(
-  key: string,
-  read: (key: string) => Effect.Effect<Read, E>
-) =>
-  Effect.match(read(ReservedKeys.ofQuery(key)), {
+export const get = (db: GhostDBService, storeKey: string) => {
+  const key = ReservedKeys.ofQuery(storeKey)
+  return Effect.match(db.get(key), {
     onFailure: () => undefined,
-    onSuccess: (found) => {
-      const entry = Option.getOrNull(found.stored)
-      return isEntry(entry) ? { ...found, entry } : undefined
+    onSuccess: (stored) => {
+      const entry = Option.getOrNull(stored)
+      return isEntry(entry) ? { key, entry } : undefined
     }
   })
-
-/** {@link find} by a client. The result has the key under which the servers have the entry. */
-export const get = (db: GhostDBService, key: string) =>
-  find(key, (key) => Effect.map(db.get(key), (stored) => ({ key, stored })))
+}
 
 /** An entry as `--json` prints it. It has the members of a store's entry, and the snapshot from before its load. */
 export const documentOf = ({ expiresAt, snapshot, tags, value, version }: SharedEntry, now: number) => ({

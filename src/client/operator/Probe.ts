@@ -20,7 +20,6 @@ import * as Dialects from "../protocol/Dialects.ts"
 import { memory } from "../protocol/MemoryRequest.ts"
 import * as Protocol from "../protocol/Protocol.ts"
 import { Transport } from "../transport/Transport.ts"
-import { type Located, locate } from "./Locate.ts"
 
 /**
  * The connection options of a {@link Probe}. The defaults are those of `GhostDBOptions`.
@@ -67,8 +66,6 @@ export interface Probe {
   readonly get: (node: string, dialect: Dialect, key: string) => Effect.Effect<Option.Option<Json>, Fault>
   /** @internal How full the node is; none if it does not tell. */
   readonly memory: (node: string) => Effect.Effect<Option.Option<NodeMemory>, Fault>
-  /** @internal How long the node keeps an entry and, behind a gateway, which server holds it. */
-  readonly locate: (node: string, key: string) => Effect.Effect<Located>
   /** Closes the connection to a node. */
   readonly release: (node: string) => Effect.Effect<void>
 }
@@ -146,7 +143,6 @@ export const make = Effect.fnUntraced(function* ({
     watchdogMetrics: asking((protocol) => protocol.getWatchdogMetrics),
     get: (node, dialect, key) => Effect.map(ask(node, Dialects.protocols[dialect].get(key)), toOption),
     memory: (node) => ask(node, memory),
-    locate: (node, key) => locate(connections, node, key),
     release: connections.release
   }
 })

@@ -1,22 +1,34 @@
 /** The data source of the page of `ghostdb ui`: everything that differs between nodes and Redis. */
 import type * as Effect from "effect/Effect"
-import type { Find } from "./entries.ts"
+import type * as Scope from "effect/Scope"
+import type { Located } from "../../../client/operator/Locate.ts"
+import type { NodesFileError } from "../../../core/model/GhostDBError.ts"
+import type { GhostDBService } from "../../../core/model/GhostDBService.ts"
+import type { Route } from "../../entries/Route.ts"
+import type { ServerKind } from "./outages.ts"
 import type * as Server from "./server.ts"
+
+/** Where a client has asked for a key. */
+export interface Place extends Located, Route {
+  /** A text such as "on HOST:PORT.". The page shows it after "Found" or "Not found". */
+  readonly where: string
+}
 
 export interface Source {
   /** The page's heading, without secrets. */
   readonly name: string
   readonly hasNodes: boolean
-  /**
-   * Whether a node has reported that running programs use another hash ring than this command, and so map keys to other
-   * nodes.
-   */
-  readonly hasOtherRing: () => boolean
-  readonly find: Find
+  /** The client that lasts as long as the command. It makes the writes, and so can clean up after an outage. */
+  readonly db: GhostDBService
+  /** The client for one lookup. */
+  readonly reader: Effect.Effect<GhostDBService, NodesFileError, Scope.Scope>
+  /** Where one of these clients has just asked for a key, which has its namespace in it. */
+  readonly placeOf: (db: GhostDBService, key: string) => Effect.Effect<Place>
+  readonly kind: Effect.Effect<ServerKind>
+  /** Whether running programs use another hash ring than this command, and so map keys to other nodes. */
+  readonly hasOtherRing: Effect.Effect<boolean>
   /** The handlers of the page's requests that only this source supports, such as `ring` for nodes. */
   readonly handlers: Readonly<Record<string, Server.PageHandler>>
-  /** The text of the server-sent events that a page gets when it opens. */
-  readonly greeting: () => string
-  /** Sends events to the open pages, until it is interrupted. */
-  readonly follow: (server: Server.Server) => Effect.Effect<void>
+  /** The server-sent events that tell the latest state. They wait for no server. */
+  readonly events: Effect.Effect<string>
 }

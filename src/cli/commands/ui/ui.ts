@@ -1,22 +1,21 @@
 /** `ghostdb ui`: the cache in a browser. */
 
 import { readFileSync } from "node:fs"
-import type * as Duration from "effect/Duration"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Record from "effect/Record"
 import * as Reports from "../../../cache/stats/Reports.ts"
 import type { GhostDBService } from "../../../core/model/GhostDBService.ts"
-import { GhostDB } from "../../../GhostDB.ts"
 import { isLoopback } from "../../../server/NodeServer.ts"
 import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRedis } from "../../connect/client.ts"
-import { configuredNodes, withCluster } from "../../connect/nodeClient.ts"
-import { locateOnRedis } from "../../entries/InspectEntry.ts"
+import { withCluster } from "../../connect/nodeClient.ts"
 import { noReports, summarize } from "../../reports/sumReports.ts"
 import { signal, UsageError } from "../../terminal/exit.ts"
 import { print, printNote } from "../../terminal/output.ts"
 import * as Entries from "./entries.ts"
 import * as Nodes from "./nodes.ts"
 import type { Source } from "./PageSource.ts"
+import * as Redis from "./redis.ts"
 import * as Server from "./server.ts"
 import type { Stores, StreamStart } from "./wire.ts"
 
@@ -38,7 +37,11 @@ const readPage = Effect.try({
 
 const readStores = (db: GhostDBService, where: string): Effect.Effect<Stores> =>
   Effect.match(Reports.read(db), {
-    onFailure: () => ({ stores: [], note: "The numbers cannot be read: no server answers.", isUnread: true }),
+    onFailure: () => ({
+      stores: [],
+      note: "The numbers cannot be read: their server does not answer.",
+      isUnread: true
+    }),
     onSuccess: (reports) => ({
       stores: summarize(reports),
       note:
@@ -49,53 +52,34 @@ const readStores = (db: GhostDBService, where: string): Effect.Effect<Stores> =>
 
 const refused: Server.PageHandler = () => new UsageError({ message: "writing needs ghostdb ui --write" })
 
+/** A page polls as often as the servers are polled, within these milliseconds. */
+const pollEvery = { least: 250, most: 1000 }
+
 const serve = Effect.fnUntraced(function* (options: UiOptions, source: Source) {
-  const db = yield* GhostDB
   const where = yield* underPrefix(options.connection)
   const started: StreamStart = { source: source.name, hasNodes: source.hasNodes, writes: options.write }
-  const stores = yield* Effect.cachedWithTTL(readStores(db, where), options.interval)
-  const server = yield* Server.serve({
+  const stores = yield* Effect.cachedWithTTL(readStores(source.db, where), options.interval)
+  const url = yield* Server.serve({
     host: options.host,
     port: options.port,
     page: yield* readPage,
     handlers: {
       ...source.handlers,
-      ...Record.map(Entries.writers(db, { underPrefix: where, hasOtherRing: source.hasOtherRing }), (writer) =>
-        options.write ? writer : refused
-      ),
+      ...Record.map(Entries.writers(source, where), (writer) => (options.write ? writer : refused)),
       stores: () => stores,
-      lookup: Entries.lookup(db, source.find)
+      lookup: Entries.lookup(source)
     },
-    greeting: () => Server.event("started", started) + source.greeting()
+    events: Effect.map(source.events, (events) => Server.event("started", started) + events),
+    pollEvery: Math.round(Math.min(Math.max(Duration.toMillis(options.interval), pollEvery.least), pollEvery.most))
   })
   if (!isLoopback(options.host)) {
     yield* printNote(
       `warning: other machines can reach this page, without encryption: whoever has its address may view${options.write ? " and change" : ""} all data`
     )
   }
-  yield* print(server.url)
+  yield* print(url)
   yield* printNote("open it in a browser; Ctrl-C ends it")
-  return yield* source.follow(server)
-}, Effect.scoped)
-
-const redisSource = Effect.fnUntraced(function* (connection: CacheOptions) {
-  const db = yield* GhostDB
-  const where = yield* underPrefix(connection)
-  const source: Source = {
-    name: `${(yield* configuredNodes).join(", ")}${where}`,
-    hasNodes: false,
-    hasOtherRing: () => false,
-    find: (key) =>
-      Effect.zipWith(db.get(key), locateOnRedis(db, key), (stored, { keptFor, server = "Redis" }) => ({
-        stored,
-        keptFor,
-        where: `on ${server}${where}.`
-      })),
-    handlers: {},
-    greeting: () => "",
-    follow: () => Effect.never
-  }
-  return source
+  return yield* Effect.never
 })
 
 /** `ghostdb ui` */
@@ -103,12 +87,11 @@ export const ui = Effect.fnUntraced(
   function* (options: UiOptions) {
     const { connection, interval } = options
     const store = redisUrlsOf(connection)
-    const serving = Effect.flatMap((source: Source) => serve(options, source))
-    if (store !== undefined) return yield* withRedis(connection, store, serving(redisSource(connection)))
+    const serving = <R>(source: Effect.Effect<Source, never, R>) =>
+      Effect.scoped(Effect.flatMap(source, (source) => serve(options, source)))
+    if (store !== undefined) return yield* withRedis(connection, store, serving(Redis.make(options)))
     yield* refuseRedisOptions(connection)
-    yield* withCluster(connection, { interval }, (monitor, probe, listed, role) =>
-      serving(Nodes.make(options, monitor, probe, listed, role))
-    )
+    yield* withCluster(connection, { interval }, (cluster) => serving(Nodes.make(options, cluster)))
   },
   Effect.raceFirst(signal),
   Effect.flatMap(() => printNote("ended"))

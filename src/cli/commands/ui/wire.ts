@@ -1,11 +1,12 @@
-/** The messages between the page and the server of `ghostdb ui`, except for `Snapshot` in `MonitorSnapshot.ts`. */
+/** The messages between the page and the server of `ghostdb ui`. */
 
 import type { Change, Evenness } from "../../../client/operator/RingPlan.ts"
 import type { Placement } from "../../../core/model/Topology.ts"
+import type { Snapshot } from "../../reports/MonitorSnapshot.ts"
 import type { StoreSummary } from "../../reports/StoreSummary.ts"
 import type { Starved } from "../../reports/starvedNodes.ts"
 
-/** The first server-sent event that a page gets after it connects. */
+/** The first server-sent event of each poll. */
 export interface StreamStart {
   /** Where the nodes come from, or the Redis servers, without secrets. */
   readonly source: string
@@ -13,6 +14,28 @@ export interface StreamStart {
   readonly hasNodes: boolean
   /** Whether entries may be written and invalidated. */
   readonly writes: boolean
+}
+
+/** The gets that the nodes have lately answered, without those of the page. */
+export interface RecentGets {
+  readonly nodes: ReadonlyArray<{ readonly node: string; readonly hits: number; readonly misses: number }>
+  /** The milliseconds that the counts cover. It is null if they cover all time since the nodes' start. */
+  readonly period: number | null
+  /** The end of that period, in epoch milliseconds. */
+  readonly until: number
+}
+
+/** The state of a cache on nodes. */
+export interface NodesState extends Snapshot {
+  readonly gets: RecentGets | null
+  /** A warning if running programs use another ring than the page, as a sentence without its full stop. */
+  readonly otherRing: string | null
+}
+
+/** The state of a cache on Redis. */
+export interface RedisState {
+  /** The masters that have not answered their last ping. */
+  readonly silent: ReadonlyArray<string>
 }
 
 /** The number of points that the command gives each node on the ring, and where that number comes from. */
@@ -55,12 +78,14 @@ export interface KeyLookup {
   readonly found: boolean
   /** Where the key was looked up, such as "on HOST:PORT.". The page shows it after "Found" or "Not found". */
   readonly where: string
+  /** Which servers are down and what that means for this answer, each without its final full stop. */
+  readonly notes: ReadonlyArray<string>
   /** What is stored, as indented JSON. It is empty where nothing was found. */
   readonly value: string
   /**
    * Whether the stored JSON is an envelope, which wraps the cached value together with data such as its expiry.
    */
-  readonly isEnvelope?: boolean
+  readonly isEnvelope: boolean
   /** A key has an entry for each version of its store's schema. */
   readonly entries: ReadonlyArray<ShownEntry>
 }

@@ -1,12 +1,13 @@
 /** The page of `ghostdb ui`: events from the server, forms, and the theme. */
 import type { NodeMemory } from "../../../../core/model/NodeMemory.ts"
 import type { Memories, Snapshot } from "../../../reports/MonitorSnapshot.ts"
-import type { Plan, Stores, StreamStart } from "../wire.ts"
+import type { NodesState, Plan, RedisState, Stores, StreamStart } from "../wire.ts"
 import { showCharts } from "./charts.ts"
 import { address, byId, element, setText } from "./dom.ts"
 import { followForms } from "./entries.ts"
-import { field, messageOf, onSubmit, post } from "./forms.ts"
+import { field, hasEnded, messageOf, onSubmit, post } from "./forms.ts"
 import { showNodes } from "./nodes.ts"
+import { poll } from "./polls.ts"
 import { showPlan } from "./ring.ts"
 import { showStores } from "./stores.ts"
 import { summary, summaryOnRedis } from "./summary.ts"
@@ -53,11 +54,12 @@ const plan = async (): Promise<void> => {
 // The line at the top
 
 /**
- * The first event of the server's stream. It is undefined while `ghostdb ui` does not answer, so that the summary keeps
+ * The first event of the last poll. It is undefined while `ghostdb ui` does not answer, so that the summary keeps
  * showing that failure.
  */
 let started: StreamStart | undefined
-let lastSnapshot: Snapshot | undefined
+let lastSnapshot: NodesState | undefined
+let lastMasters: RedisState | undefined
 let lastStores: Stores | undefined
 
 const showSummary = (): void => {
@@ -68,10 +70,20 @@ const showSummary = (): void => {
   if (started?.hasNodes === true && lastSnapshot !== undefined) {
     setText(line, summary(lastSnapshot, lastStores?.stores))
     line.className = lastSnapshot.live < lastSnapshot.nodes.length ? "dead" : healthy
-  } else if (started?.hasNodes === false && lastStores !== undefined) {
-    setText(line, summaryOnRedis(lastStores))
-    line.className = lastStores.isUnread ? "dead" : healthy
+  } else if (started?.hasNodes === false && lastMasters !== undefined && lastStores !== undefined) {
+    setText(line, summaryOnRedis(lastMasters, lastStores))
+    line.className = lastMasters.silent.length > 0 || lastStores.isUnread ? "dead" : healthy
   }
+}
+
+/** Shows a warning that stays in view wherever the page is scrolled to, or hides it if the text is empty. */
+const showWarning = (id: "ended" | "other-ring", text: string): void => {
+  setText(byId(id), text)
+  byId(id).hidden = text === ""
+}
+
+const showTitle = (dead: number): void => {
+  document.title = dead > 0 ? `${dead} dead · GhostDB` : "GhostDB"
 }
 
 /**
@@ -81,7 +93,7 @@ const showSummary = (): void => {
 const followStores = async (): Promise<void> => {
   const found = await post<Stores>("stores", {}).catch(() => undefined)
   if (found !== undefined) showStores(found)
-  lastStores = found ?? lastStores ?? { stores: [], note: "", isUnread: true }
+  lastStores = found ?? lastStores
   showSummary()
   setTimeout(followStores, found?.stores.length === 0 && !found.isUnread && started?.hasNodes !== false ? 30_000 : 5000)
 }
@@ -116,34 +128,49 @@ byId("theme").addEventListener("click", () => {
   root.dataset.theme = root.dataset.theme === "dark" ? "light" : "dark"
 })
 
-const source = new EventSource("events")
+let lastRing = ""
+
+const source = poll((since) => {
+  started = undefined
+  lastRing = ""
+  showWarning("ended", `${hasEnded}. If you start it again, open the new address that it prints.`)
+  setText(byId("summary"), `The data below is out of date: it is from ${since.toLocaleTimeString()}`)
+  byId("summary").className = "dead"
+  document.title = "ended · GhostDB"
+})
 source.addEventListener("started", ({ data }) => {
+  if (started !== undefined) return
   const start: StreamStart = JSON.parse(data)
   started = start
+  showWarning("ended", "")
   setText(byId("source"), start.source)
   // The tooltip has the whole text, since the heading may cut it off.
   byId("source").title = start.source
   byId("writes").hidden = !start.writes
   root.dataset.servers = start.hasNodes ? "nodes" : "redis"
-  if (start.hasNodes) void Promise.all([plan(), readMemories()])
-  else setText(byId("flush"), "Flush the prefix")
-  showSummary()
+  if (!start.hasNodes) setText(byId("flush"), "Flush the prefix")
+  void readMemories()
 })
-// The polls begin only now, because their interval depends on the kind of servers.
+// The stores are polled only from now on, because their interval depends on the kind of servers.
 source.addEventListener("started", () => void followStores(), { once: true })
-source.addEventListener("ring", () => void plan())
+source.addEventListener("ring", ({ data }) => {
+  if (data !== lastRing) void plan()
+  lastRing = data
+})
 source.addEventListener("snapshot", ({ data }) => {
-  const snapshot: Snapshot = JSON.parse(data)
+  const snapshot: NodesState = JSON.parse(data)
+  const { live, nodes, otherRing } = snapshot
   lastSnapshot = snapshot
   showSummary()
-  document.title =
-    snapshot.live < snapshot.nodes.length ? `${snapshot.nodes.length - snapshot.live} dead · GhostDB` : "GhostDB"
+  showTitle(nodes.length - live)
+  showWarning("other-ring", otherRing === null ? "" : `This page may ask the wrong node for a key: ${otherRing}.`)
   showNodes(snapshot, memories)
   showEvents(snapshot)
   showCharts(snapshot)
 })
-source.addEventListener("error", () => {
-  started = undefined
-  setText(byId("summary"), "ghostdb ui does not answer: the data below is out of date")
-  byId("summary").className = "dead"
+source.addEventListener("masters", ({ data }) => {
+  const masters: RedisState = JSON.parse(data)
+  lastMasters = masters
+  showSummary()
+  showTitle(masters.silent.length)
 })

@@ -3,14 +3,40 @@ import type { KeyLookup, ShownEntry, Written } from "../wire.ts"
 import { byId, type Child, element } from "./dom.ts"
 import { confirmed, field, messageOf, onSubmit, post, typed } from "./forms.ts"
 
+/** Withdraws the lookup that is under way. */
+let lookups = new AbortController()
+
 /**
  * Posts a request with the namespace that the user has typed, and shows the reply, as `show` renders it, or the error.
+ * `what` is the key, tag or store that the request names, and `show` gets a heading that names it.
+ *
+ * Replies may come in any order, so each request has an element of its own. A new request removes those of earlier
+ * ones, except for writes that are under way, whose outcome the user must still see.
  */
-const answer = async <A>(path: string, body: object, show: (reply: A) => ReadonlyArray<Child>): Promise<void> => {
-  const shown = await post<A>(path, { ...body, namespace: typed("key", "namespace") }).then(show, (error) => [
-    element("p", "dead", messageOf(error))
-  ])
-  byId("answer").replaceChildren(...shown)
+const answer = async <A>(
+  path: string,
+  what: string | undefined,
+  body: object,
+  show: (reply: A, heading: string) => ReadonlyArray<Child>
+): Promise<void> => {
+  const namespace = typed("key", "namespace")
+  const within = namespace === "" ? "" : ` in the namespace ${JSON.stringify(namespace)}`
+  const heading = what === undefined ? "" : `${JSON.stringify(what)}${within}: `
+  lookups.abort()
+  lookups = new AbortController()
+  for (const earlier of document.querySelectorAll("#answer > :not(.write[aria-busy])")) earlier.remove()
+  const isLookup = path === "lookup"
+  const own = element("div", isLookup ? "" : "write", element("p", "note", `${heading}Asking…`))
+  own.ariaBusy = "true"
+  byId("answer").prepend(own)
+  own.scrollIntoView({ block: "nearest" })
+  const shown = await post<A>(path, { ...body, namespace }, isLookup ? lookups.signal : undefined).then(
+    (reply) => show(reply, heading),
+    (error) => [element("p", "dead", `${heading}${messageOf(error)}`)]
+  )
+  own.replaceChildren(...shown)
+  own.ariaBusy = null
+  own.scrollIntoView({ block: "nearest" })
 }
 
 const colours = { fresh: "live", stale: "slow", ended: "dead", unconfirmed: "" }
@@ -29,11 +55,13 @@ const entryList = ({ lines, state }: ShownEntry): HTMLElement =>
     ])
   )
 
-const showLookup = ({ entries, found, isEnvelope, value, where }: KeyLookup): ReadonlyArray<Child> => {
+const showLookup = (lookup: KeyLookup, heading: string): ReadonlyArray<Child> => {
+  const { entries, found, isEnvelope, notes, value, where } = lookup
   const isValid = entries.some(({ state }) => state !== "ended")
   const verdict = !found ? "Not found" : isValid ? "Found" : "A miss for its store, though still stored"
   return [
-    element("p", "", `${verdict} ${where}`),
+    element("p", "", `${heading}${verdict} ${where}`),
+    ...notes.map((note) => element("p", "slow", `${note}.`)),
     ...entries.map(entryList),
     ...(isEnvelope
       ? [element("details", "", element("summary", "", "As it is stored"), element("pre", "", value))]
@@ -41,10 +69,10 @@ const showLookup = ({ entries, found, isEnvelope, value, where }: KeyLookup): Re
   ]
 }
 
-/** Sends a write or an invalidation, and shows its result. `what` is the key, tag or store that the request names. */
+/** Sends a write or an invalidation, and shows its result. */
 const write = (path: string, what: string | undefined, body: object): Promise<void> =>
-  answer<Written>(path, body, ({ note, result }) => [
-    element("p", note ? "slow" : "", what === undefined ? result : `${JSON.stringify(what)}: ${result}`),
+  answer<Written>(path, what, body, ({ note, result }, heading) => [
+    element("p", note ? "slow" : "", `${heading}${result}`),
     ...(note ? [element("p", "", `${note}.`)] : [])
   ])
 
@@ -61,7 +89,7 @@ const invalidate = async (path: string, name: "tag" | "store", verb: string): Pr
 
 export const followForms = (): void => {
   const key = () => typed("key", "key")
-  onSubmit("key", () => answer("lookup", { key: key() }, showLookup))
+  onSubmit("key", () => answer("lookup", key(), { key: key() }, showLookup))
   onSubmit("write", () =>
     write("put", key(), { key: key(), value: field("write", "value"), ttl: field("write", "ttl") })
   )

@@ -1,5 +1,6 @@
 /** How the page writes numbers. Pure. */
 import type { Known } from "../../../reports/MonitorSnapshot.ts"
+import type { RecentGets } from "../wire.ts"
 
 /** A count; `–` if it is not known. */
 export const count = (value: Known): string => (value === null ? "–" : Math.round(value).toLocaleString("en-US"))
@@ -38,6 +39,17 @@ export const duration = (value: number): string => {
   if (seconds < 3600) return `${Math.floor(seconds / 60)} min ${seconds % 60} s`
   if (seconds < 86400) return `${Math.floor(seconds / 3600)} h ${Math.floor((seconds % 3600) / 60)} min`
   return `${Math.floor(seconds / 86400)} d ${Math.floor((seconds % 86400) / 3600)} h`
+}
+
+/** A period that has ended more than this many milliseconds ago is named by its end. */
+const recently = 10_000
+
+/** The period that the nodes' gets were counted in, such as `in the last 60 seconds`. */
+export const period = ({ period, until }: RecentGets, now: number): string => {
+  const end = now - until > recently ? `until ${new Date(until).toLocaleTimeString()}` : undefined
+  if (period === null) return end === undefined ? "since the nodes' start" : `from the nodes' start ${end}`
+  const span = period < 120_000 ? `${Math.round(period / 1000)} seconds` : `${Math.round(period / 60_000)} minutes`
+  return end === undefined ? `in the last ${span}` : `in the ${span} ${end}`
 }
 
 /** A share from 0 to 1 as a percentage. */

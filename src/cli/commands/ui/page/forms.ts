@@ -28,12 +28,17 @@ export const confirmed = (question: string): Promise<boolean> =>
     dialog.showModal()
   })
 
-export const post = async <A>(path: string, body: unknown): Promise<A> => {
+export const hasEnded = "ghostdb ui has ended, or does not answer"
+
+export const post = async <A>(path: string, body: unknown, signal?: AbortSignal): Promise<A> => {
   const response = await fetch(path, {
     method: "POST",
     headers: { "content-type": "application/json" },
-    body: JSON.stringify(body)
-  })
+    body: JSON.stringify(body),
+    signal: signal ?? null
+  }).catch(() => undefined)
+  // A later `ghostdb ui` on the same port has another token, and so does not know this page's address.
+  if (response === undefined || response.status === 404) throw new Error(hasEnded)
   const document = await response.json()
   if (!response.ok) throw new Error(typeof document.error === "string" ? document.error : `HTTP ${response.status}`)
   return document

@@ -1,9 +1,10 @@
 /** The table of nodes: those that need attention come first. */
 import type { NodeMemory } from "../../../../core/model/NodeMemory.ts"
-import { type NodeSnapshot, type Snapshot, sickFirst } from "../../../reports/MonitorSnapshot.ts"
+import { type NodeSnapshot, sickFirst } from "../../../reports/MonitorSnapshot.ts"
+import type { NodesState } from "../wire.ts"
 import { highlights, linePath } from "./charts.ts"
 import { address, byId, element, setText, svg } from "./dom.ts"
-import { bytes, duration, millis, share, shortCount } from "./format.ts"
+import { bytes, duration, millis, period, share, shortCount } from "./format.ts"
 import { evenly } from "./series.ts"
 
 const stateText = (node: NodeSnapshot): string =>
@@ -11,7 +12,13 @@ const stateText = (node: NodeSnapshot): string =>
 
 interface TableRow {
   readonly element: HTMLElement
-  readonly update: (node: NodeSnapshot, memory: NodeMemory | undefined, time: number, high: number) => void
+  readonly update: (
+    node: NodeSnapshot,
+    memory: NodeMemory | undefined,
+    hitRate: number,
+    time: number,
+    high: number
+  ) => void
 }
 
 const makeRow = (name: string): TableRow => {
@@ -43,7 +50,7 @@ const makeRow = (name: string): TableRow => {
   highlights(row, name)
   return {
     element: row,
-    update: (node, memory, now, high) => {
+    update: (node, memory, hitRate, now, high) => {
       state!.className = `state ${node.status}`
       setText(state!, stateText(node))
       setText(why, node.detail ?? (node.dialect === null ? "" : `protocol ${node.dialect}`))
@@ -58,7 +65,7 @@ const makeRow = (name: string): TableRow => {
       setText(taken, bytes(memory?.bytes ?? null))
       setText(maxBytes, memory === undefined ? "" : `of ${bytes(memory.maxBytes)}`)
       setText(evictions, shortCount(memory?.evictions ?? null))
-      setText(hits!, node.hitRate === null ? "–" : share(node.hitRate))
+      setText(hits!, Number.isNaN(hitRate) ? "–" : share(hitRate))
       path.setAttribute("d", linePath(evenly(node.roundTrips), high, 160, 24))
     }
   }
@@ -67,7 +74,7 @@ const makeRow = (name: string): TableRow => {
 const rows = new Map<string, TableRow>()
 
 /** Shows each node; a row moves only when its place among the others has changed. */
-export const showNodes = ({ nodes, time }: Snapshot, memories: ReadonlyMap<string, NodeMemory>): void => {
+export const showNodes = ({ gets, nodes, time }: NodesState, memories: ReadonlyMap<string, NodeMemory>): void => {
   const body = byId("nodes").querySelector("tbody")!
   const names = new Set(nodes.map(({ node }) => node))
   for (const [name, row] of rows) {
@@ -76,11 +83,19 @@ export const showNodes = ({ nodes, time }: Snapshot, memories: ReadonlyMap<strin
     rows.delete(name)
   }
   const high = nodes.flatMap(({ roundTrips }) => roundTrips).reduce<number>((high, one) => Math.max(high, one ?? 0), 0)
+  const hitRates = new Map(gets?.nodes.map(({ hits, misses, node }) => [node, hits / (hits + misses)]))
+  setText(
+    byId("gets-period"),
+    gets === null
+      ? "No live node has recorded its gets yet."
+      : `Gets found: ${period(gets, time)}, without this page's own reads.`
+  )
   nodes.toSorted(sickFirst).forEach((node, i) => {
     const row = rows.get(node.node) ?? makeRow(node.node)
     rows.set(node.node, row)
     const there = body.children[i]
     if (there !== row.element) body.insertBefore(row.element, there ?? null)
-    row.update(node, node.status === "dead" ? undefined : memories.get(node.node), time, high)
+    const memory = node.status === "dead" ? undefined : memories.get(node.node)
+    row.update(node, memory, hitRates.get(node.node) ?? Number.NaN, time, high)
   })
 }

@@ -1,7 +1,6 @@
 /** The line at the top of the page. Pure. */
-import type { Snapshot } from "../../../reports/MonitorSnapshot.ts"
-import type { Stores } from "../wire.ts"
-import { count, share } from "./format.ts"
+import type { NodesState, RecentGets, RedisState, Stores } from "../wire.ts"
+import { count, period, share } from "./format.ts"
 
 const hitRateOf = (stores: Stores["stores"]): string => {
   const hits = stores.reduce((sum, store) => sum + store.hits, 0)
@@ -9,8 +8,18 @@ const hitRateOf = (stores: Stores["stores"]): string => {
   return lookups === 0 ? "" : `${share(hits / lookups)} of the stores' lookups hit`
 }
 
-export const summaryOnRedis = ({ isUnread, stores }: Stores): string =>
-  isUnread ? "Redis does not answer" : hitRateOf(stores) || "Redis answers"
+export const summaryOnRedis = ({ silent }: RedisState, { isUnread, stores }: Stores): string => {
+  if (silent.length > 0) return `Redis does not answer at ${silent.join(", ")}`
+  return isUnread ? "Redis answers pings, but the last read has failed" : hitRateOf(stores) || "Redis answers"
+}
+
+const hitRateOfNodes = (gets: RecentGets, now: number): string => {
+  const hits = gets.nodes.reduce((sum, node) => sum + node.hits, 0)
+  const all = gets.nodes.reduce((sum, node) => sum + node.misses, hits)
+  const found =
+    all === 0 ? "no gets" : `${share(hits / all)} of ${count(all)} get${all === 1 ? "" : "s"} found an entry`
+  return `${found} ${period(gets, now)}`
+}
 
 /**
  * The summary line for a cache on nodes. It begins with the stores' hit rate if programs report one, since that is what
@@ -18,7 +27,7 @@ export const summaryOnRedis = ({ isUnread, stores }: Stores): string =>
  * the reads of tags. `stores` is undefined until it is known whether any program reports.
  */
 export const summary = (
-  { entries, hitRate, live, nodes, placement, requestsPerSecond }: Snapshot,
+  { entries, gets, live, nodes, placement, requestsPerSecond, time }: NodesState,
   stores: Stores["stores"] | undefined
 ): string => {
   const ofStores = hitRateOf(stores ?? [])
@@ -27,7 +36,7 @@ export const summary = (
     `${live} of ${nodes.length} live`,
     `${count(entries)} entries`,
     requestsPerSecond === null ? "" : `${count(requestsPerSecond)} requests a second`,
-    stores === undefined || ofStores !== "" || hitRate === null ? "" : `${share(hitRate)} of gets found an entry`,
+    stores === undefined || ofStores !== "" || gets === null ? "" : hitRateOfNodes(gets, time),
     placement === "ring" ? "" : placement
   ]
     .filter((text) => text !== "")

@@ -1,0 +1,48 @@
+/** The parts of the page that only Redis has: its prefix, and which masters answer. */
+import type * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import { GhostDB } from "../../../GhostDB.ts"
+import { type CacheOptions, underPrefix } from "../../connect/client.ts"
+import { configuredNodes } from "../../connect/nodeClient.ts"
+import { locateOnRedis } from "../../entries/InspectEntry.ts"
+import type { Source } from "./PageSource.ts"
+import * as Server from "./server.ts"
+import type { RedisState } from "./wire.ts"
+
+/** Makes the page's data source for a cache on Redis. It pings the masters once, however many pages are open. */
+export const make = Effect.fnUntraced(function* ({
+  connection,
+  interval
+}: {
+  readonly connection: CacheOptions
+  readonly interval: Duration.Duration
+}) {
+  const db = yield* GhostDB
+  const prefix = yield* underPrefix(connection)
+  let latest = ""
+  const ping = Effect.zipWith(db.ping, configuredNodes, (answering, masters) => {
+    const state: RedisState = { silent: masters.filter((master) => !answering.includes(master)) }
+    latest = Server.event("masters", state)
+  })
+  yield* Effect.forkScoped(Effect.repeat(ping, Schedule.spaced(interval)))
+  const source: Source = {
+    name: `${(yield* configuredNodes).join(", ")}${prefix}`,
+    hasNodes: false,
+    db,
+    reader: Effect.succeed(db),
+    placeOf: (db, key) =>
+      Effect.map(locateOnRedis(db, key), ({ keptFor, server = "Redis" }) => ({
+        node: server,
+        replicated: false,
+        absent: [],
+        keptFor,
+        where: `on ${server}${prefix}.`
+      })),
+    kind: Effect.succeed("redis"),
+    hasOtherRing: Effect.succeed(false),
+    handlers: {},
+    events: Effect.sync(() => latest)
+  }
+  return source
+})
