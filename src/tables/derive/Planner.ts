@@ -33,22 +33,28 @@ export const limits = {
 
 /**
  * Without indexes and hashes, a plan shows each condition at a scan or a join, and hardly depends on the statistics.
- * Without pruning, it has each partition whatever the parameters are.
+ * Without pruning, it has each partition whatever the parameters are. A hashed `EXISTS` hides its condition, and only a
+ * lack of memory forbids that, so it stays possible for a small table. A setting that the server lacks is left out.
  */
 const settings = `select concat(${Object.entries({
   plan_cache_mode: "force_generic_plan",
   constraint_exclusion: "off",
   join_collapse_limit: "1",
+  work_mem: "64kB",
+  hash_mem_multiplier: "1",
   enable_seqscan: "on",
   enable_nestloop: "on",
   ...Object.fromEntries(
-    ["partition_pruning", "indexscan", "indexonlyscan", "bitmapscan", "tidscan", "hashjoin", "mergejoin"].map(
-      (name) => [`enable_${name}`, "off"]
-    )
+    "partition_pruning indexscan indexonlyscan bitmapscan tidscan hashjoin mergejoin memoize"
+      .split(" ")
+      .map((name) => [`enable_${name}`, "off"])
   )
 })
-  .map(([name, value]) => `set_config('${name}', '${value}', true)`)
-  .join(", ")}, (select set_config('enable_memoize', 'off', true) where current_setting('enable_memoize', true) > ''))`
+  .map(
+    ([name, value]) =>
+      `case when current_setting('${name}', true) > '' then set_config('${name}', '${value}', true) end`
+  )
+  .join(", ")})`
 
 const [int4, unknownType] = [23, 705]
 

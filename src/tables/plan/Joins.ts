@@ -48,7 +48,8 @@ export const conditionOf = (scan: Scan, scope: Conditions.Scope, hasUnion: boole
   for (const node of scan.path.toReversed().slice(1)) {
     const side = sideOf(below)
     if (side !== "Outer" && side !== "Inner") break
-    const key = node["Node Type"] === "Aggregate" && !node["Grouping Sets"] ? node["Group Key"] : undefined
+    const key =
+      /^(?:Aggregate|Group)$/.test(node["Node Type"]) && !node["Grouping Sets"] ? node["Group Key"] : undefined
     if (key !== undefined) groupKeys.push(key)
     else if (!passing.test(node["Node Type"])) break
     if (droppedSides[node["Join Type"] ?? ""]?.includes(side)) {
