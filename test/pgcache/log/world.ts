@@ -141,7 +141,11 @@ export const attach = (port: number, database: string) =>
           warm: (grp: number) => until(`the group ${grp} of ${name} is a hit`, isHit(grp)),
           /** Reads a group twice, and fails if a value is old. */
           check: (grp: number) => Effect.andThen(isHit(grp), isHit(grp)),
-          warnings: () => lines.map(({ annotations, text }) => `${text} ${annotations.reason}`),
+          /** All but the one for the pool of the loads, which is not wrapped so that they count by `reads` alone. */
+          warnings: () =>
+            lines
+              .filter(({ text }) => !text.includes("a query has shown no statement"))
+              .map(({ annotations, text }) => `${text} ${annotations.reason}`),
           hasConfirmed: (count: number) => until(Effect.map(stats, ({ confirmations }) => confirmations >= count)),
           /** Makes the next load wait, after its query, for the effect `finish`. It may fail then. */
           slowLoad: (end: Effect.Effect<void, Error> = Effect.void) =>
