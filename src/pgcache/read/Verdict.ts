@@ -6,6 +6,7 @@
  * A load that is not stored hands its statements and doubts on to the loads around it, which may have a `ttl` or `reads`
  * that it lacks, or own the transaction that it has run in.
  */
+
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
@@ -20,6 +21,7 @@ import * as Refusal from "../../tables/Refusal.ts"
 import * as WriteDetection from "../../tables/text/WriteDetection.ts"
 import type { Call } from "./Call.ts"
 import type { Load } from "./Load.ts"
+import * as ProbeAnswers from "./ProbeAnswers.ts"
 import * as Spies from "./Spy.ts"
 
 /** Prisma joins the calls of one tick into one statement, whoever has made them. */
@@ -115,7 +117,7 @@ export const observed = <A, E, R>(
   const { cache, outer, query } = call
   if (cache.log === undefined || (!mayStore && outer.length === 0 && cache.auditor === undefined)) return effect
   const recording = new Recording(outer.flatMap((other) => other.recording ?? []))
-  const [waits, derive] = [Waits.watch(recording), cache.log.deriver.begin()]
+  const [waits, derive] = [Waits.watch(recording), cache.log.deriver.begin(ProbeAnswers.of(cache.memory, load))]
   load.recording = recording
   const run = Observe.inOwnFiber(load, recording, effect, (context) => {
     const spy = new Spies.Spy(context, waits)

@@ -64,9 +64,15 @@ export interface Options {
   readonly planFunction: string
 }
 
+/** Remembers the answers of probes, each until the rows change that it was read from. */
+export interface Answers {
+  readonly find: (query: string) => string | undefined
+  readonly keep: (query: string, answer: string, rows: ReadonlyArray<Rows>) => void
+}
+
 export interface Deriver {
   /** Call it when a load begins, and give the load's statements to its result afterwards. That waits a second at most. */
-  readonly begin: () => (statements: ReadonlyArray<Statement>) => Effect.Effect<Derived>
+  readonly begin: (answers?: Answers) => (statements: ReadonlyArray<Statement>) => Effect.Effect<Derived>
   /** Whether a statement calls a function that may change its session beyond the transaction. */
   readonly callsSetter: (text: string) => boolean
   /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
@@ -142,10 +148,10 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
     return { plan: planner === undefined ? withoutCatalog : changed, catalog: undefined }
   })
 
-  const probe = (plan: Plan.Plan, { settings, source }: Statement, { query, read }: Probe.Probe, deadline: number) => {
+  const probe = (plan: Plan.Plan, { settings, source }: Statement, query: string, deadline: number) => {
     const call = { settings: [...settings, ...Probe.settings], queries: [query] }
     const answer = Effect.match(PlanFunction.call(planFunction, source, call), {
-      onSuccess: ([text = ""]) => read(text),
+      onSuccess: ([text]) => text,
       onFailure: ({ code }) => {
         if (code.startsWith("42")) plan.mayProbe = false
         return undefined
@@ -172,16 +178,23 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
       if (rows.every((some) => some !== undefined)) narrowed.set(scan, rows)
     }
     // A scan that can match no row still reads its table, whose triggers must work.
-    return [...plan.scans].flatMap(([scan, declarations]) => {
-      const [rows, whole] = [narrowed.get(scan), declarations.slice(0, 1).map(({ all }) => all)]
+    return (scan: Scan): ReadonlyArray<Rows> => {
+      const [rows, whole] = [
+        narrowed.get(scan),
+        plan.scans
+          .get(scan)
+          ?.slice(0, 1)
+          .map(({ all }) => all) ?? []
+      ]
       return rows?.length === 0 ? whole.map(noneOf) : (rows ?? whole)
-    })
+    }
   }
 
   const derive = Effect.fnUntraced(function* (
     statements: ReadonlyArray<Statement>,
     first: Catalog | undefined,
-    beganAt: number
+    beganAt: number,
+    answers: Answers | undefined
   ): Effect.fn.Return<Derived> {
     const [deadline, endedAt] = [RealTime.now() + limits.wait, Date.now()]
     const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Set<string>()]
@@ -210,9 +223,14 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
         .flat()
         .some((term) => term.values.some(({ _tag }) => _tag === "Output") && known(term) === undefined)
       const narrowing = lacksOutput ? withoutResult : withResult
-      const query = plan.mayProbe && plan.refusal === undefined ? Probe.make(narrowing, known) : undefined
-      const probed = query && (yield* probe(plan, statement, query, deadline))
-      for (const some of [...rowsOf(plan, narrowing, known, probed), ...plan.hidden]) rows.add(some)
+      const wanted = plan.mayProbe && plan.refusal === undefined ? Probe.make(narrowing, known) : undefined
+      const kept = wanted && answers?.find(wanted.query)
+      const answer = wanted && (kept ?? (yield* probe(plan, statement, wanted.query, deadline)))
+      const ofScan = rowsOf(plan, narrowing, known, answer === undefined ? undefined : wanted?.read(answer))
+      // No note tells of a change to an ignored column, which the probe may have read.
+      if (wanted !== undefined && answer !== undefined && kept === undefined && plan.ignored === undefined)
+        answers?.keep(wanted.query, answer, wanted.scans.flatMap(ofScan))
+      for (const some of [...plan.scans.keys().flatMap(ofScan), ...plan.hidden]) rows.add(some)
     }
     const found = refusals.filter((refusal) => refusal !== undefined)
     return {
@@ -231,9 +249,9 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
   })
 
   return {
-    begin: () => {
+    begin: (answers) => {
       const [catalog, beganAt] = [planner?.catalog, Date.now()]
-      return (statements) => derive(statements, catalog, beganAt)
+      return (statements) => derive(statements, catalog, beganAt, answers)
     },
     callsSetter: (text) => {
       const catalog = planner?.catalog

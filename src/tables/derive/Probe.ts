@@ -16,6 +16,8 @@ export const settings: Settings = [
 
 export interface Probe {
   readonly query: string
+  /** The scans whose rows it reads. */
+  readonly scans: ReadonlyArray<Scan>
   /** Gives the texts of each probed column from the query's answer. */
   readonly read: (answer: string) => (column: Column) => Texts
 }
@@ -60,6 +62,7 @@ export const make = (narrowing: Narrowing, known: Known): Probe | undefined => {
   })
   return {
     query: `with ${all.map(({ name, query }) => `${name} as materialized (${query})`)} select array_to_json(array[${lists}])`,
+    scans: [...steps.keys()],
     read: (answer) => {
       const results: ReadonlyArray<ReadonlyArray<ReadonlyArray<string | null>>> = JSON.parse(answer)
       return ({ name, scan }) => {

@@ -1,5 +1,6 @@
 /** Which rows a statement depends on: each case outlasts a write of other rows, if it can, and ends with one of its own. */
 import { assert } from "@effect/vitest"
+import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { open, rename, suite } from "./support.ts"
 
@@ -176,6 +177,20 @@ suite("derived rows", (test) => {
     const text = `select u.x from (select $1::int as x from todos union all select author from todos) as u
       where (select max(name) from users where id = u.x) = 'Bob'`
     yield* t.check(text, [3], undefined, rename(2))
+  })
+
+  test("probe again only after the rows have changed that lead to the join", function* () {
+    const t = yield* open()
+    const read = t.read("select name from todos join users on users.id = author where org = $1", [3])
+    const callsAfter = (write: string) =>
+      Effect.gen(function* () {
+        const before = yield* Effect.as(t.sql(write), t.calls.length)
+        return [(yield* read).tags.filter((tag) => /users\/.*=/.test(tag)).length, t.calls.length - before]
+      })
+    yield* read
+    assert.deepStrictEqual(yield* callsAfter(rename(1)), [1, 0])
+    assert.deepStrictEqual(yield* callsAfter("insert into todos values (3, 4, 3)"), [1, 0])
+    assert.deepStrictEqual(yield* callsAfter("insert into todos values (4, 3, 3)"), [2, 1])
   })
 
   test("probe only by an index, and only up to a limit", function* () {

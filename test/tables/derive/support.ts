@@ -1,4 +1,5 @@
 /** A database, and a process that keeps the result of each statement for as long as its derived rows stay the same. */
+
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
@@ -6,6 +7,7 @@ import type pg from "pg"
 import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
 import { tablesOf } from "../../../src/pgcache/Options.ts"
 import { Load } from "../../../src/pgcache/read/Load.ts"
+import * as ProbeAnswers from "../../../src/pgcache/read/ProbeAnswers.ts"
 import * as Names from "../../../src/pgcache/sql/Names.ts"
 import type * as Derive from "../../../src/tables/derive/Derive.ts"
 import type { Derived, Settings, Source } from "../../../src/tables/derive/Derive.ts"
@@ -87,7 +89,8 @@ export const processOn = (
     ) =>
       Effect.gen(function* () {
         yield* confirm
-        const [load, finish] = [new Load(log, { name: "test", hasTtl: true }, true, undefined), deriver.begin()]
+        const load = new Load(log, { name: "test", hasTtl: true }, true, undefined)
+        const finish = deriver.begin(ProbeAnswers.of(memory, load))
         const result = yield* fresh(text, parameters, settings)
         const output = hasOutput ? (at: number) => result.map((row) => row[at]) : undefined
         const derived = yield* finish([{ source, text, parameters, settings, output }])
