@@ -24,7 +24,10 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
     const test = (title: string, body: Test) =>
       it.effect(
         title,
-        () => isolated({ pool: { maxConnections: 1 } })(Effect.all([run(...schema.split(/;\n/)), track, startIdle(tables), body])),
+        () =>
+          isolated({ pool: { maxConnections: 1 } })(
+            Effect.all([run(...schema.split(/;\n/)), track, startIdle(tables), body])
+          ),
         patience
       )
 
@@ -59,7 +62,10 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
       withDriver(Drivers.drivers["a Pool of pg"], (pool) =>
         Effect.gen(function* () {
           const name = Effect.promise(async () => String((await pool.query(author)).rows[0].name))
-          const read = storeOf().getOrElse(1, Effect.andThen(Outbox.reads(todos.where({ id: 3 }), people.where({ id: 3 })), name))
+          const read = storeOf().getOrElse(
+            1,
+            Effect.andThen(Outbox.reads(todos.where({ id: 3 }), people.where({ id: 3 })), name)
+          )
           expect(yield* reportOf(Effect.andThen(read, read))).toBe("")
           yield* Effect.promise(() => pool.query("update people set name = 'Ann' where id = 29"))
           expect(yield* read).toBe("Ann")

@@ -83,8 +83,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     it.effect("says that it cannot see the statements of an unwrapped pool", () =>
       Effect.map(
         on("Drizzle on pg", (pool) => pool)((db) => listBy(select(db, ofUser))(1)),
-        ({ log, ofReads }) =>
-          assert.match(ofReads + log, /has (?:sent|shown) no statement.*PgCache\.driver/)
+        ({ log, ofReads }) => assert.match(ofReads + log, /has (?:sent|shown) no statement.*PgCache\.driver/)
       )
     )
 
@@ -94,7 +93,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     }
 
     for (const name of Object.keys(libraries))
-      it.effect(`on ${name} finds a table that reads lacks`, () => Effect.map(on(name)(forgottenTable[1]), isFound(forgottenTable[0])))
+      it.effect(`on ${name} finds a table that reads lacks`, () =>
+        Effect.map(on(name)(forgottenTable[1]), isFound(forgottenTable[0]))
+      )
 
     it.effect("finds nothing in a wrong reads on Effect SQL, or in a query without one, and restores Date", () => {
       const original = Date
@@ -105,7 +106,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       )
     })
 
-    const untracked = /"list" cannot be cached, because it runs inside a transaction that is not tracked.*Transactions\.drizzle/
+    const untracked =
+      /"list" cannot be cached, because it runs inside a transaction that is not tracked.*Transactions\.drizzle/
     for (const name of Object.keys(libraries)) {
       it.effect.each(["a load", "a hit"])(`on ${name} finds %s in an untracked transaction`, (kind) =>
         on(name)((db) => {

@@ -72,12 +72,15 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     test("gives nobody another's row if it reads the user late, from a copy, or through a provider", function* () {
       const late = bare(() => Effect.andThen(findName(3), Effect.flatMap(idOf, findName)))()
-      const fromCopy = bare(() => Effect.flatMap(Effect.context(), (own) => findName(Context.get(Context.pick(User, Mailer)(own), User).id)))()
+      const fromCopy = bare(() =>
+        Effect.flatMap(Effect.context(), (own) => findName(Context.get(Context.pick(User, Mailer)(own), User).id))
+      )()
       const configured = bare(() => Effect.flatMap(Config.schema(Schema.Int, "ID"), findName))()
       const reads = [
         (id) => as(id, late),
         (id) => Effect.provideService(fromCopy, User, { id }),
-        (id) => Effect.provideService(configured, ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown({ ID: id })),
+        (id) =>
+          Effect.provideService(configured, ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown({ ID: id })),
         ...Object.values(opaque).map((make) => (id) => as(id, late, make))
       ]
       for (const read of reads)
@@ -86,14 +89,23 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     })
 
     test("gives nobody another's failure", function* () {
-      const read = bare(() => Effect.andThen(findName(3), Effect.flatMap(idOf, (id) => (id < 3 ? Effect.fail(id) : findName(id)))))()
+      const read = bare(() =>
+        Effect.andThen(
+          findName(3),
+          Effect.flatMap(idOf, (id) => (id < 3 ? Effect.fail(id) : findName(id)))
+        )
+      )()
       const all = Effect.forEach([1, 2, 3], (id) => Effect.catch(as(id, read), Effect.succeed), { concurrency: 3 })
       assert.deepStrictEqual(yield* all, [1, 2, "Cy"])
     })
 
     test("sees a change of a user's data, even during the load", function* () {
       const user = { id: 1 }
-      const read = as(0, bare(() => Effect.tap(Effect.flatMap(idOf, findName), () => Effect.sync(() => (user.id = 2))))(), () => user)
+      const read = as(
+        0,
+        bare(() => Effect.tap(Effect.flatMap(idOf, findName), () => Effect.sync(() => (user.id = 2))))(),
+        () => user
+      )
       assert.deepStrictEqual([yield* read, yield* read, (yield* lastStats).notStored], ["Ada", "Bob", { mutated: 1 }])
     })
 
@@ -130,7 +142,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     const shared = (title, body) =>
       test(title, function* (logged) {
-        yield* Effect.provide(Effect.gen(() => body(logged)), GhostDBTest)
+        yield* Effect.provide(
+          Effect.gen(() => body(logged)),
+          GhostDBTest
+        )
       })
 
     const ofOwn = () => Effect.flatMap(idOf, findName)
@@ -145,7 +160,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     shared("shares nothing of a user that another process cannot compare, and says so", function* (logged) {
       for (const make of Object.values(opaque)) {
         const [one, two] = [yield* processOf(ofOwn), yield* processOf(ofOwn)]
-        assert.deepStrictEqual([yield* one((read) => as(1, read, make)), yield* two((read) => as(2, read, make))], ["Ada 1", "Bob 1"])
+        assert.deepStrictEqual(
+          [yield* one((read) => as(1, read, make)), yield* two((read) => as(2, read, make))],
+          ["Ada 1", "Bob 1"]
+        )
       }
       assert.isNotEmpty(logged("no other can compare the service"))
     })
@@ -153,8 +171,14 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     shared("shares through a repository that was built with its layer, but not without both schemas", function* () {
       const load = () => Effect.flatMap(Mailer, ({ find }) => find(1))
       const repository = () => Layer.effect(Mailer, Effect.succeed({ find: (id) => findName(id) }))
-      for (const [options, loads] of [[ofUser, 0], [{ schema: ofUser.schema }, 1]]) {
-        const [one, two] = [yield* processOf(load, repository(), options), yield* processOf(load, repository(), options)]
+      for (const [options, loads] of [
+        [ofUser, 0],
+        [{ schema: ofUser.schema }, 1]
+      ]) {
+        const [one, two] = [
+          yield* processOf(load, repository(), options),
+          yield* processOf(load, repository(), options)
+        ]
         assert.deepStrictEqual([yield* one(), yield* two()], ["Ada 1", `Ada ${loads}`])
       }
     })

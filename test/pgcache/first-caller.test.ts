@@ -130,7 +130,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     test("ends when it reads a service of that caller's only after that", function* () {
       const query = yield* gated
       const load = (id: number) =>
-        Effect.flatMap(query.load(id), () => Effect.flatMap(Folder, (folder) => (folder === "1" ? Effect.never : Effect.succeed(folder))))
+        Effect.flatMap(query.load(id), () =>
+          Effect.flatMap(Folder, (folder) => (folder === "1" ? Effect.never : Effect.succeed(folder)))
+        )
       const [nameOf, folders] = [PgCache.query("late", load, ofUser), ["1", "2", "2"]]
       const read = () => Effect.provideService(nameOf(1), Folder, folders.shift()!)
       assert.deepStrictEqual(yield* handOver(query, read), ["2", "2"])

@@ -22,7 +22,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const missReasons = { absent: 2, invalidated: 1 }
         assert.deepStrictEqual(counts, { hits: 1, misses: 3, missReasons, loads: 3, confirmations: 4 })
         assert.isAbove(bytes, 0)
-        assert.deepStrictEqual(queries, [{ query: "name", hits: 1, loads: 3, notStored: {}, wholeTables: [], endedBy: "users" }])
+        assert.deepStrictEqual(queries, [
+          { query: "name", hits: 1, loads: 3, notStored: {}, wholeTables: [], endedBy: "users" }
+        ])
       }).pipe(isolated)
     )
 

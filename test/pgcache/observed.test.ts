@@ -24,9 +24,18 @@ const stored = {
       Effect.all([sql`select set_config('app.user', ${"1"}, true)`, sql`set statement_timeout = 60000`, ada])
     )
   ).pipe(Effect.map((all) => all[2])),
-  "logs, spans and a timeout": Effect.log("read").pipe(Effect.andThen(ada), Effect.withSpan("read"), Effect.timeout("1 hour")),
-  "concurrent statements and a sleep": Effect.map(Effect.all([ada, ada, Effect.sleep(1)], { concurrency: 3 }), ([name]) => name),
-  "a batch": withSql((sql) => Effect.map(sql.batch([sql`select name from users where id = ${1}`]), ([[row]]) => row.name)),
+  "logs, spans and a timeout": Effect.log("read").pipe(
+    Effect.andThen(ada),
+    Effect.withSpan("read"),
+    Effect.timeout("1 hour")
+  ),
+  "concurrent statements and a sleep": Effect.map(
+    Effect.all([ada, ada, Effect.sleep(1)], { concurrency: 3 }),
+    ([name]) => name
+  ),
+  "a batch": withSql((sql) =>
+    Effect.map(sql.batch([sql`select name from users where id = ${1}`]), ([[row]]) => row.name)
+  ),
   "another query": bare(findName)(1),
   "another query in its own transaction": withSql((sql) => sql.withTransaction(bare(findName)(1))),
   "another query that returns early": Effect.andThen(bare(() => Effect.succeed(1))(), ada),
@@ -37,10 +46,16 @@ const stored = {
 const refused = {
   "Effect's clock": [DateTime.now, "time"],
   "now()": [withSql((sql) => sql`select now()::text from users where id = 1`), "time"],
-  "the present as a parameter": [withSql((sql) => sql`select ${new Date()}::timestamptz from users where id = 1`), "time"],
+  "the present as a parameter": [
+    withSql((sql) => sql`select ${new Date()}::timestamptz from users where id = 1`),
+    "time"
+  ],
   "random numbers": [Random.next, "random"],
   "a promise": [Effect.promise(async () => 1), "unseen"],
-  "a reserved connection": [withSql((sql) => Effect.scoped(Effect.flatMap(sql.reserve, (one) => one.executeValues("select 1", [])))), "unseen"],
+  "a reserved connection": [
+    withSql((sql) => Effect.scoped(Effect.flatMap(sql.reserve, (one) => one.executeValues("select 1", [])))),
+    "unseen"
+  ],
   queryTextValues: [withSql((sql) => sql.queryTextValues("select name from users")), "unseen"],
   "a resolver": [
     withSql((sql) =>
@@ -60,7 +75,9 @@ const refused = {
   "a write": [withSql((sql) => sql`update users set team = team where id = 3`), "writes"],
   "a lock": [withSql((sql) => sql`select from users where id = 3 for update`), "locks"],
   "a setting after a savepoint": [
-    withSql((sql) => sql.withTransaction(Effect.andThen(sql.withTransaction(sql`set local search_path = public`), ofBob))),
+    withSql((sql) =>
+      sql.withTransaction(Effect.andThen(sql.withTransaction(sql`set local search_path = public`), ofBob))
+    ),
     "session"
   ]
 }
@@ -98,19 +115,29 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     })
 
     test("spoils a query around it, unless that has the option which it lacks", function* () {
-      const [timed, writing] = [DateTime.now, refused["a write"][0]].map((body) => bare(() => Effect.andThen(body, ada)))
+      const [timed, writing] = [DateTime.now, refused["a write"][0]].map((body) =>
+        bare(() => Effect.andThen(body, ada))
+      )
       const hasHit = (inner, options) => {
         const read = PgCache.query(crypto.randomUUID(), inner, options)()
         return Effect.andThen(read, isHit(read))
       }
-      const all = [hasHit(timed), hasHit(timed, { ttl: "1 hour" }), hasHit(writing, { ttl: "1 hour", reads: () => [users.all] })]
+      const all = [
+        hasHit(timed),
+        hasHit(timed, { ttl: "1 hour" }),
+        hasHit(writing, { ttl: "1 hour", reads: () => [users.all] })
+      ]
       assert.deepStrictEqual(yield* Effect.all(all), [false, true, false])
     })
 
     test("ends after a minute, or with a query inside it that reads the clock", function* () {
       const clock = yield* Clock.Clock
       const at = (seconds, read) =>
-        Effect.provideService(read, Clock.Clock, Object.assign(Object.create(clock), { currentTimeMillisUnsafe: () => seconds * 1000 }))
+        Effect.provideService(
+          read,
+          Clock.Clock,
+          Object.assign(Object.create(clock), { currentTimeMillisUnsafe: () => seconds * 1000 })
+        )
       const inner = PgCache.query("timed", () => Effect.andThen(Clock.currentTimeMillis, ada), { ttl: "10 seconds" })
       const [plain, outer] = [bare(findName)(1), PgCache.query("outer", inner, { ttl: "1 hour" })()]
       yield* Effect.all([at(0, plain), at(0, inner()), at(5, outer)])
@@ -120,10 +147,13 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     test("gives no waiting caller a result that is refused", function* () {
       const [gate, state] = [yield* Latch.make(), { loads: 0 }]
-      const visit = Effect.andThen(run("insert into users (id) select max(id) + 1 from users where false having false"), () => {
-        const own = ++state.loads
-        return Effect.as(gate.await, own)
-      })
+      const visit = Effect.andThen(
+        run("insert into users (id) select max(id) + 1 from users where false having false"),
+        () => {
+          const own = ++state.loads
+          return Effect.as(gate.await, own)
+        }
+      )
       const read = PgCache.query("visit", () => visit, { reads: () => [users.where({ id: 1 })] })()
       const first = yield* Effect.forkChild(read)
       yield* until(() => state.loads === 1)
@@ -140,7 +170,12 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     test("gives each caller a copy, and stores no instance that it cannot copy", function* () {
       class User extends Schema.Class("User")({ name: Schema.String }) {}
-      const make = () => ({ at: new Date(0), list: [1n], map: new Map([[1, Option.some({})]]), user: new User({ name: "A" }) })
+      const make = () => ({
+        at: new Date(0),
+        list: [1n],
+        map: new Map([[1, Option.some({})]]),
+        user: new User({ name: "A" })
+      })
       const read = bare(() => Effect.map(ada, make))()
       for (let round = 0; round < 3; round++) {
         const got = yield* read
@@ -158,7 +193,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       class Box {
         id = 1
       }
-      const [box, one] = [new Box(), () => [1, "1", 1n, -0, 0, null, undefined, [1], { a: 1, b: 2 }, { b: 2, a: 1 }, new Date(1), new Set([1])]]
+      const [box, one] = [
+        new Box(),
+        () => [1, "1", 1n, -0, 0, null, undefined, [1], { a: 1, b: 2 }, { b: 2, a: 1 }, new Date(1), new Set([1])]
+      ]
       const query = bare((...args) => Effect.as(ada, args.length))
       for (const isKnown of [false, true]) {
         for (const arg of [...one(), box]) assert.strictEqual(yield* isHit(query(arg)), isKnown)
@@ -171,13 +209,22 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       const find = (id) => withSql((sql) => sql`select id, name from users where id = ${id}`)
       const schema = Schema.Array(Schema.Struct({ name: Schema.String }))
       const read = PgCache.query("row", find, { schema, reads: () => [users.where({ id: 2 })] })(1)
-      assert.deepStrictEqual(yield* Effect.all([read, isHit(read), rename("Ann"), read]).pipe(Effect.map((all) => [all[1], all[3]])), [true, [{ name: "Ann" }]])
+      assert.deepStrictEqual(
+        yield* Effect.all([read, isHit(read), rename("Ann"), read]).pipe(Effect.map((all) => [all[1], all[3]])),
+        [true, [{ name: "Ann" }]]
+      )
     })
 
     test("has numbers that name its whole tables, and the table that ends it", function* () {
       const read = bare(() => withSql((sql) => sql`select count(*)::int from users`))()
       yield* Effect.all([read, read, rename("Ann"), read])
-      assert.deepInclude(yield* lastStats, { hits: 1, loads: 2, notStored: {}, wholeTables: ["users"], endedBy: "users" })
+      assert.deepInclude(yield* lastStats, {
+        hits: 1,
+        loads: 2,
+        notStored: {},
+        wholeTables: ["users"],
+        endedBy: "users"
+      })
     })
 
     test("has no hits once its client has changed a setting that matters, even outside loads", function* (logged) {

@@ -64,7 +64,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const tags = ["outbox-table:users/", "outbox-table:users/id", "outbox-table:users/id=1"]
         assert.match(`${services} ${context}`, /effect\/sql\/SqlClient [\da-f]{64}$/)
         assert.deepStrictEqual(rest.tags.slice(0, 3), tags)
-        assert.deepStrictEqual({ ...rest, tags }, { value: "Ada", tags, expiresAt: future + 3_601_000, version: "release 1" })
+        assert.deepStrictEqual(
+          { ...rest, tags },
+          { value: "Ada", tags, expiresAt: future + 3_601_000, version: "release 1" }
+        )
       })
     )
 

@@ -51,7 +51,8 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
         all === undefined ? Effect.forEach(begun, (finish) => finish(statements)) : Effect.succeed(all)
       )
       const ask = Effect.map(derived, (all) => all.map(foundOf))
-      if (isAudited) DerivedRows.seen.set(load, { declared, hasStatements: statements.length > 0, isInTransaction, ask })
+      if (isAudited)
+        DerivedRows.seen.set(load, { declared, hasStatements: statements.length > 0, isInTransaction, ask })
       const isInterrupted = Exit.hasInterrupts(exit)
       if (!addsRows || declared.length === 0 || statements.length === 0 || isInTransaction || isInterrupted) return exit
       return Effect.flatMap(derived, (answers) => {
