@@ -26,8 +26,9 @@ export interface Absence {
   /** Since when the owner has refused connections; undefined while it is live or silent. */
   downAt?: number | undefined
   /**
-   * Whether a fallback node has reported a return of the owner (a new term) since `diedAt`. If so, the recorded reason
-   * for the owner's death may be out of date.
+   * Whether a fallback node has reported a return of the owner (a new term), and the client has since tried the owner
+   * in vain without being refused. If so, the recorded reason for the owner's death may be out of date. The report alone
+   * does not count: a fallback node's own return also begins a term, and it drops its entries if the owner may run.
    */
   mayBeBack?: boolean
   /** The terms that this client sends with its requests to the fallback nodes. */
@@ -129,7 +130,6 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
       const mayBeBack = away !== undefined && age <= away + attemptTimeout && absence.terms.get(node) !== term
       const terms = mayBeBack ? absence.newTerms : absence.terms
       terms.set(node, term)
-      absence.mayBeBack ||= mayBeBack
       return mayBeBack
     },
     protocolFor: (protocol, { fences, node }, key) => {

@@ -3,6 +3,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { identity } from "effect/Function"
 import type * as Scope from "effect/Scope"
 import type { Dialect } from "../../core/model/Dialect.ts"
 import type { Redirect } from "../../core/model/Fallback.ts"
@@ -88,7 +89,7 @@ export const make = Effect.fnUntraced(function* (
       Effect.flatMap((dialect) =>
         ref.update((self, now) => ClusterState.revived(self, node, dialect, settings.failureThreshold, now))
       ),
-      Effect.ignore
+      Effect.asVoid
     )
 
   /**
@@ -104,12 +105,12 @@ export const make = Effect.fnUntraced(function* (
     })
 
   const returns = yield* shared(8, (node) =>
-    lookFor(node, (handOff) =>
+    Effect.suspend(() =>
       ClusterState.isLive(ref.current, node)
-        ? Effect.catch(handOff, (fault) =>
+        ? Effect.catch(lookFor(node, identity), (fault) =>
             fault.reason === "BadReply" ? Effect.fail(blamingRoute(fault)) : Effect.void
           )
-        : revive(node, handOff)
+        : Effect.ignore(lookFor(node, (handOff) => revive(node, handOff)))
     )
   )
 

@@ -442,6 +442,29 @@ describe("what a job has loaded into a fallback node while the owner ran", () =>
     }))
 })
 
+describe("what is put on a fallback node that has had a handoff just before", () => {
+  const key = keyOf(["a", "b"])
+
+  for (const failover of ["standIn", "whenDown"] as const) {
+    test(`is kept by new clients, and by one that has lost the owner earlier: ${failover}`, ({
+      client,
+      job,
+      start,
+      stop
+    }) =>
+      Effect.gen(function* () {
+        const options = { attemptTimeout: "1 minute", failover } as const
+        const service = yield* client(undefined, options)
+        yield* Effect.all([stop("a"), passing(service.get(key))])
+        yield* Effect.all([stop("b"), start("b"), job(get(keyOf(["b"])))])
+        yield* job(put(key, "new"), undefined, options)
+        expect(yield* job(get(key), undefined, options)).toBe("new")
+        expect(yield* passing(get(key)(service))).toBe("new")
+        expect(yield* job(get(key))).toBe("new")
+      }))
+  }
+})
+
 describe("more writes during an outage than a fallback node can list", () => {
   const [first, last, tag] = [keyOf(["a", "b"], "first:"), keyOf(["a", "b"], "last:"), keyOf(["a", "b"], "\u0001tag:")]
   const tagged = GhostDB.forSchema(Schema.String, { ttl: 3600, expiry: "exact" })

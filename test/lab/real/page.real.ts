@@ -1,4 +1,4 @@
-/** The page of `ghostdb ui` on the Go servers, in Chromium. Its lookups are compared with `ghostdb get`. */
+/** The page of `ghostdb ui` on real servers, in Chromium. Its lookups are compared with `ghostdb get`. */
 import { existsSync, rmSync } from "node:fs"
 import { afterAll, assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
@@ -11,7 +11,7 @@ import { scenario } from "./support.ts"
 afterAll(() => rmSync(folder, { recursive: true }))
 
 describe.skipIf(!existsSync(chromiumProgram))("the page of ghostdb ui", () => {
-  for (const server of RealCluster.versions) {
+  for (const { server } of RealCluster.servers) {
     scenario(`reads as ghostdb get does, before, in and after the outage of a node: ${server}`, () =>
       Effect.gen(function* () {
         const nodes = yield* RealCluster.make(server, 3)
@@ -38,8 +38,12 @@ describe.skipIf(!existsSync(chromiumProgram))("the page of ghostdb ui", () => {
           const isDown = `${owner.address} is down (connection refused`
           assert.include(yield* lookUpAsGet(key, undefined), isDown)
           const [deleted, flushed] = [yield* press("Delete"), yield* press("Flush all nodes", "Do it")]
-          for (const part of [isDown, "may return with its own value"]) assert.include(deleted, part)
-          for (const part of [isDown, "may return with its entries"]) assert.include(flushed, part)
+          const [ofValue, ofEntries] =
+            server === "own"
+              ? ["drops its own value before it serves again", "before it serves again"]
+              : ["may return with its own value", "may return with its entries"]
+          for (const part of [isDown, ofValue]) assert.include(deleted, part)
+          for (const part of [isDown, ofEntries]) assert.include(flushed, part)
           yield* ghostdb(["put", key, '"new"'])
           assert.include(yield* lookUpAsGet(key, "new"), isDown)
           yield* owner.start
