@@ -3,6 +3,7 @@ import { setImmediate } from "node:timers/promises"
 import { afterEach, chai } from "@effect/vitest"
 import { Option } from "effect"
 import * as FastCheck from "fast-check"
+import * as TakenPrefixes from "../src/cache/keys/TakenPrefixes.ts"
 import * as Patience from "../src/pgcache/log/Patience.ts"
 import * as Planner from "../src/tables/derive/Planner.ts"
 
@@ -10,6 +11,9 @@ import * as Planner from "../src/tables/derive/Planner.ts"
 Patience.limits.silence = Infinity
 // And any plan for late.
 Planner.limits.wait = 3_600_000
+
+// Files share their process, and a store without a prefix would refuse the keys of the stores of earlier files.
+TakenPrefixes.prefixes.clear()
 
 // Properties try the same values in every run: one that fails, fails again. Remove it to try others.
 FastCheck.configureGlobal({ seed: 1 })

@@ -257,9 +257,14 @@ describe("under Effect 3's automatic version", () => {
     })
   )
 
-  on("sessions", "what has a source is loaded again: one of several versions, and a function's result", () =>
+  on("sessions", "of several versions the oldest is read, since only that one may have been put", () =>
+    Effect.map(GhostDB.store("two", Text, patient).get("1"), (found) =>
+      assert.deepStrictEqual(found, Option.some("first"))
+    )
+  )
+
+  on("sessions", "a function's result is loaded again", () =>
     Effect.gen(function* () {
-      assert.deepStrictEqual(yield* GhostDB.store("two", Text, patient).get("1"), Option.none())
       const nameOf = GhostDB.memoize("name", () => Effect.succeed("loaded"), { ...patient, args: Count, schema: Text })
       assert.strictEqual(yield* nameOf(1), "loaded")
     })

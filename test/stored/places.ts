@@ -5,6 +5,7 @@ import { Effect, Layer, type Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { type CacheNode, Client, type GhostDBService, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
+import * as Ledger from "../../src/core/model/Ledger.ts"
 import { freePort, keysOf, start } from "../redis/servers.ts"
 import { inProcess } from "../support/clusters.ts"
 import { host } from "../support/host.ts"
@@ -87,10 +88,14 @@ export const since = (at: number, start: typeof nodes) =>
     Effect.tap(() => TestClock.setTime(at + 60_000))
   )
 
-/** The entries that empty servers have after a write at the time `at`, and the step that ends it a second later. */
+/**
+ * The entries that empty servers have after a write at the time `at`, and the step that ends it a second later. The
+ * ledger is left out: it names these servers, so on others it would rightly say that the keys have moved.
+ */
 export const storedBy = (start: typeof nodes, at: number, { end, write }: Kind) =>
   Effect.gen(function* () {
     const { entries, join } = yield* Effect.andThen(TestClock.setTime(at), start)
     const steps = Effect.all([write(), TestClock.adjust("1 second"), end?.() ?? Effect.void])
-    return yield* Effect.andThen(inProcess(yield* join)(steps), entries)
+    const stored = yield* Effect.andThen(inProcess(yield* join)(steps), entries)
+    return stored.filter(({ key }) => !key.startsWith(Ledger.key))
   }).pipe(Effect.scoped, Effect.provide(TestClock.layer()))

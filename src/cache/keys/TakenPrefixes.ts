@@ -10,10 +10,8 @@ import type { Fixed } from "./StoreKeys.ts"
 /** A program may make a store for each of its users. The stores of its modules come first. */
 const mostPrefixes = 10_000
 
-const { lengths, prefixes } = perProcess("Stores/prefixes", () => ({
-  prefixes: new Set<string>(),
-  lengths: new Set<number>()
-}))
+export const prefixes = perProcess("Stores/prefixes", () => new Set<string>())
+const lengths = perProcess("Stores/prefix lengths", () => new Set<number>())
 
 /** The refusal of a key that belongs to another store. A read then goes without the cache. */
 export class ForeignKey extends Cause.IllegalArgumentError {}

@@ -174,8 +174,8 @@ describe("outages", () => {
         const { fill, invalidate } = way()
         yield* Effect.all([fill, inject("reset")])
         const [usual, open] = [yield* Effect.exit(invalidate), yield* Effect.exit(GhostDB.failOpen(invalidate))]
-        // A client that closes would otherwise wait a real second for its retries.
-        yield* heal
+        // A client that closes would otherwise wait in real time for its retries. It pings a dead node every second.
+        yield* Effect.all([heal, pass(1000), retry])
         return { fails: Exit.isFailure(usual), failsIfOpen: Exit.isFailure(open) }
       })
   )
