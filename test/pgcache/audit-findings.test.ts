@@ -47,7 +47,10 @@ const mistakes: Record<string, Mistake> = {
     (db) => {
       let user = 0
       const own = PgCache.query("own", () => select(db, ofUser)(user))
-      return Effect.forEach([1, 2], (id) => Effect.suspend(() => ((user = id), own())))
+      return Effect.forEach([1, 2], (id) => {
+        user = id
+        return own()
+      })
     }
   ],
   "Date.now() in a query without a ttl": [
