@@ -1,5 +1,6 @@
 /** What a load reads from Effect's context is part of its key, in a process and through its servers. */
 // @ts-nocheck: The services have several shapes.
+import { AsyncLocalStorage } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
 import { Config, ConfigProvider, Context, Effect, Fiber, Layer, Logger, Schema } from "effect"
 import { GhostDBTest } from "effect-ghostdb"
@@ -58,6 +59,25 @@ const opaque = {
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("a query that reads its user from the context", (it) => {
     const test = (title, body) => it.effect(title, inWorld(body))
+
+    test("may have it in an AsyncLocalStorage, even if its first caller has no store", function* () {
+      const [user, request, trace] = [new AsyncLocalStorage(), new AsyncLocalStorage(), new AsyncLocalStorage()]
+      const run = Effect.runPromiseWith(yield* Effect.context())
+      const call = (id, read) => {
+        const span = { getValue() {}, setValue() {}, deleteValue() {} }
+        const begin = () => request.run(new AbortController(), () => trace.run(span, () => run(read)))
+        return Effect.promise(() => (id === undefined ? begin() : user.run({ id }, begin)))
+      }
+      const inner = bare(() => Effect.suspend(() => trace.getStore() && findName(user.getStore()?.id ?? 3)))
+      const ids = [undefined, 1, 2, 1, undefined]
+      for (const query of [inner, bare(() => inner())]) {
+        assert.deepStrictEqual(yield* Effect.forEach(ids, (id) => call(id, query())), ["Cy", "Ada", "Bob", "Ada", "Cy"])
+        for (const id of ids) assert.isTrue(yield* call(id, isHit(query())))
+      }
+      const shared = bare(() => Effect.suspend(() => findName(user.getStore().id)))
+      const all = Effect.forEach([1, 2, 1], (id) => call(id, shared()), { concurrency: 3 })
+      assert.deepStrictEqual(yield* all, ["Ada", "Bob", "Ada"])
+    })
 
     test("gives each user its own row, also at once, and has hits", function* (logged) {
       for (const [way, id] of Object.entries(ways)) {

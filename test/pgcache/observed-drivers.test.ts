@@ -32,6 +32,19 @@ const single = ({ options }) => Effect.map(pgPool(options.connectionString, { ma
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("a query without options", (it) => {
+    it.effect(
+      "gives each caller its own copy of a result of pg, with its intervals",
+      on(libraries["Drizzle on pg"].connect, function* (pool) {
+        const find = promised(() => pool.query("select name, interval '1 day' as pause from users where id = 1"))
+        const read = bare(() => find)()
+        for (const result of [yield* read, yield* read]) result.rows[0].pause.days = 2
+        assert.isTrue(yield* isHit(read))
+        const [{ fields, rowCount, rows }, fresh] = [yield* read, yield* find]
+        assert.deepStrictEqual([fields, rowCount, rows], [fresh.fields, 1, fresh.rows])
+        assert.strictEqual(rows[0].pause.toISO(), fresh.rows[0].pause.toISO())
+      })
+    )
+
     for (const [name, { connect, use }] of Object.entries(libraries)) {
       it.effect(
         `on ${name} has hits, also with its own transaction, and stores nothing of its caller's`,

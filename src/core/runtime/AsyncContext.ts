@@ -26,8 +26,12 @@ export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
 /** Returns a function that lists the stores which are current when `stores` is called, each with its storage. */
 export const stores = (): (() => Iterable<readonly [unknown, unknown]>) => {
   const here = Resource && new Resource("effect-ghostdb")
-  return () => (here === undefined ? [] : storesOf(here))
+  return () => (here && storesOf(here)) ?? []
 }
+
+/** The runtime's own map of the current stores, if it has one. */
+export const frame = <Storage>(): ReadonlyMap<Storage, unknown> | undefined =>
+  Resource && storesOf(new Resource("effect-ghostdb"))
 
 /**
  * Calls `f` in an empty async context, which belongs to no request. This is for connections, timers and fibers, which

@@ -46,13 +46,15 @@ export const emptyResource = (Resource: ResourceClass): Resource => {
   return resource
 }
 
-/** The stores that a resource keeps, by their `AsyncLocalStorage`. Node.js has them in a `Map` under a symbol. */
-export const storesOf = (resource: Resource): Iterable<readonly [unknown, unknown]> =>
-  Object.getOwnPropertySymbols(resource).flatMap((member) => {
-    const value: unknown = Reflect.get(resource, member)
+/**
+ * The stores that a resource keeps, by their `AsyncLocalStorage`. Node.js has them in a `Map` under a symbol, and
+ * `getStore` asks its method `has`.
+ */
+export const storesOf = <Storage>(resource: Resource): ReadonlyMap<Storage, unknown> | undefined =>
+  Object.getOwnPropertySymbols(resource)
+    .map((member) => Reflect.get(resource, member))
     // Its class does not descend from `Map`, so `instanceof` would not tell.
-    return Object.prototype.toString.call(value) === "[object Map]" ? [...(value as Map<unknown, unknown>)] : []
-  })
+    .find((value) => Object.prototype.toString.call(value) === "[object Map]")
 
 /** Other runtimes keep their stores in other ways. */
 const isNode = (): boolean => {

@@ -22,10 +22,21 @@ const ofList = (list: ReadonlyArray<unknown>, copy: Copy): object | undefined =>
   return made
 }
 
+/** Whether it is an instance of pg that is only its members: a column's description, or an interval. */
+const isDataOfPg = (value: object): boolean =>
+  value.constructor?.name === "Field" ? "dataTypeID" in value : value.constructor?.name === "PostgresInterval"
+
+/** The result of pg also has its parsers, which all copies share. */
+const ofPgResult = (whole: object, copy: Copy): object | undefined => {
+  if (!("rows" in whole && "fields" in whole && "_parsers" in whole)) return undefined
+  const made = { ...whole, rows: copy(whole.rows), fields: copy(whole.fields) }
+  return Object.setPrototypeOf(made, Object.getPrototypeOf(whole))
+}
+
 /** An object of the same kind, with `copy` applied to its members. It is undefined if the object may hide some state. */
 const withParts = (whole: object, copy: Copy): object | undefined => {
   if (Array.isArray(whole)) return ofList(whole, copy)
-  if (Kinds.isPlain(whole) || Kinds.isOfDataClass(whole)) {
+  if (Kinds.isPlain(whole) || Kinds.isOfDataClass(whole) || isDataOfPg(whole)) {
     const made = Copies.membersOf(whole)
     for (const name in made) made[name] = copy(made[name])
     const prototype = Object.getPrototypeOf(whole)
@@ -35,7 +46,7 @@ const withParts = (whole: object, copy: Copy): object | undefined => {
   if (Result.isResult(whole)) return Result.mapBoth(whole, { onFailure: copy, onSuccess: copy })
   const isImmutable =
     whole === Option.none() || Redacted.isRedacted(whole) || Kinds.textOfImmutable(whole) !== undefined
-  return isImmutable ? whole : Copies.withParts(whole, copy)
+  return isImmutable ? whole : (Copies.withParts(whole, copy) ?? ofPgResult(whole, copy))
 }
 
 /** A caller's own form of what {@link ofLoaded} has given. */

@@ -7,6 +7,7 @@ import * as Context from "effect/Context"
 import * as Statement from "effect/sql/Statement"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as EffectSql from "../../tables/observe/EffectSql.ts"
+import type { Storage } from "../../tables/observe/Stores.ts"
 import * as Prints from "./Prints.ts"
 
 /** Stands for the whole context, if a load may have read any service unseen. */
@@ -26,9 +27,30 @@ export const isPlumbing = (name: string): boolean => plumbing.test(name)
 /** A look-up uses nothing of a key but its name. */
 export const keyOf = (key: string) => ({ key }) as Context.Key<never, unknown>
 
+/** An `AsyncLocalStorage` that a load has read counts as a service, under a name that only this process knows. */
+const [storages, storageNames] = [new Map<string, Storage>(), new Map<Storage, string>()]
+
+export const nameOfStorage = (storage: Storage): string =>
+  storageNames.getOrInsertComputed(storage, () => {
+    const name = `AsyncLocalStorage ${storages.size + 1}`
+    storages.set(name, storage)
+    return name
+  })
+
+export const isOfStorage = (name: string): boolean => storages.has(name)
+
+/** Whether a store is a context of OpenTelemetry, which each traced statement reads. */
+export const isOfTracing = (store: unknown): boolean =>
+  ["getValue", "setValue", "deleteValue"].every((name) => typeof Object(store)[name] === "function")
+
+/** A store is that of the calling code, which must run for the caller with this context. */
 export const valueOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): unknown => {
   const value = Context.getOrUndefined(context, key)
-  return value !== undefined && key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
+  if (value === undefined) {
+    const store = storages.get(key.key)?.getStore()
+    return store === undefined || isOfTracing(store) ? undefined : store
+  }
+  return key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
 }
 
 /** The text of a caller's service. A load around that caller reads the service by this. */

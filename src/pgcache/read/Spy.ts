@@ -17,6 +17,7 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import * as Probes from "../../core/runtime/Probes.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
 import { Recording } from "../../tables/observe/Recording.ts"
+import * as Stores from "../../tables/observe/Stores.ts"
 import * as Waits from "../../tables/observe/Waits.ts"
 import * as Services from "./Services.ts"
 
@@ -146,6 +147,17 @@ export class Spy {
     if (key === null || this.read.has(name)) return
     const callers = from === this.#caller ? value : quietly(() => Context.getOrUndefined(this.#caller, key))
     if (callers === undefined || Object.is(callers, value)) this.#note(key)
+  }
+
+  /** Also notes the stores of `AsyncLocalStorage` that the load reads. Call it in the load's async context. */
+  watchStores(): void {
+    this.#waits.recording.onStore = (storage) => {
+      if (muted > 0) return
+      const name = Services.nameOfStorage(storage)
+      if (this.read.has(name) || Services.isOfTracing(quietly(() => storage.getStore()))) return
+      quietly(() => this.#note(Services.keyOf(name)))
+    }
+    Stores.watch()
   }
 
   onCopy(): void {

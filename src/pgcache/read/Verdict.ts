@@ -126,6 +126,8 @@ export const observed = <A, E, R>(
       query.services.learn([name], context)
       load.onRead?.()
     }
+    // With `reads`, a query keeps its hits beside a logger or an agent that reads a store for each statement.
+    if (!query.hasReads) spy.watchStores()
     if (!Spies.works()) spy.readAll()
     return Observe.instrumented(Spies.works() ? spy.around(context) : context)
   })

@@ -1,6 +1,6 @@
 /**
  * Tells which loads the calling code works for. A fiber has them in its context. A promise has those of the fiber that
- * has made it, by an `AsyncLocalStorage`, which exists only once a driver has been wrapped.
+ * has made it, by an `AsyncLocalStorage`.
  */
 import * as Fiber from "effect/Fiber"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
@@ -19,7 +19,7 @@ interface Storage {
 const shared = perProcess("Observe/1/callers", () => ({
   recordings: new WeakMap<EnclosingLoads.Load, Recording>(),
   hasDrivers: false,
-  /** It is made for the first observed load beside a wrapped driver. */
+  /** It is made for the first load that gets a fiber of its own. */
   storage: undefined as Storage | undefined
 }))
 
@@ -40,7 +40,6 @@ export const unregister = (load: EnclosingLoads.Load): void => void shared.recor
 
 /** Calls a function so that its promises belong to these loads. */
 export const within = <A>(loads: EnclosingLoads.Loads, f: () => A): A => {
-  if (!shared.hasDrivers) return f()
   const hooks = shared.storage === undefined ? NodeInternals.asyncHooks() : undefined
   shared.storage ??= hooks && new hooks.AsyncLocalStorage<EnclosingLoads.Loads>()
   return shared.storage === undefined ? f() : shared.storage.run(loads, f)

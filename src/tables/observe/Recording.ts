@@ -61,6 +61,8 @@ export class Recording {
   context: Context.Context<never> | undefined
   /** Counts the begin and the end of what explains a wait, if its waits are watched. */
   waits: { count(by: 1 | -1): void } | undefined
+  /** Is told of each read of an `AsyncLocalStorage`, if those are watched. */
+  onStore: ((storage: { readonly getStore: () => unknown }) => void) | undefined
   refusal: Refusal.Refusal | undefined
   isOpen = true
   /** How many of its statements have no answer yet. */
