@@ -1,9 +1,11 @@
 /** Queries without options on wrapped drivers: their libraries, their transactions, and the state of their connections. */
 // @ts-nocheck: These tests call several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Logger } from "effect"
+import { Effect, Fiber, Logger } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
+import * as Habits from "../../src/pgcache/read/Habits.ts"
 import { limits } from "../../src/pgcache/read/Sources.ts"
+import * as Planner from "../../src/tables/derive/Planner.ts"
 import { exec, pgPool } from "../outbox/drivers/support.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { until } from "../support/until.ts"
@@ -32,6 +34,34 @@ const single = ({ options }) => Effect.map(pgPool(options.connectionString, { ma
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("a query without options", (it) => {
+    it.effect(
+      "answers its caller while the plan waits for a connection, and is stored afterwards",
+      on(drivers.pg, function* (_, raw) {
+        const [{ longestDelay }, { wait }] = [Habits.limits, Planner.limits]
+        const setLimits = (longestDelay, wait) =>
+          Effect.sync(() => [Object.assign(Habits.limits, { longestDelay }), Object.assign(Planner.limits, { wait })])
+        yield* Effect.acquireRelease(setLimits(1, 3_600_000), () => setLimits(longestDelay, wait))
+        const unwrapped = yield* pgPool(raw.options.connectionString, { max: 1 })
+        const pool = PgCache.driver(unwrapped)
+        let job: Promise<{ release(): void }> | undefined
+        const read = bare(() =>
+          promised(async () => {
+            const { rows } = await pool.query(ofAda)
+            job ??= unwrapped.connect()
+            return rows
+          })
+        )()
+        const first = yield* read
+        assert.strictEqual(first.pop().name, "Ada")
+        const second = yield* Effect.forkChild(read)
+        yield* promised(async () => (await job).release())
+        assert.deepStrictEqual(yield* Fiber.join(second), [{ name: "Ada" }])
+        assert.include(yield* lastStats, { hits: 1, loads: 1 })
+        yield* promised(() => raw.query("update users set name = 'Ann' where id = 1"))
+        assert.deepStrictEqual(yield* read, [{ name: "Ann" }])
+      })
+    )
+
     it.effect(
       "gives each caller its own copy of a result of pg, with its intervals",
       on(libraries["Drizzle on pg"].connect, function* (pool) {

@@ -8,8 +8,9 @@ import { connect, run, Server } from "../outbox/support.ts"
 
 export { connect, run, Server, serverLayer, session } from "../outbox/support.ts"
 
-// On a busy machine, any load could pass for hung.
+// On a busy machine, any load could pass for hung, and be judged only after its caller has the value.
 limits.leastPatience = 3_600_000
+limits.longestDelay = 3_600_000
 
 export const users = PgCache.table("users", { id: "integer", team: "text" })
 

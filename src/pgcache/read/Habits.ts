@@ -19,7 +19,9 @@ export const limits = {
   firstMisses: 8,
   missesAfterChange: 32,
   /** A load goes ahead only for this long after one that was confirmed. So misses alone keep up with the log too. */
-  longestLead: 250
+  longestLead: 250,
+  /** How long a leader waits for the plans and probes that follow its load. */
+  longestDelay: 100
 }
 
 /** What is assumed of a query until one of its loads has succeeded. */

@@ -11,6 +11,8 @@
  *   interrupted, then or when it reads such a service, and B begins another. A flight also ends when its last caller leaves.
  * - **The load reads a new service.** A leads, and B claims, since nothing has shown that the query reads the user. It
  *   does, and so both get other slots. If those differ, B starts anew under its own.
+ * - **The rows are slow to derive**, as on a busy pool. A gets the value, and the flight goes on alone, since it runs no
+ *   more of A's code. B comes later, waits for its end, and then looks into memory.
  * - **The load is refused**, as for a write. Each caller then runs its own, and later ones do not wait in the first place.
  * - **A write overtakes the load.** A leads, B claims, a write commits, and C's confirmation brings its note. A and B
  *   began before that, and take the result. C cannot, so it begins a second load beside the first, which D shares.
@@ -25,7 +27,7 @@
 import type * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Exit from "effect/Exit"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Frames from "../../cache/context/Frames.ts"
 import * as Resolvers from "../../cache/context/Resolvers.ts"
@@ -42,7 +44,7 @@ import * as Miss from "./Miss.ts"
 import { Surroundings } from "./Surroundings.ts"
 import * as Values from "./Values.ts"
 
-/** A key, while any caller has missed it. */
+/** A key, while any caller has missed it, or a flight that has answered goes on. */
 interface Key {
   /** Its flights, the oldest first. */
   running: ReadonlyArray<Flight>
@@ -166,6 +168,10 @@ export class Caller<A, E, R> implements Waiting {
     const others = running.filter((flight) => !Frames.waitsFor(flight, frame))
     let until = now
     for (const flight of others) {
+      if (flight.hasAnswered && call.isConfirmed) {
+        until = Math.max(until, flight.dueAt)
+        continue
+      }
       const tags = flight.dueAt > now ? (claims.get(flight) ?? flight.claim(call, expected)) : undefined
       if (tags === undefined) continue
       claims.set(flight, tags)
@@ -253,6 +259,13 @@ export class Caller<A, E, R> implements Waiting {
     const [{ call }, key, habits, now] = [this, this.#key, habitsOf(this.call), RealTime.now()]
     const dueAt = now + Math.min(habits.patience(key.running, now), call.cache.timeout)
     const flight = new Flight(call.hasPosition, this.surroundings, now, dueAt, () => this.isBacked())
+    flight.answer = (value) => {
+      if (this.#hasLeft || flight.hasEnded) return
+      flight.hasAnswered = true
+      // It is the value of this call's load.
+      this.#exit = Exit.succeed(value as A)
+      this.#resume?.()
+    }
     this.#own = flight
     key.running = [...key.running, flight]
     habits.onStart(call.isConfirmed, now)
@@ -282,13 +295,22 @@ export class Caller<A, E, R> implements Waiting {
     if (hasValue) key.expected = isLasting(this.call, outcome) ? outcome.tags : undefined
     if (hasValue && load !== undefined) habitsOf(this.call).onLoaded(now - flight.startedAt)
     if (!hasValue && this.#hasLeft) flight.outcome = undefined
+    this.#forgetKey()
     wakeAll(key, this.call.since)
+  }
+
+  #forgetKey(): void {
+    const [keys, key] = [keysOf(this.call.cache.context), this.#key]
+    const isUsed = key.callers.size > 0 || key.running.some(({ hasAnswered }) => hasAnswered)
+    if (!isUsed && keys.get(this.#slot) === key) keys.delete(this.#slot)
   }
 
   /** Whether its flight may go on, and its result be used. */
   isBacked(): boolean {
     const own = this.#own
     if (own === undefined || own.hasEnded) return !this.#hasDropped
+    // The leader may go on to change a service, which the slot would then misstate.
+    if (own.hasAnswered) return own.load?.spy?.differenceTo(this.call.context) === undefined
     if (!this.#hasLeft) return this.call.isBacked()
     // Two flights whose leaders have left may have claims on each other, which back neither.
     if (own.fiber === undefined || this.#isAsking) return false
@@ -316,7 +338,7 @@ export class Caller<A, E, R> implements Waiting {
   leave(): Effect.Effect<void> {
     const [{ call, claims }, key, own] = [this, this.#key, this.#own]
     if (!key.callers.delete(this)) return Effect.void
-    if (key.callers.size === 0) keysOf(call.cache.context).delete(this.#slot)
+    this.#forgetKey()
     for (const flight of claims.keys()) departed.get(flight)?.checkBacking()
     if (own === undefined || own.hasEnded) return Effect.void
     // The loads around the call may make a value of its timeout.

@@ -107,12 +107,13 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, h
   return isDerived && !load.isPrivate
 }
 
-/** Runs the effect of a load, while that counts as running. Only if it `mayStore` are its rows derived. */
+/** Runs the effect of a load, while that counts as running. Only if it `mayStore` are its rows derived, inside `meanwhile`. */
 export const observed = <A, E, R>(
   call: Call<A, E, R>,
   load: Load,
   mayStore: boolean,
-  effect: Effect.Effect<A, E, R>
+  effect: Effect.Effect<A, E, R>,
+  meanwhile: (loaded: A, derivation: Effect.Effect<Derived>) => Effect.Effect<Derived, never, R> = (_, all) => all
 ): Effect.Effect<A, E, R> => {
   const { cache, outer, query } = call
   if (cache.log === undefined || (!mayStore && outer.length === 0 && cache.auditor === undefined)) return effect
@@ -133,12 +134,12 @@ export const observed = <A, E, R>(
   })
   const begun = Callers.hasDrivers() && !query.hasReads ? Effect.andThen(ownTick, run) : run
   return Effect.flatMap(Effect.exit(begun), (exit) => {
-    if (!judge(call, load, recording, Exit.isFailure(exit)) || !mayStore) {
+    if (!judge(call, load, recording, Exit.isFailure(exit)) || !mayStore || Exit.isFailure(exit)) {
       handOn(call, load, recording)
       return exit
     }
     if (recording.statements.length > 0)
-      return Effect.flatMap(derive(recording.statements), (derived) =>
+      return Effect.flatMap(meanwhile(exit.value, derive(recording.statements)), (derived) =>
         Effect.andThen(adopt(call, load, recording, derived), exit)
       )
     if (load.tags.size === 0) {

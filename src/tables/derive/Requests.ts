@@ -41,9 +41,10 @@ export class Requests {
     return isStalled ? undefined : Effect.runFork(Effect.withTracerEnabled(query, false))
   }
 
-  /** Waits for a query until the `deadline`, which is a time of the monotonic clock. */
+  /** Waits for a query until the `deadline`, which is a time of the monotonic clock. Nobody waits for an overdue one. */
   join<A>(source: Source, fiber: Fiber.Fiber<A>, deadline: number): Effect.Effect<Option.Option<A>> {
     const { overdue } = this.#stateOf(source)
+    if (overdue.has(fiber)) return Effect.succeedNone
     return Effect.map(RealTime.joinWithin(fiber, Math.max(deadline - RealTime.now(), 0)), (answer) => {
       if (Option.isNone(answer) && !overdue.has(fiber)) {
         overdue.add(fiber)
