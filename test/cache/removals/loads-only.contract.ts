@@ -1,6 +1,6 @@
 /** The invalidations that end loaded entries and leave written ones: after an untracked commit, and across a tenant's border. */
 import { assert, describe, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Logger, Option, Schema, type Scope } from "effect"
+import { Clock, Deferred, Effect, Fiber, Logger, Option, Schema, type Scope } from "effect"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import { untrackedTransaction } from "../../support/untracked.ts"
 
@@ -115,6 +115,27 @@ export const loadsOnlyContract = (
         [Option.some("tea"), Option.some("milk"), "theirs"]
       )
     })
+  })
+
+  test("tags that are declared one after the other, before the query, cost no second load", function* (elsewhere) {
+    yield* elsewhere(GhostDB.expireTags(["second"]))
+    const expiredAt = yield* Clock.currentTimeMillis
+    yield* Effect.repeat(Effect.andThen(Effect.yieldNow, Clock.currentTimeMillis), { until: (now) => now > expiredAt })
+    const declared = Effect.andThen(GhostDB.dependsOn(["first"]), GhostDB.dependsOn(["second"]))
+    const read = (row: string) => declaring.getOrElse("a", Effect.as(declared, row))
+    assert.deepStrictEqual([yield* read("row"), yield* read("miss")], ["row", "row"])
+  })
+
+  test("a tag of the value costs a second load only for the first key with its version", function* (elsewhere) {
+    const members = GhostDB.store("member", Schema.String, { ...options, tags: (team) => [team] })
+    const twice = (key: string, team: string) =>
+      Effect.forEach([team, "miss"], (row) => members.getOrElse(key, Effect.succeed(row)))
+    yield* elsewhere(GhostDB.expireTags(["red"]))
+    yield* Effect.all([twice("a", "red"), twice("b", "blue"), twice("c", "green")])
+    assert.deepStrictEqual(yield* twice("d", "red"), ["red", "red"])
+    const overtaken = Effect.as(elsewhere(GhostDB.expireTags(["blue"])), "blue")
+    yield* members.getOrElse("e", overtaken)
+    assert.deepStrictEqual(yield* members.get("e"), Option.none())
   })
 
   test("a tenant's tag ends its page that is made of an entry outside namespaces", function* () {

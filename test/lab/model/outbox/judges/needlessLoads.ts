@@ -13,6 +13,8 @@ const mostValues = 200
 interface Dependency {
   readonly source: Watched
   readonly selection: Selection
+  /** True if the load names the rows only after an earlier query. */
+  readonly isLate?: boolean
 }
 
 const endOf = (load: Load) => Math.min(storedBy(load), load.read.life.gone)
@@ -34,14 +36,19 @@ const loadsOf = (timeline: Timeline, read: Read, before: number) => {
 const dependenciesOf = (timeline: Timeline, { batch, parts, read }: Load): ReadonlyArray<Dependency> => {
   const plan = timeline.planOf(read.life.process)
   const hasSecrets = timeline.history.program.processes.some(({ hasSecret, isEarlier }) => hasSecret && !isEarlier)
-  const own = (timeline.history.program.stores[read.store]?.sources ?? []).flatMap((source) =>
+  const store = timeline.history.program.stores[read.store]
+  const own = (store?.sources ?? []).flatMap((source, place) =>
     batch.map((key) => {
       const selection = selectionOf(source, key, read.namespace)
       // L23: a column that the process has not declared stands for the whole table.
       const isExact = source.rule !== undefined || !plan.isEarlier || source.by === "id"
       // L23: a process that takes a column for a secret does not tell its plain values apart.
       const isHidden = source.rule === undefined && source.by === "team" && !plan.hasSecret && hasSecrets
-      return { source: { ...source, schema: schemaOf(plan) }, selection: isExact && !isHidden ? selection : {} }
+      return {
+        source: { ...source, schema: schemaOf(plan) },
+        selection: isExact && !isHidden ? selection : {},
+        isLate: store?.declaresEach === true && place > 0
+      }
     })
   )
   const origins = parts.flatMap((part) => (part.origin ? [part.origin] : loadsOf(timeline, part, part.ended)))
@@ -162,8 +169,9 @@ const excuseAfter = (timeline: Timeline, load: Load, earlier: ReadonlyArray<Load
   const invalidates = (commit: Commit) =>
     commit.at < began && dependencies.some((one) => timeline.heardBy(loader, reachOf(timeline, commit, one)) > from)
   if (commits.some(invalidates)) return "R8"
-  // A load may name a rule's tags after it has waited, and then cannot be sure of their versions.
-  if (dependencies.some(({ source }) => source.rule === "tags")) return "L32"
+  // A load that names a rule's tag after a query cannot tell when a commit has expired it.
+  const late = dependencies.filter(({ isLate, source }) => isLate && source.rule === "tags")
+  if (commits.some((commit) => commit.at < stored && late.some((one) => changes(timeline, commit, one)))) return "L32"
   return pathOf(timeline, read) === "local" ? (endOfLocal(timeline, last, began) ?? last) : last
 }
 
