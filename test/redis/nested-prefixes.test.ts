@@ -1,6 +1,6 @@
 /** Programs share a Redis, and the prefix of one begins with that of another. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option } from "effect"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Gateway from "effect-ghostdb/Gateway"
 import * as Redis from "effect-ghostdb/Redis"
@@ -71,6 +71,33 @@ describe.skipIf(!isInstalled)("a flush", () => {
       const db = yield* Redis.make(options)
       expect(yield* Effect.andThen(db.put("stage:1", 1), db.flush)).toBe("FLUSHED")
       expect(yield* Effect.andThen(db.put("staging:1", 1), db.flush)).toBe("ERR_FLUSH")
+    })
+  )
+
+  it.live("is ERR_FLUSH for a new client whose store lies under a nested prefix, until that prefix is flushed", () =>
+    Effect.gen(function* () {
+      const { options } = yield* single
+      const retired = { ...options, prefix: "ghostdb:member:" }
+      const members = GhostDB.store("member", Schema.String, { ttl: "1 hour" })
+      const put = Effect.flatMap(Redis.make(options), (db) => Effect.provideService(members.put("1", "a"), GhostDB, db))
+      yield* Effect.andThen(fill(retired), put)
+      expect(yield* flush(options)).toBe("ERR_FLUSH")
+      yield* Effect.andThen(flush(retired), put)
+      expect(yield* flush(options)).toBe("FLUSHED")
+      expect(yield* (yield* Redis.make(options)).get("member:1")).toEqual(Option.none())
+    })
+  )
+
+  it.live("leaves a nested prefix whose marker was evicted, since writes and reads restore it", () =>
+    Effect.gen(function* () {
+      const { options, server } = yield* single
+      const inner = yield* Redis.make({ ...options, prefix: "ghostdb:staging:" })
+      const marker = "ghostdb:staging:\u0001layer:0"
+      yield* Effect.all([inner.put("session", 1), call(server, "flushall"), inner.put("session", 2), flush(options)])
+      expect(yield* call(server, "del", marker)).toBe(1)
+      const isBack = Effect.map(Effect.andThen(inner.get("session"), call(server, "exists", marker)), Boolean)
+      yield* Effect.andThen(until("the marker is back", isBack), flush(options))
+      expect(yield* inner.get("session")).toEqual(Option.some(2))
     })
   )
 

@@ -2,11 +2,12 @@
  * Sends a removal that is a repeat or a retry. It ends every loaded entry and running load, but spares a value that was
  * written after the original removal, since that may be a session with no other source.
  *
- * No server removes conditionally, but a put with a fence is conditional. So an entry is read under a fence, and unless
- * it is spared, an expired entry takes its place for a second. A put by anybody in between voids the fence.
+ * A put with a fence and a TTL of 0 is a conditional removal. So an entry is read under a fence, and removed under it
+ * unless it is spared. A put by anybody in between voids the fence. Nothing stays in the entry's place, where a later
+ * `delete` would take it for a value.
  *
- * Plain JSON does not show whether it was loaded, but a fence does: a write voids it, and the fill of a load does not.
- * So a key that was empty under a fence holds a loaded value or none for as long as that fence holds.
+ * Plain JSON does not show whether it was loaded, but a watch does. That is a fence which only a put or an add voids.
+ * So a key that was empty under a watch holds a loaded value or none for as long as the watch holds.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -29,7 +30,7 @@ export interface Envelopes {
   readonly writtenIn: (json: Json) => Json | undefined
   /** When the last entry under a key expires, in milliseconds since 1970. */
   readonly expiryOf: (json: Json) => number
-  /** An entry that every reader takes for a miss. */
+  /** An entry that every reader takes for a miss. A service that a user has written may store it for a second. */
   readonly nothing: Json
 }
 
@@ -95,8 +96,9 @@ const removeOnce = Effect.fnUntraced(function* (
       mixed.add(key)
       due.push({ key, value: spared, ttl: ttlForServer(Math.max(end - now, hit.timeLeft ?? 0)) })
     } else if (Result.isFailure(read) || spared !== undefined) results.set(key, read)
-    else if (hit === undefined && spare.since === allWritten && !fill.isFenced(key)) results.set(key, read)
-    else due.push({ key, value: spare.envelopes?.nothing, ttl: 1 })
+    else if (hit === undefined && spare.since === allWritten && !fill.isFenced(key) && backend.wrapper !== undefined)
+      results.set(key, read)
+    else due.push({ key, value: spare.envelopes?.nothing, ttl: 0 })
   }
   const conditional = due.filter(({ key }) => fill.isFenced(key) || mixed.has(key))
   const holdsWrites = mixed.size > 0
@@ -117,7 +119,6 @@ const removeOnce = Effect.fnUntraced(function* (
     const written = answer && Result.getOrUndefined(answer)
     if (answer !== undefined && (written === "STORED" || (mixed.has(key) && written !== "REFUSED")))
       results.set(key, answer)
-    // A server that is full stores nothing, but still removes.
     else if (
       written === "REFUSED" ||
       (written === "NOT_STORED" && !fill.isFenced(key)) ||
@@ -137,12 +138,14 @@ const removeAll = (backend: Backend, keys: ReadonlyArray<string>, results: Resul
         for (const [key, answer] of Batch.zip(keys, answers)) results.set(key, answer)
       })
 
-/** Takes a fence for each key that has just been removed, unless the key has a value again. */
+/** Takes a watch for each key that has just been removed, unless the key has a value again. */
 export const watch = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const located = keys.map((key) => ({ key }))
-  const fenced = [...Batch.zip(keys, yield* backend.fences(located, false, { outlastsFills: true }))].flatMap(
+  const fenced = [...Batch.zip(keys, yield* backend.fences(located, false, { isWatch: true }))].flatMap(
     ([key, fence]) => (fence === undefined || isBroken(fence) ? [] : { key, fence })
   )
+  // A watch on Redis goes by a mark on loaded values, and so needs no empty key.
+  if (backend.takesClaims?.() === true) return fenced
   const open = fenced.map(({ key }) => key)
   const reads = yield* backend.getMany(open, { fresh: true, strict: true, holdFor: 0 })
   const isEmpty = reads.map((read) => Result.isSuccess(read) && read.success._tag === "Miss")

@@ -22,8 +22,8 @@ import * as Sparing from "../removals/Sparing.ts"
 /** Ends the loaded entries of keys, and their running loads. */
 type End = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<KeyResult<unknown>>>
 
-/** Servers have no conditional removal, but they have conditional writes. So an entry ends by becoming this one. */
-const placeholder = (key: string) => ({ key, value: nothing, ttl: 1 })
+/** The `add` of this entry stores nothing, and voids the fences of a free key. */
+const vacancy = (key: string) => ({ key, value: nothing, ttl: 0 })
 
 const spare = { since: Sparing.allWritten, envelopes }
 
@@ -33,7 +33,7 @@ const mayBeLoaded = (read: Read): boolean =>
 
 /** Most keys have no entry outside, and then one `add` voids the fences of their loads. */
 const endMarked: End = Effect.fnUntraced(function* (backend, keys) {
-  const added = Batch.zip(keys, yield* backend.add(keys.map(placeholder)))
+  const added = Batch.zip(keys, yield* backend.add(keys.map(vacancy)))
   const results = new Map<string, KeyResult<unknown>>(added)
   const taken = [...added].flatMap(([key, one]) => (Result.isSuccess(one) && one.success !== "STORED" ? key : []))
   if (taken.length === 0) return [...results.values()]

@@ -79,7 +79,7 @@ export const commands = (
 
   const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
     Effect.suspend(() => {
-      const lifetimes = entries.map(({ fence, ttl }) => (fence !== undefined && ttl === 0 ? 0 : Ttl.toSeconds(ttl)))
+      const lifetimes = entries.map((entry) => Batch.secondsOf(operation, entry))
       const valueToSend = valuesOfAttempts(options)
       // Another caller may write the request, but a user's `toJSON` has to run in the context of this call.
       const text = AsyncContext.bind((entry: Entry) => stringify(entry.key, valueToSend(entry)))
@@ -97,7 +97,24 @@ export const commands = (
       return write(envOf(options), command, options)
     })
 
-  return {
+  /**
+   * Sends an `add` that stores nothing. A server without fences has none to void, and would keep the expired entry for
+   * minutes, so it is only read.
+   */
+  const vacate: Commands["add"] = Effect.fnUntraced(function* (entries, options) {
+    const [state, keys] = [env.cluster.state.current, entries.map(({ key }) => key)]
+    const isFenced = keys.some((key) => {
+      const to = routeKey(env, state, key, "write", now(env))
+      return typeof to !== "string" && to.fences === true
+    })
+    const taken = isFenced ? [] : yield* all.fences(entries, true, options)
+    yield* all.release(taken.flatMap((fence, at) => (fence === undefined ? [] : { key: keys[at] ?? "", fence })))
+    if (isFenced || taken.some((fence) => fence !== undefined)) return yield* store("add", entries, options)
+    const reads = yield* all.getMany(keys, { ...options, fresh: true })
+    return reads.map((read) => Result.map(read, ({ _tag }) => (_tag === "Hit" ? "NOT_STORED" : "STORED")))
+  })
+
+  const all: Omit<Commands, "count"> = {
     get: (key, options) =>
       runKeyed(toRead(options), recorders.get, key, "read", (protocol) => protocol.get(key, options)),
     getMany: (keys, options) =>
@@ -110,7 +127,7 @@ export const commands = (
         toRequest: (protocol, index) => protocol.get(keys[index] ?? "", options)
       }),
     put: (entries, options) => store("put", entries, options),
-    add: (entries, options) => store("add", entries, options),
+    add: (entries, options) => (entries[0]?.ttl === 0 ? vacate(entries, options) : store("add", entries, options)),
     delete: (keys, options) =>
       write(
         envOf(options),
@@ -122,7 +139,7 @@ export const commands = (
         },
         options
       ),
-    fences: (keys, isExact, options) => fences(envOf(options), forkWrite)(keys, isExact),
+    fences: (keys, isExact, options) => fences(envOf(options), forkWrite)(keys, isExact, options),
     release: release(env, forkWrite),
     holds: (fenced, options) =>
       Effect.map(
@@ -141,6 +158,7 @@ export const commands = (
           )
       )
   }
+  return all
 }
 
 /**
@@ -154,7 +172,8 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
   const textsOn = Effect.fnUntraced(function* (
     to: ClusterState.NodeState,
     keys: ReadonlyArray<string>,
-    isExact: boolean
+    isExact: boolean,
+    isWatch: boolean
   ) {
     if (to.fences === false) return []
     if (to.fencesByKey !== true) {
@@ -162,11 +181,12 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
       // The answer is recorded, because with a configured dialect no handshake may have told the client whether the
       // node has fences.
       yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
-      if (greeting.fence !== Fence.byKey) return keys.map(() => greeting.fence)
+      if (greeting.fence !== Fence.byKey)
+        return keys.map(() => (isWatch && greeting.fence ? Fence.asWatch(greeting.fence) : greeting.fence))
     }
-    return yield* ask(to.node, takeFences(keys, isExact))
+    return yield* ask(to.node, takeFences(keys, isExact, isWatch))
   })
-  return (located, isExact) =>
+  return (located, isExact, options) =>
     Effect.suspend(() => {
       const keys = located.map(({ key }) => key)
       const [state, time] = [cluster.state.current, now(env)]
@@ -182,7 +202,7 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
         groups,
         ([to, keys]) =>
           Effect.ignore(
-            Effect.map(textsOn(to, keys, isExact), (texts: ReadonlyArray<unknown>) => {
+            Effect.map(textsOn(to, keys, isExact, options?.isWatch === true), (texts: ReadonlyArray<unknown>) => {
               for (const [at, key] of keys.entries()) {
                 const text = texts[at]
                 found.set(key, typeof text === "string" ? { text } : undefined)

@@ -52,5 +52,9 @@ export const collect = (
 ): OwnRequest<HandoffMessages.Hints | typeof HandoffMessages.busy> =>
   requestOf({ _tag: "Collect", owner, isBack }, HandoffMessages.decodeHints)
 
-export const takeFences = (keys: ReadonlyArray<string>, isExact: boolean): OwnRequest<HandoffMessages.Fences> =>
-  requestOf({ _tag: "TakeFences", keys, isExact }, HandoffMessages.decodeFences)
+export const takeFences = (
+  keys: ReadonlyArray<string>,
+  isExact: boolean,
+  isWatch = false
+): OwnRequest<HandoffMessages.Fences> =>
+  requestOf({ _tag: "TakeFences", keys, isExact, ...(isWatch && { isWatch }) }, HandoffMessages.decodeFences)

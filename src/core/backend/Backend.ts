@@ -169,8 +169,11 @@ export interface Options {
 }
 
 export interface FenceOptions extends Options {
-  /** The fence is for an empty key, and must go on holding when a load fills it. Those of nodes always do. */
-  readonly outlastsFills?: boolean | undefined
+  /**
+   * The fence is a watch on an empty key. It goes on holding when the key is loaded, refreshed or removed, and leaves
+   * nothing under the key.
+   */
+  readonly isWatch?: boolean | undefined
 }
 
 export interface ReadOptions extends Options {
@@ -248,7 +251,10 @@ export type FillKind = "load" | "replace"
 export interface Entry {
   readonly key: string
   readonly value: unknown
-  /** With a `fence`, this may be 0, which makes the write a conditional removal. */
+  /**
+   * With 0, nothing is stored. That makes a `put`, which needs a `fence` for it, a conditional removal. An `add` then
+   * says whether the key is free, and voids the fences of a free key.
+   */
   readonly ttl: Ttl
   /** If this is set, the entry is stored only if its key has not been written since the fence was taken. */
   readonly fence?: Fence | undefined

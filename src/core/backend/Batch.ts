@@ -4,6 +4,8 @@ import type * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import { illegal, shown } from "../model/shown.ts"
+import { Ttl } from "../model/Ttl.ts"
+import type { Entry } from "./Backend.ts"
 
 /** Returns the iterable. It throws on anything else from untyped code, and on a string, which would be split up. */
 export const iterable = <A>(what: string, items: Iterable<A>): Iterable<A> => {
@@ -90,3 +92,7 @@ export const somes = <K, A, E>(
   }
   return Result.succeed(values)
 }
+
+/** The seconds that an entry lives. Throws on an invalid TTL, which 0 is for a `put` without a fence. */
+export const secondsOf = (command: "put" | "add", { fence, ttl }: Entry): number =>
+  ttl === 0 && (command === "add" || fence !== undefined) ? 0 : Ttl.toSeconds(ttl)

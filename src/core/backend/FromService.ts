@@ -344,7 +344,10 @@ const store = Effect.fnUntraced(function* (
       const isSameEntry = place !== undefined || entry.key === key
       adapted.rewritesValues ||= isSameEntry && entry.value !== value
       const own = isSameEntry ? options : { ...options, fill: undefined }
-      const sent = send(backend, entry.key, (via) => via[command]([{ ...entry, fence: place?.fence }], own))
+      const isRemoval =
+        ttl === 0 && (isSameEntry || entry.value === value) && (command === "add" || place?.fence !== undefined)
+      const passed = { ...entry, ttl: isRemoval ? 0 : entry.ttl, fence: place?.fence }
+      const sent = send(backend, entry.key, (via) => via[command]([passed], own))
       return Effect.map(sent, (results) => {
         const written = results[0] && Result.getOrUndefined(results[0])
         isRefused ||= isSameEntry && written === "REFUSED"
@@ -353,13 +356,13 @@ const store = Effect.fnUntraced(function* (
         return results
       })
     }
-  // The caller has checked that the value is JSON.
+  // The caller has checked that the value is JSON. No service takes a TTL of 0, so the interceptor restores that.
   const answer = yield* writing(
     context,
     key,
     options,
     (send) => ({ store: intercept(send) }),
-    () => service[command]<Json>(key, value as Storable<Json>, ttl)
+    () => service[command]<Json>(key, value as Storable<Json>, ttl === 0 ? 1 : ttl)
   )
   // After `REFUSED` or `STORED`, the caller regards its fence as used and does not release it. So the fences of the
   // keys that the wrapper has read but not written are released here.

@@ -31,7 +31,7 @@ export const has = ({ context, wrapper }: Backend, key: string): boolean =>
 /** Runs a write, and notes its answers. With `isFill`, its values were loaded. */
 export const noting = <A extends string>(
   context: ClientContext,
-  targets: ReadonlyArray<{ readonly key: string }>,
+  targets: ReadonlyArray<{ readonly key: string; readonly ttl?: unknown }>,
   isFill: boolean,
   write: Results<A>
 ): Results<A> => {
@@ -43,7 +43,7 @@ export const noting = <A extends string>(
       const one = watched[at]
       if (one === undefined || result._tag === "Failure") continue
       if (result.success === "STORED" || result.success === "REMOVED")
-        one.isPut = result.success === "STORED" && !isFill
+        one.isPut = result.success === "STORED" && !isFill && targets[at]?.ttl !== 0
     }
     return results
   })

@@ -20,6 +20,11 @@ export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 
 export const isForWrite = (text: string): boolean => text.startsWith("w")
 
+/** Marks a node's fence as a watch, which only a `put` or an `add` without a fence voids. */
+export const asWatch = (text: string): string => `l${text}`
+
+export const isWatch = (text: string): boolean => /^w*l/.test(text)
+
 /** A `get` that carries a fence asks only whether the fence still holds. If so, the answer is a miss with this text. */
 export const stillHolds = "holds"
 

@@ -52,7 +52,12 @@ export type Message =
   /**
    * Asks a gateway for the fences of keys. This message shares the route `/handover`, but is no part of the handoff.
    */
-  | { readonly _tag: "TakeFences"; readonly keys: ReadonlyArray<string>; readonly isExact: boolean }
+  | {
+      readonly _tag: "TakeFences"
+      readonly keys: ReadonlyArray<string>
+      readonly isExact: boolean
+      readonly isWatch?: true
+    }
   /** Gives a gateway back the fences that no `put` has used. */
   | { readonly _tag: "ReleaseFences"; readonly unused: ReadonlyArray<readonly [key: string, fence: string]> }
 
@@ -84,6 +89,7 @@ const members = {
   Unreached: Schema.optional(Ages),
   Keys: Schema.optional(Texts),
   IsExact: Schema.optional(Schema.Boolean),
+  IsWatch: Schema.optional(Schema.Boolean),
   Unused: Schema.optional(Schema.Array(Schema.Tuple([Schema.String, Schema.String])))
 }
 
@@ -127,7 +133,7 @@ export const encode = (message: Message): Document => {
     case "Report":
       return { Incarnation: message.incarnation, ...agesOf(message.peers) }
     case "TakeFences":
-      return { Keys: message.keys, IsExact: message.isExact }
+      return { Keys: message.keys, IsExact: message.isExact, ...(message.isWatch && { IsWatch: true }) }
     case "ReleaseFences":
       return { Unused: message.unused }
   }
@@ -159,7 +165,13 @@ export const decode = (document: unknown): Message | Malformed => {
     return { _tag: "Settle", peers, away, incarnation: document.Incarnation }
   }
   if (Kept !== undefined) return { _tag: "Report", peers: peersOf(document), incarnation: document.Incarnation }
-  if (Keys !== undefined) return { _tag: "TakeFences", keys: Keys, isExact: IsExact === true }
+  if (Keys !== undefined)
+    return {
+      _tag: "TakeFences",
+      keys: Keys,
+      isExact: IsExact === true,
+      ...(document.IsWatch === true && { isWatch: true })
+    }
   if (Unused !== undefined) return { _tag: "ReleaseFences", unused: Unused }
   return { _tag: "Status", away }
 }

@@ -5,6 +5,8 @@
  * such as `shop:staging:` within `shop:`, whose keys look like those of a store named `staging`. So a client whose
  * prefix has a separator inside keeps a marker on each master, and a scan reads the markers before the other keys.
  */
+import * as StorePrefixes from "../../core/backend/StorePrefixes.ts"
+import type { Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
 
 const separator = /[:/|.,;#@=~_} -]/
@@ -15,8 +17,11 @@ export const markerInfix = "\u0001layer:"
 /** The value of a marker. It is not JSON, so no entry passes for a marker, whatever its key. */
 export const markerValue = "in use"
 
-/** Markers never expire, but they can be evicted. So they are written again after this many milliseconds. */
-const renewalInterval = 10_000
+/**
+ * Markers never expire, but they can be evicted. So each write renews that of its master, and a client's reads renew
+ * all after this many milliseconds, which is the step of the clock by which Redis evicts.
+ */
+const renewalInterval = 1000
 
 const maxSamples = 1000
 
@@ -29,46 +34,69 @@ export const prefixMarkedBy = (key: string): string | undefined => {
 /** Whether a prefix ends without a separator, so that any other program's keys may begin with it. */
 export const isOpenEnded = (prefix: string): boolean => prefix !== "" && !separator.test(prefix.slice(-1))
 
-/** The markers of one client. Only a client that stores something has any, so a look at a prefix leaves no trace. */
+/** The markers of one client. Only a client that stores something makes any, so a look at a prefix leaves no trace. */
 export class Markers {
   readonly #prefix: string
   readonly #servers: Servers
-  readonly #now: () => number
   readonly #isNested: boolean
-  /** When the markers were last written; undefined until the client's first write. */
-  #writtenAt: number | undefined
+  #hasWritten = false
+  #renewedAt = -Infinity
+  /** The masters whose markers have been sent in this turn, so that a batch of writes has one. */
+  readonly #sent = new Set<Server>()
   /** The last key that was written for each first word of keys, which is usually the name of a store. */
   readonly #samples = new Map<string, string>()
 
-  constructor(prefix: string, servers: Servers, now: () => number) {
+  constructor(prefix: string, servers: Servers) {
     this.#prefix = prefix
     this.#servers = servers
-    this.#now = now
     this.#isNested = separator.test(prefix.slice(0, -1))
   }
 
-  /** Whether the client has stored an entry under a longer prefix, as far as its samples tell. */
-  hasWrittenUnder(prefix: string): boolean {
-    return this.#samples.values().some((key) => key.startsWith(prefix))
+  /** Whether a store of this process has its keys under a longer prefix, or the client has stored an entry there. */
+  mayOwn(prefix: string): boolean {
+    const rest = prefix.slice(this.#prefix.length)
+    return (
+      StorePrefixes.of(rest) !== undefined ||
+      StorePrefixes.all.values().some((own) => own.startsWith(rest)) ||
+      this.#samples.values().some((key) => key.startsWith(prefix))
+    )
   }
 
-  /** Sends the markers ahead of the write of a key, if they are due. */
-  beforeWrite(key: string): void {
+  /** Sends the markers ahead of the write of a key. */
+  beforeWrite(key: string, master: Server, now: number): void {
     const own = key.slice(this.#prefix.length)
     if (this.#samples.size < maxSamples) this.#samples.set(own.slice(0, own.search(separator) + 1), key)
-    if (this.#isNested && this.#now() >= (this.#writtenAt ?? -Infinity) + renewalInterval) this.#write()
+    if (!this.#isNested) return
+    if (!this.#hasWritten) this.#renewedAt = -Infinity
+    this.#hasWritten = true
+    this.beforeRead(now)
+    this.#renew([master])
+  }
+
+  /** A read keeps its entry from eviction, and so must keep the markers too. */
+  beforeRead(now: number): void {
+    if (!this.#isNested || now < this.#renewedAt + renewalInterval) return
+    this.#renewedAt = now
+    this.#renew(this.#servers.masters)
   }
 
   /** Writes the markers again, since a master that is new or has restarted lacks its own. */
   onNewMasters(): void {
-    if (this.#writtenAt !== undefined) this.#write()
+    this.#sent.clear()
+    if (this.#hasWritten) this.#renew(this.#servers.masters)
   }
 
-  #write(): void {
-    this.#writtenAt = this.#now()
-    for (const master of this.#servers.masters) {
+  /** With `NX`, a marker that is there counts as used, and nothing goes to the replicas. */
+  #renew(masters: ReadonlyArray<Server>): void {
+    for (const master of masters) {
+      if (this.#sent.has(master)) continue
       const key = master.connection && this.#servers.keyOn(master, `${this.#prefix}${markerInfix}`)
-      if (key !== undefined) master.send("set", [key, markerValue], () => {})
+      if (key === undefined) continue
+      if (this.#hasWritten) {
+        if (this.#sent.size === 0) queueMicrotask(() => this.#sent.clear())
+        this.#sent.add(master)
+        master.send("set", [key, markerValue, "NX"], () => {})
+      } else master.send("mget", [key], () => {})
     }
   }
 }

@@ -111,26 +111,39 @@ return found`)
 export const watchPrefix = `${claimPrefix}watch:`
 
 /**
- * Takes the first two arguments of {@link claim}, and puts a watch on a key without an entry. A watch is a claim that
- * outlasts fills: the loads that share it store their values with its {@link blanksOf}. It takes the place of any
- * earlier claim, whose load would not do that.
+ * The Lua that names the list of a key's watches. While there is one, a load of plain JSON stores its value with the
+ * white space `loaded`, which any write replaces. The list lies beside the key, where other programs do not meet it. It
+ * has the key's slot, unless the key has braces that are no hash tag.
  */
-export const watch = new Script(`${inspectKey}
-if kind ~= 'none' and (kind ~= 'list' or not found) then return nil end
-redis.call('UNLINK', key)
-redis.call('RPUSH', key, ARGV[1])
-redis.call('PEXPIRE', key, ARGV[2])
+const nameWatches = `
+local watches = KEYS[1] .. '\\1watch' .. (string.find(KEYS[1], '[{}]') and '' or '{' .. KEYS[1] .. '}')
+local loaded = '\\t\\r\\t\\r \\r'
+`
+
+/** How long a claim lives, in milliseconds. A value that takes longer to load is not stored. */
+export const lifetime = 3_600_000
+
+/** Takes the first two arguments of {@link claim}, and begins a watch. One that nobody ends gives way to later ones. */
+export const watch = new Script(`${nameWatches}
+local count = redis.pcall('RPUSH', watches, ARGV[1])
+if type(count) == 'table' then return nil end
+redis.call('PEXPIRE', watches, ARGV[2])
+if count > ${maxHolders} then redis.call('LREM', watches, 1, redis.call('LINDEX', watches, 0)) end
 return ARGV[1]`)
 
-/** The white space by which an entry carries a claim, as {@link claim} makes it. */
-export const blanksOf = (id: string): string =>
-  createHash("sha1").update(id).digest("hex").replace(/[0-7]/g, " ").replace(/\S/g, "\t")
+/** Takes the id of a watch, and ends it. */
+export const unwatch = new Script(`${nameWatches}
+redis.pcall('LREM', watches, 1, ARGV[1])`)
 
-/** Takes the id of a watch and its {@link blanksOf}, and removes the key if only loads have changed it since. */
-export const remove = new Script(`${inspectKey}
-if found ~= ARGV[1] and (not text or string.sub(text, -40) ~= ARGV[2]) then return 0 end
+/** Takes the id of a watch, ends it, and removes the key if it has a claim, or a value that was loaded under a watch. */
+export const removeLoaded = new Script(`${unwatch.text}${inspectKey}
+if not found or text and not string.find(string.sub(text, -46), loaded .. '[ \\t]*$') then return 0 end
 redis.call('UNLINK', key)
 return 1`)
+
+/** Takes the reply of `claim`, and removes the key if it has not changed since. */
+export const remove = new Script(`${inspectKey}
+return found == ARGV[1] and redis.call('UNLINK', key) or 0`)
 
 const store = `
 if ARGV[3] then redis.call('SET', key, ARGV[2], 'EX', ARGV[3]) else redis.call('SET', key, ARGV[2]) end
@@ -143,20 +156,33 @@ return 1`
 export const fill = new Script(`${inspectKey}
 if found ~= ARGV[1] then return 0 end${store}`)
 
+/** This is {@link fill} for plain JSON. It looks for watches by `PEXPIRE`, which the server does not count as a read. */
+export const fillPlain = new Script(`${nameWatches}
+if redis.pcall('PEXPIRE', watches, '${lifetime}') == 1 then ARGV[2] = ARGV[2] .. loaded end${fill.text}`)
+
 /** Takes the arguments of {@link fill}, and stores the text whatever the key holds. */
 export const put = new Script(`
 local key = KEYS[1]${store}`)
 
-/** Removes the key, and replies with 1 if there was one. */
-export const unlink = new Script("return redis.call('UNLINK', KEYS[1])")
+/** Removes the key, and replies with 1 if it held more than a claim. */
+export const unlink = new Script(`${inspectKey}
+local count = redis.call('UNLINK', key)
+return kind == 'list' and found and 0 or count`)
 
 /** Takes the reply of `claim` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
 export const check = new Script(`${inspectKey}
 return found == ARGV[1] and 1 or 0`)
 
-/** Takes the arguments of {@link fill}, and stores the text if the key is empty or holds only a load's claim. */
+/**
+ * Takes the arguments of {@link fill}, and stores the text if the key is empty or holds only a load's claim. With a TTL
+ * of 0 it only removes the claim, which a full server does too.
+ */
 export const add = new Script(`${inspectKey}
-if kind ~= 'none' and (kind ~= 'list' or not found) then return 0 end${store}`)
+if kind ~= 'none' and (kind ~= 'list' or not found) then return 0 end
+if ARGV[3] == '0' then
+  redis.call('UNLINK', key)
+  return 1
+end${store}`)
 
 /**
  * Takes the arguments of {@link fill}, and stores the text even on a server that is full. It removes the key first,

@@ -3,6 +3,7 @@
  * with a miss, and that the client sends back with the value that it has loaded. If the key was written in between,
  * that value may be outdated, and the fence is said to be broken.
  */
+import { isWatch } from "../../core/model/Fence.ts"
 import { KeyHash, utf8Of } from "./KeyHash.ts"
 import { Receipts } from "./Receipts.ts"
 import type { NodeReply } from "./ServerDialect.ts"
@@ -77,10 +78,11 @@ export class Fences {
 
   /**
    * Breaks the fences of a key, because it was written or deleted. Storing a loaded value does not count as a write.
+   * With `sparesWatches`, the write leaves no value that may be an only copy, and is recorded under another hash.
    */
-  written(key: string): void {
+  written(key: string, sparesWatches = false): void {
     const { bytes, length } = utf8Of(key)
-    this.#history.add(this.#hash.of(bytes, length))
+    this.#history.add(this.#hash.of(bytes, length) ^ Number(sparesWatches))
     this.log?.written(bytes, length)
   }
 
@@ -111,6 +113,7 @@ export class Fences {
     const [, run, count] = fence.split("-")
     const at = Number(count)
     if (run !== this.#run || !(at >= this.#brokenAt)) return false
-    return !this.#history.isWritten(this.#hash.ofText(key), at)
+    const hash = this.#hash.ofText(key)
+    return !this.#history.isWritten(hash, at) && (isWatch(fence) || !this.#history.isWritten(hash ^ 1, at))
   }
 }

@@ -90,6 +90,56 @@ export const loadsOnlyContract = (
     }
   )
 
+  describe.each<readonly [string, Act]>([
+    ["refresh", plain.refresh("a", Effect.succeed("old"))],
+    ["delete", plain.delete("a")],
+    ["transaction", untrackedTransaction()(plain.delete("a"))]
+  ])("plain JSON with another caller's %s before the commit", (_, between) => {
+    test("does not keep the old row", function* (elsewhere) {
+      const others = elsewhere(Effect.andThen(between, ofPlain(Effect.succeed("old"))))
+      yield* untrackedTransaction()(Effect.andThen(plain.delete("a"), others))
+      assert.strictEqual(yield* ofPlain(Effect.succeed("new")), "new")
+    })
+  })
+
+  describe("a delete says REMOVED only for a value", () => {
+    const usual = GhostDB.store("usual", Schema.String, { ttl: "1 hour", readTimeout: "1 minute" })
+    type Store = Record<"delete", (key: string) => Act> & Record<"put", (key: string, value: string) => Act>
+    const stores: ReadonlyArray<readonly [string, Store]> = Object.entries({ usual, plain, GhostDB })
+
+    for (const [name, store] of stores) {
+      test(`of ${name}, in and after untracked transactions`, function* (elsewhere) {
+        const remove = store.delete("a")
+        yield* store.put("a", "token")
+        const during = yield* untrackedTransaction()(Effect.all([remove, elsewhere(untrackedTransaction()(remove))]))
+        assert.deepStrictEqual([...during, yield* remove], ["REMOVED", "NOT_FOUND", "NOT_FOUND"])
+      })
+    }
+
+    test("on both sides of a tenant's border, also behind a wrapper", function* () {
+      const db = yield* GhostDB
+      const remove = usual.delete("a")
+      const load = usual.getOrElse("a", Effect.succeed("row"))
+      const all = Effect.all([
+        Effect.andThen(load, inAcme(remove)),
+        remove,
+        inAcme(remove),
+        Effect.andThen(inAcme(load), remove),
+        inAcme(remove),
+        Effect.andThen(inAcme(usual.put("a", "token")), remove)
+      ])
+      for (const client of [db, { ...db, get: (key: string) => db.get(key) }]) {
+        assert.deepStrictEqual(new Set(yield* Effect.provideService(all, GhostDB, client)), new Set(["NOT_FOUND"]))
+        assert.strictEqual(yield* inAcme(remove), "REMOVED")
+      }
+    })
+
+    test("and not for a running load", function* (elsewhere) {
+      const end = yield* held((row) => elsewhere(usual.getOrElse("a", row)))
+      assert.strictEqual(yield* Effect.tap(usual.delete("a"), end), "NOT_FOUND")
+    })
+  })
+
   describe.each(Object.entries(byTags))("a tenant's %s", (_, [removal, read]) => {
     test("ends the entry that was loaded outside namespaces, each time", function* (elsewhere) {
       for (const row of ["first", "second", "third"]) {

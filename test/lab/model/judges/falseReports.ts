@@ -63,7 +63,7 @@ const isReasonTrue = (time: Timeline, read: Read, _: Value, { outcome, reason }:
       return earlier.length > 0 && (time.history.changes.length > 0 || program.troubles.length > 0)
     case "version":
     case "negative":
-      // R17: a tenant's write leaves a placeholder outside any namespace.
+      // R17: a write across the border of a namespace may leave a placeholder behind a wrapper.
       if (
         time.history.changes.some(
           (change) => change.began < ended && (crossesTo(change, entry) || crossesFrom(change, entry))
