@@ -3,6 +3,7 @@
  * entries may be older than the caller's own write, and so may other callers' loads of them.
  */
 import * as Effect from "effect/Effect"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
 /** Keys of entries, or of tag versions. */
@@ -16,9 +17,16 @@ export class Changes {
   isRunning = true
   hasTags = false
   readonly keys = new Set<string>()
+  /** What the keys of tenants are called outside namespaces. */
+  readonly outside = new Set<string>()
 
   add({ keys, kind }: Changed): void {
-    for (const key of keys) this.keys.add(key)
+    for (const key of keys) {
+      this.keys.add(key)
+      const start = kind === "tags" ? key.indexOf(":") + 1 : 0
+      const { name, text } = ReservedKeys.outOfNamespace(String(key).slice(start))
+      if (name !== undefined) this.outside.add(key.slice(0, start) + text)
+    }
     this.hasTags ||= kind === "tags" && keys.length > 0
   }
 }
@@ -43,7 +51,16 @@ export const during = <A, E, R>(changed: Changed, write: Effect.Effect<A, E, R>)
     )
   })
 
-export const include = (all: Around, key: string): boolean =>
-  all.some(({ isRunning, keys }) => isRunning && keys.has(key))
+/** The side of a tenant's border on which a reader is, if the writes of the other side end its loaded entries. */
+export type Side = "outside" | "tenant" | undefined
+
+export const include = (all: Around, key: string, side: Side): boolean =>
+  all.some(
+    ({ isRunning, keys, outside }) =>
+      isRunning &&
+      (keys.has(key) ||
+        (side === "outside" && outside.has(key)) ||
+        (side === "tenant" && keys.has(ReservedKeys.outOfNamespace(String(key)).text)))
+  )
 
 export const includeTags = (all: Around): boolean => all.some(({ hasTags, isRunning }) => isRunning && hasTags)

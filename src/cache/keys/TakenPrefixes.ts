@@ -1,6 +1,6 @@
 /**
- * The prefixes of this process's stores. A store without a prefix can spell any key, so whoever chooses its keys could
- * read or overwrite another store's entries. Its keys are therefore checked against these.
+ * A store without a prefix can spell any key, and one with a prefix those of a longer prefix. Whoever chooses its keys
+ * could read or overwrite another store's entries, so they are checked against the prefixes of this process's stores.
  */
 import * as Cause from "effect/Cause"
 import * as StorePrefixes from "../../core/backend/StorePrefixes.ts"
@@ -15,14 +15,36 @@ export const foreignKey = (owner: string): ForeignKey =>
     `a store without a prefix has got a key of ${owner}: give it a prefix of its own, or prefix: "" if it is meant to reach that store's entries`
   )
 
+/** Only such a prefix claims its keys. With `v1` and `v10`, either store may have put `v105` there. */
+const endsWithSeparator = /[^\p{L}\p{N}]$/u
+
+const besideLonger = <K>(prefix: string, fix: (id: K) => Fixed<K>): ((id: K) => Fixed<K>) => {
+  const longer: Array<string> = []
+  let seen = 0
+  return (id) => {
+    const fixed = fix(id)
+    if (seen < StorePrefixes.all.size) {
+      for (const other of StorePrefixes.all.values().drop(seen))
+        if (other.length > prefix.length && other.startsWith(prefix) && endsWithSeparator.test(other))
+          longer.push(other)
+      seen = StorePrefixes.all.size
+    }
+    const taken = longer.length === 0 ? undefined : longer.find((other) => String(fixed.key).startsWith(other))
+    if (taken === undefined) return fixed
+    throw new ForeignKey(
+      `the store with the prefix ${shown(prefix)} has got a key of the store with the prefix ${shown(taken)}: rename one of them, or reach that entry through its own store`
+    )
+  }
+}
+
 /**
- * Notes a store's prefix, and gives the function that makes its keys. Without a prefix, that throws on a key of another
- * store. An empty prefix is the choice of a user who means such keys.
+ * Notes a store's prefix, and gives the function that makes its keys, which throws on a key of another store.
+ * An empty prefix is the choice of a user who means such keys.
  */
 export const guarded = <K>(prefix: string | undefined, fix: (id: K) => Fixed<K>): ((id: K) => Fixed<K>) => {
   if (prefix !== undefined) {
     StorePrefixes.add(prefix)
-    return fix
+    return prefix === "" ? fix : besideLonger(prefix, fix)
   }
   return (id) => {
     const fixed = fix(id)

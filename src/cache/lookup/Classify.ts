@@ -112,12 +112,13 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
 }
 
 /** Whether an entry was loaded from data that the caller is changing. A written one has no other source, and is served. */
-const isChanging = <A, E, R>(call: Call<A, E, R>, { changes }: Changing, found: Found): boolean => {
+const isChanging = <A, E, R>(call: Call<A, E, R>, { changes, side }: Changing, found: Found): boolean => {
   const { compared, entry, key } = found
-  const { format, origins } = call.entries
-  if (Result.isFailure(entry) || !(format.isExact ? entry.success.isLoaded : origins.areLoaded)) return false
+  const { areCopies, format, origins } = call.entries
+  if (Result.isFailure(entry) || !(format.isExact ? entry.success.isLoaded || areCopies === true : origins.areLoaded))
+    return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  return keys.some((one) => Changes.include(changes, one))
+  return keys.some((one) => Changes.include(changes, one, side))
 }
 
 /** Whether a loaded entry may have missed a write in a partial partition. */

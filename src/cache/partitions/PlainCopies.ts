@@ -1,7 +1,10 @@
 /**
- * The plain JSON that a client has loaded while it misses a node. Such an entry has no room for a mark or a time, so
- * only its loader can tell it from a written one.
+ * The plain JSON that a client has loaded for a tenant, or while it misses a node. Such an entry has no room for a mark
+ * or a time, so only its loader can tell it from a written one.
  */
+import * as Effect from "effect/Effect"
+import type { Results } from "../../core/backend/Backend.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { isRecord } from "../../core/model/JsonCodec.ts"
 import { crc32 } from "../../core/ring/Ring.ts"
@@ -35,7 +38,8 @@ const checksumOf = (json: unknown): number =>
 
 /** Notes that a load, which began at `loadedAt`, has stored this JSON. */
 export const stored = (context: ClientContext.ClientContext, key: string, json: unknown, loadedAt: number): void => {
-  if (missesNode(context)) copiesOf(context).set(key, { loadedAt, checksum: checksumOf(json) })
+  if (missesNode(context) || ReservedKeys.outOfNamespace(key).name !== undefined)
+    copiesOf(context).set(key, { loadedAt, checksum: checksumOf(json) })
 }
 
 /** Whether this JSON is from a load of this client that `isDoubted`. */
@@ -48,3 +52,21 @@ export const isOfLoad = (
   const copy = missesNode(context) ? copiesOf(context).use(key) : undefined
   return copy !== undefined && isDoubted(copy) && copy.checksum === checksumOf(json)
 }
+
+/** Runs a removal that asks which JSON is from this client's loads. If it fails, they stay known for its retry. */
+export const ending = (
+  context: ClientContext.ClientContext,
+  keys: ReadonlyArray<string>,
+  remove: (isLoaded: (key: string, json: unknown) => boolean) => Results<unknown>
+): Results<unknown> =>
+  Effect.suspend(() => {
+    const copies = copiesOf(context)
+    const known = new Map(keys.map((key) => [key, copies.get(key)]))
+    const removed = remove((key, json) => known.get(key)?.checksum === checksumOf(json))
+    return Effect.onExit(removed, (exit) =>
+      Effect.sync(() => {
+        if (exit._tag === "Success" && exit.value.every(({ _tag }) => _tag === "Success")) return
+        for (const [key, copy] of known) if (copy !== undefined && copies.get(key) === undefined) copies.set(key, copy)
+      })
+    )
+  })

@@ -3,7 +3,7 @@
  * if it is read before its tenant is known, and it must not survive the logout. A written entry there is somebody's own
  * data, and stays.
  *
- * The other way round, a removal outside namespaces ends the loaded entries of the tenants that this process knows. No
+ * The other way round, a write outside namespaces ends the loaded entries of the tenants that this process knows. No
  * server lists the others, and a version that all tenants shared would cost each of their hits a further key.
  */
 import * as Effect from "effect/Effect"
@@ -17,6 +17,7 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
 import * as Owners from "../context/Owners.ts"
 import { envelopes, nothing } from "../entry/EntryFormat.ts"
+import * as PlainCopies from "../partitions/PlainCopies.ts"
 import * as Sparing from "../removals/Sparing.ts"
 
 /** Ends the loaded entries of keys, and their running loads. */
@@ -25,37 +26,48 @@ type End = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<Read
 /** The `add` of this entry stores nothing, and voids the fences of a free key. */
 const vacancy = (key: string) => ({ key, value: nothing, ttl: 0 })
 
-const spare = { since: Sparing.allWritten, envelopes }
-
-/** Whether a key that is taken may hold a loaded entry, or have a running load. */
-const mayBeLoaded = (read: Read): boolean =>
-  read._tag === "Miss" || !JsonValue.isSame(envelopes.writtenIn(read.value), read.value)
-
-/** Most keys have no entry outside, and then one `add` voids the fences of their loads. */
-const endMarked: End = Effect.fnUntraced(function* (backend, keys) {
+/** Ends the entries that `envelopesOf` does not take for written. Most keys have none, and need only one `add`. */
+const endLoaded = Effect.fnUntraced(function* (
+  backend: Backend,
+  keys: ReadonlyArray<string>,
+  envelopesOf: (key: string) => Sparing.Envelopes
+) {
   const added = Batch.zip(keys, yield* backend.add(keys.map(vacancy)))
   const results = new Map<string, KeyResult<unknown>>(added)
   const taken = [...added].flatMap(([key, one]) => (Result.isSuccess(one) && one.success !== "STORED" ? key : []))
   if (taken.length === 0) return [...results.values()]
-  const due: Array<string> = []
+  const due = new Map<string, Sparing.Spare>()
   // A removal counts as a write, which would undo a `refresh` of a written entry. So such a key is left alone.
   for (const [key, read] of Batch.zip(taken, yield* backend.getMany(taken, { fresh: true }))) {
+    const envelopes = envelopesOf(key)
     if (Result.isFailure(read)) results.set(key, read)
-    else if (mayBeLoaded(read.success)) due.push(key)
+    else if (mayBeLoaded(read.success, envelopes)) due.set(key, { since: Sparing.allWritten, envelopes })
   }
-  const removed = yield* Sparing.remove(backend, due, new Map(due.map((key) => [key, spare])))
-  for (const [key, result] of Batch.zip(due, removed)) results.set(key, result)
+  const removed = yield* Sparing.remove(backend, [...due.keys()], due)
+  for (const [key, result] of Batch.zip(due.keys(), removed)) results.set(key, result)
   return [...results.values()]
 })
 
+/** Whether a key that is taken may hold a loaded entry, or have a running load. */
+const mayBeLoaded = (read: Read, { writtenIn }: Sparing.Envelopes): boolean =>
+  read._tag === "Miss" || !JsonValue.isSame(writtenIn(read.value), read.value)
+
+const endMarked: End = (backend, keys) => endLoaded(backend, keys, () => envelopes)
+
+/** Plain JSON has no mark, so it ends only if it is what this client has loaded. */
+const endPlain: End = (backend, keys) =>
+  PlainCopies.ending(backend.context, keys, (isLoaded) =>
+    endLoaded(backend, keys, (key) => ({ ...envelopes, writtenIn: (json) => (isLoaded(key, json) ? undefined : json) }))
+  )
+
 /** Gives the keys on the other side of the border whose loaded entries a key's write ends. */
-type Across = (key: string) => ReadonlyArray<string>
+type Across = (key: string, context: Backend["context"]) => ReadonlyArray<string>
 
 const crossing = (backend: Backend, end: End, across: Across): Backend => {
   const strict = FailOpen.strict(backend)
   /** Runs a write beside the end of its keys' other entries, and gives the outages of that, by the write's keys. */
   const beside = <A>(keys: ReadonlyArray<string>, write: Effect.Effect<A>) => {
-    const own = new Map(keys.filter((key) => typeof key === "string").map((key) => [key, across(key)]))
+    const own = new Map(keys.filter((key) => typeof key === "string").map((key) => [key, across(key, backend.context)]))
     // A retry may have the same key of several tenants.
     const others = [...new Set([...own.values()].flat())]
     const ended = others.length === 0 ? Effect.succeed([]) : end(strict, others)
@@ -141,13 +153,15 @@ export const endingLoaded = middleware(endMarked, toOutside)
 export const endingAll = middleware(deleteAll, toOutside)
 
 interface Tenants {
-  readonly tenants: ReadonlyArray<Owners.Owner>
+  readonly tenants: (context: Backend["context"]) => ReadonlyArray<Owners.Owner>
 }
 
 const ofStores = new WeakMap<Tenants, (backend: Backend) => Backend>()
 
-/** The back end for the removals of a caller who is outside any namespace, and has not said that it means to be. */
-export const endingTenants = (backend: Backend, views: Tenants, onlyLoads: boolean): Backend => {
-  const toTenants: Across = (key) => views.tenants.map((tenant) => Owners.keyOf(tenant, key))
-  return ofStores.getOrInsertComputed(views, () => middleware(onlyLoads ? deleteAll : endMarked, toTenants))(backend)
+const ends = { all: deleteAll, marked: endMarked, plain: endPlain }
+
+/** The back end for the writes of a caller who is outside any namespace, and has not said that it means to be. */
+export const endingTenants = (backend: Backend, views: Tenants, entries: keyof typeof ends): Backend => {
+  const toTenants: Across = (key, context) => views.tenants(context).map((tenant) => Owners.keyOf(tenant, key))
+  return ofStores.getOrInsertComputed(views, () => middleware(ends[entries], toTenants))(backend)
 }

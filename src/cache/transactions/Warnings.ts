@@ -26,6 +26,14 @@ export const untracked = (backend: Backend): Effect.Effect<void> =>
       "builder: build that on the tracked layer"
   )
 
+export const untrackedWithPuts = (backend: Backend, store: string): Effect.Effect<void> =>
+  once(
+    backend,
+    `GhostDB transactions: the store ${shown(store)} is invalidated in a transaction that is not tracked, so a value ` +
+      "that is put before the commit stays. If its values are rows, give it transactional: true, or fill it by " +
+      "getOrElse. If they live only in the cache, give it transactional: false"
+  )
+
 export const onlyInTransactions = (backend: Backend, store: string): Effect.Effect<void> =>
   once(
     backend,

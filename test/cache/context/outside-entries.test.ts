@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Logger, Option, Schema, type Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
+import { untrackedTransaction } from "../../support/untracked.ts"
 
 const options = { ttl: "1 hour", staleFor: "1 hour" } as const
 const sessions = GhostDB.store("session", Schema.String, options)
@@ -92,12 +93,14 @@ test("the retry of two tenants' removals of one key comes to an end", function* 
   assert.deepStrictEqual(yield* inBoth(load("second")), ["first", "first"])
 })
 
-describe("a removal outside any namespace", () => {
+describe("a write outside any namespace", () => {
   const make = (more: { readonly namespace?: "optional" } = {}) =>
     GhostDB.store("row", Schema.String, { ...options, ...more })
   const removals: Record<string, (store: ReturnType<typeof make>) => Effect.Effect<unknown, unknown, GhostDB>> = {
     delete: (store) => store.delete("a"),
     deleteMany: (store) => store.deleteMany(["b", "a"]),
+    put: (store) => store.put("a", "own"),
+    refresh: (store) => store.refresh("a", Effect.succeed("own")),
     keepStale: (store) => store.expire("a", { keepStale: true }),
     invalidating: (store) => store.invalidating("a")(Effect.void),
     "invalidating in a transaction": (store) => Transactions.around(store.invalidating("a")(Effect.void))
@@ -111,6 +114,21 @@ describe("a removal outside any namespace", () => {
       const left = yield* Effect.forEach(["acme", "globex"], (tenant) => GhostDB.withNamespace(store.get("a"), tenant))
       return left.map(Option.getOrNull)
     })
+
+  test("reaches the tenants of another object for the same store", function* () {
+    assert.deepStrictEqual(yield* leftBy(make(), make().delete("a")), [null, "cart"])
+  })
+
+  test("ends the plain JSON that this client has loaded, unless somebody has replaced it", function* () {
+    const json = GhostDB.forSchema(Schema.String, { prefix: "json:" })
+    const other = yield* (yield* TestCluster).client()
+    const inEach = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
+      Effect.forEach(["acme", "globex"], (tenant) => GhostDB.withNamespace(effect, tenant))
+    yield* inEach(json.getOrElse("a", Effect.succeed("row")))
+    yield* Effect.provideService(GhostDB.withNamespace(json.put("a", "cart"), "globex"), GhostDB, other)
+    yield* Effect.provide(json.delete("a"), Logger.layer([]))
+    assert.deepStrictEqual(yield* inEach(json.get("a")), [Option.none(), Option.some("cart")])
+  })
 
   for (const [name, remove] of Object.entries(removals)) {
     test(`ends the tenants' loaded entries by ${name}, unless it is meant for none`, function* () {
@@ -138,4 +156,23 @@ test("while a tenant's removal waits for its retry, its client hides the loaded 
   assert.strictEqual(yield* load("new"), "new")
   yield* Effect.andThen(cluster.heal(), TestClock.adjust("5 seconds"))
   assert.deepStrictEqual([yield* load("newer"), yield* load("newest")], ["newer", "newer"])
+})
+
+test("a read inside a write gets no old value from the other side of the border", function* () {
+  const rows = GhostDB.store("bordered", Schema.String, { ...options, tags: ["all"] })
+  const inAcme = GhostDB.withNamespace("acme")
+  const outside = (row: string) => GhostDB.withoutNamespace(rows.getOrElse("a", Effect.succeed(row)))
+  const inside = (row: string) => inAcme(rows.getOrElse("a", Effect.succeed(row)))
+  const writes: ReadonlyArray<Effect.Effect<string, unknown, GhostDB>> = [
+    inAcme(rows.invalidating("a")(outside("new"))),
+    inAcme(GhostDB.invalidatingTags(["all"])(outside("new"))),
+    rows.invalidating("a")(inside("new")),
+    untrackedTransaction()(
+      Effect.andThen(Effect.andThen(rows.delete("a"), Transactions.outside(inside("old"))), inside("new"))
+    )
+  ]
+  for (const write of writes) {
+    yield* Effect.all([outside("old"), inside("old")])
+    assert.strictEqual(yield* Effect.provide(write, Logger.layer([])), "new")
+  }
 })

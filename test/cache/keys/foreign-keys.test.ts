@@ -82,3 +82,20 @@ describe.each(["server", "exact"] as const)("with the expiry %s, a session of an
     }).pipe(Effect.provide(GhostDBTest))
   )
 })
+
+it.effect("a store refuses the keys of a longer prefix, also of one that is made later, and keeps its others", () =>
+  Effect.gen(function* () {
+    const short = GhostDB.forSchema(Schema.String, { prefix: "cart" })
+    yield* short.put("7", "a note")
+    const carts = GhostDB.store("carts", Schema.String, { ttl: "1 hour" })
+    GhostDB.forSchema(Schema.String, { prefix: "cart7" })
+    yield* carts.put("ann", "tea")
+    const writes: ReadonlyArray<ReturnType<Call>> = [short.put("s:ann", "a note"), short.delete("s:ann")]
+    for (const write of writes)
+      expect(yield* Effect.catchDefect(write, (defect) => Effect.succeed(String(defect)))).toContain(
+        "rename one of them"
+      )
+    expect(yield* short.getOrElse("s:ann", note)).toBe("a note")
+    expect([yield* carts.get("ann"), yield* short.get("7")]).toEqual([Option.some("tea"), Option.some("a note")])
+  }).pipe(Effect.provide([GhostDBTest, recorder().layer]))
+)

@@ -102,6 +102,32 @@ export const loadsOnlyContract = (
     })
   })
 
+  describe("readers that fill a store with transactional: true by get and put", () => {
+    const rows = GhostDB.store("copy", Schema.String, { ...options, tags: ["all"], transactional: true })
+    const json = GhostDB.forSchema(Schema.String, { prefix: "copy-json:", transactional: true })
+    const cases = [
+      ["a key", rows, rows.delete("a")],
+      ["a tag", rows, GhostDB.expireTags(["all"])],
+      ["clear", rows, rows.clear],
+      ["plain JSON", json, json.delete("a")]
+    ] as const
+    for (const [name, store, removal] of cases) {
+      const [get, put]: [Act<Option.Option<string>>, (row: string) => Act] = [
+        store.get("a"),
+        (row) => store.put("a", row)
+      ]
+      test(`leave no old row after an untracked commit, by ${name}`, function* (elsewhere) {
+        for (const row of ["first", "second"]) {
+          const own = yield* untrackedTransaction()(Effect.all([removal, elsewhere(put("old")), get]))
+          assert.deepStrictEqual([own[2], yield* get], [Option.none(), Option.none()])
+          assert.deepStrictEqual(yield* Effect.andThen(put(row), get), Option.some(row))
+        }
+        yield* Effect.flip(untrackedTransaction()(Effect.andThen(put("uncommitted"), Effect.fail("rollback"))))
+        assert.deepStrictEqual(yield* get, Option.none())
+      })
+    }
+  })
+
   describe("a delete says REMOVED only for a value", () => {
     const usual = GhostDB.store("usual", Schema.String, { ttl: "1 hour", readTimeout: "1 minute" })
     type Store = Record<"delete", (key: string) => Act> & Record<"put", (key: string, value: string) => Act>

@@ -95,8 +95,12 @@ const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
   )
 }
 
-/** R22: whether a change may spare a value that was put or added, because the removal that it repeats has come before. */
-export const maySpare = ({ isRepeat }: Change, { isWritten }: Value): boolean => isRepeat === true && isWritten === true
+/**
+ * R22: whether a change may spare a value that was put or added, because the removal that it repeats has come before.
+ * R7: an untracked commit spares none of a store with `transactional: true`.
+ */
+export const maySpare = ({ isRepeat, isSecond }: Change, { entry, isWritten }: Value): boolean =>
+  isRepeat === true && isWritten === true && (isSecond === true || entry.options.transactional !== true)
 
 /** R1: whether the write of a value has had its answer, after which no repeat of it can change anything. */
 const isAnsweredOnce = ({ history: { changes, program } }: Timeline, value: Value): boolean =>
