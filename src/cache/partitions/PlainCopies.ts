@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import type { Results } from "../../core/backend/Backend.ts"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { isRecord } from "../../core/model/JsonCodec.ts"
 import { crc32 } from "../../core/ring/Ring.ts"
 import { Lru } from "../../core/runtime/Lru.ts"

@@ -55,7 +55,10 @@ const repeatsOf = perOwner<object, Array<Removal>>("Untracked/1/repeats", () => 
  */
 export const repeatAfterCommit = (removals: ReadonlyArray<Removal>): Effect.Effect<void> =>
   Effect.withFiber((fiber) => {
-    const wanted = removals.filter(({ isSentOnce, keys }) => isSentOnce !== true && keys.length > 0)
+    // A key of untyped code that is no string has been refused, and has no entry.
+    const wanted = removals
+      .map((one) => ({ ...one, keys: one.keys.filter((key) => typeof key === "string") }))
+      .filter(({ isSentOnce, keys }) => isSentOnce !== true && keys.length > 0)
     const transactions = wanted.length === 0 ? [] : SqlTransaction.allIn(fiber.context)
     if (transactions.length === 0) return Effect.void
     for (const { id } of transactions) noteChanges(id, wanted)
