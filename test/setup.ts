@@ -3,7 +3,7 @@ import { setImmediate } from "node:timers/promises"
 import { afterEach, chai } from "@effect/vitest"
 import { Option } from "effect"
 import * as FastCheck from "fast-check"
-import * as TakenPrefixes from "../src/cache/keys/TakenPrefixes.ts"
+import * as StorePrefixes from "../src/core/backend/StorePrefixes.ts"
 import * as Patience from "../src/pgcache/log/Patience.ts"
 import * as Planner from "../src/tables/derive/Planner.ts"
 
@@ -13,7 +13,7 @@ Patience.limits.silence = Infinity
 Planner.limits.wait = 3_600_000
 
 // Files share their process, and a store without a prefix would refuse the keys of the stores of earlier files.
-TakenPrefixes.prefixes.clear()
+StorePrefixes.all.clear()
 
 // Properties try the same values in every run: one that fails, fails again. Remove it to try others.
 FastCheck.configureGlobal({ seed: 1 })
