@@ -88,7 +88,9 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     columnsOf: (table) => noted.get(table),
     ask: (text, ...parameters) =>
       Effect.map(query<{ answer: string }>(text, ...parameters), ([row]) => row?.answer ?? ""),
-    planFunction: Names.planFunction(schema)
+    planFunction: Names.planFunction(schema),
+    // A store's caller waits for the derivation.
+    queueTime: 100
   })
   let hasCatalog = false
   const refresh = () => {

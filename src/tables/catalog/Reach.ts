@@ -86,16 +86,18 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     // The parser turns `'today'::date` into a constant.
     hasFoldedValue ||= namesTime
     for (const word of words) {
-      const { isCall, qualifier, text } = word
+      const { hasList, isCall, isQuoted, qualifier, text } = word
       reach.words.add(text)
       if (isCall) reach.calls.add(text)
-      if (Builtins.timeKeyword.test(text)) reach.time ??= text
+      if (Builtins.timeKeyword.test(text) && !isQuoted && (qualifier ?? ")") === ")") reach.time ??= text
       if (Builtins.physicalColumn.test(text)) refuse("untracked", `the system column ${text}`)
       if (text === "information_schema") refuse("untracked", "the information schema")
       if (text === "tablesample") refuse("untracked", "a random sample")
       if (text === "execute" && caller !== undefined) refuse("opaque", caller.name)
       hasFoldedValue ||= caller?.isFolded === true && /^(?:current_\w+|session_user|localtime\w*)$/.test(text)
-      for (const routine of catalog.routinesOf(text)) if (mayBe(word, routine)) visitRoutine(routine, caller)
+      // With two arguments, PostgreSQL's `age` is immutable.
+      const routines = catalog.routinesOf(text).filter(({ isOwn }) => isOwn || text !== "age" || !hasList)
+      for (const routine of routines) if (mayBe(word, routine)) visitRoutine(routine, caller)
       for (const relation of catalog.relationsOf(text)) {
         const { schema } = relation
         if (qualifier === undefined ? isSearched(schema) : qualifier === Words.keyOf(schema))

@@ -62,6 +62,8 @@ export interface Options {
   readonly ask: (text: string, ...parameters: ReadonlyArray<string>) => Session.Query<string>
   /** The quoted name under which the migration has installed `PlanFunction.ts`. */
   readonly planFunction: string
+  /** How long a probe may wait for a connection, in milliseconds. After that, the joined tables count as a whole. */
+  readonly queueTime?: number | undefined
 }
 
 /** Remembers the answers of probes, each until the rows change that it was read from. */
@@ -102,7 +104,7 @@ const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string)
   return made
 }
 
-export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver => {
+export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, tables }: Options): Deriver => {
   const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction)]
   const [shapes, setters] = [byText<Shape.Shape>(), byText<boolean>()]
   let planner: Planner | undefined
@@ -157,7 +159,7 @@ export const make = ({ ask, columnsOf, planFunction, tables }: Options): Deriver
         return undefined
       }
     })
-    return requests.ask(source, answer, deadline)
+    return requests.ask(source, answer, deadline, RealTime.now() + queueTime)
   }
 
   /** The rows of each scan. A scan whose values are uncertain counts as a whole, and so do those that probe it. */

@@ -132,6 +132,7 @@ export class Planner {
       this.#plans.set(key, { outcome, bytes: bytes + 500, until: RealTime.now() + pause })
       return outcome
     }
+    if (shape.text === "") return keep(Plan.refused(Refusal.make("unplanned", "the driver does not show its text")))
     const [text = "", ...further] = Tokens.split(shape.text)
     if (!isQuery(text) || further.some((part) => Tokens.codeOf(part).trim() !== ""))
       return keep(Plan.refused(Refusal.make("writes")))

@@ -54,13 +54,21 @@ export class Requests {
     })
   }
 
-  /** Starts a query and waits for it. It gives undefined if there is no answer in time. */
-  ask<A>(source: Source, query: Effect.Effect<A>, deadline: number): Effect.Effect<A | undefined> {
+  /** Starts a query and waits for it. It gives undefined if there is no answer in time, or no connection by `connectedBy`. */
+  ask<A>(
+    source: Source,
+    query: Effect.Effect<A>,
+    deadline: number,
+    connectedBy = Infinity
+  ): Effect.Effect<A | undefined> {
     return Effect.suspend(() => {
       const fiber = RealTime.now() < deadline ? this.start(source, query) : undefined
-      return fiber === undefined
-        ? Effect.undefined
-        : Effect.map(this.join(source, fiber, deadline), Option.getOrUndefined)
+      if (fiber === undefined) return Effect.undefined
+      const answerBy = (time: number) => Effect.map(this.join(source, fiber, time), Option.getOrUndefined)
+      if (connectedBy >= deadline) return answerBy(deadline)
+      return Effect.flatMap(RealTime.joinWithin(fiber, Math.max(connectedBy - RealTime.now(), 0)), (answer) =>
+        Option.isSome(answer) ? Effect.succeed(answer.value) : answerBy(source.queued ? 0 : deadline)
+      )
     })
   }
 

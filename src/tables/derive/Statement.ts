@@ -8,6 +8,8 @@ export interface Source {
    * The query must not be observed, and must not run in a transaction of the application. It is never interrupted.
    */
   readonly run: (text: string, parameters: ReadonlyArray<string>) => Effect.Effect<string, unknown>
+  /** How many of those queries are waiting for a connection. */
+  readonly queued?: number | undefined
   /** The oid of the type with which the driver sends a parameter, or 0 if it leaves that to the server. */
   readonly typeOf: (value: unknown) => number
 }

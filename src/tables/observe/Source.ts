@@ -36,6 +36,8 @@ export class Source {
   readonly isDriver: boolean
   /** How many changes have been undone. */
   version = 0
+  /** How many calls of `run` are waiting for a connection. */
+  queued = 0
   readonly #pool: Pool
   /** What differs on each connection. This object stands for one that is unknown, on which nothing is undone. */
   readonly #changes = new Map<object, Set<string>>()
@@ -53,7 +55,11 @@ export class Source {
 
   /** Runs a query that is not observed, outside any transaction, and gives the column `answer` of its row. */
   readonly run = (text: string, parameters: ReadonlyArray<string>): Effect.Effect<string, unknown> =>
-    this.#pool.pipe(
+    Effect.acquireUseRelease(
+      Effect.sync(() => this.queued++),
+      () => this.#pool,
+      () => Effect.sync(() => this.queued--)
+    ).pipe(
       Effect.flatMap(({ run }) => run<{ readonly answer: string }>(text, parameters)),
       Effect.map(([row]) => String(row?.answer)),
       Effect.scoped

@@ -8,6 +8,10 @@ export interface Word {
   readonly qualifier: string | undefined
   /** Whether a parenthesis follows, as after a function, or after an alias that renames columns. */
   readonly isCall: boolean
+  /** Whether that parenthesis holds several items. */
+  readonly hasList: boolean
+  /** Whether it stands in quotes, and so is no keyword. */
+  readonly isQuoted: boolean
 }
 
 export interface Words {
@@ -41,9 +45,11 @@ export const of = (text: string): Words => {
     before = last
     last = next
   }
-  const addName = (name: string) => {
+  // What precedes each bracket that is open.
+  const openers: Array<string | (typeof words)[number] | undefined> = []
+  const addName = (name: string, isQuoted = false) => {
     const qualifier = last !== "." ? undefined : typeof before === "object" ? before.text : ")"
-    const word = { text: keyOf(name), qualifier, isCall: false }
+    const word = { text: keyOf(name), qualifier, isCall: false, hasList: false, isQuoted }
     words.push(word)
     push(word)
   }
@@ -51,6 +57,10 @@ export const of = (text: string): Words => {
     for (const [whole, name, operator] of text.slice(codeFrom, end).matchAll(token)) {
       if (operator !== undefined) operators.add(operator)
       if (whole === "(" && typeof last === "object") last.isCall = true
+      const opener = whole === "," ? openers.at(-1) : undefined
+      if (typeof opener === "object") opener.hasList = true
+      if (whole === "(" || whole === "[") openers.push(last)
+      else if (whole === ")" || whole === "]") openers.pop()
       if (name === undefined) push(whole)
       else addName(name)
     }
@@ -68,7 +78,7 @@ export const of = (text: string): Words => {
     const name = text.slice(start + 1, end - 1)
     // A doubled quote ends one token and begins the next.
     if (start === nameEnd && typeof last === "object") last.text = keyOf(`${last.text}"${name}`)
-    else addName(name)
+    else addName(name, true)
     nameEnd = end
   })
   addCode(text.length)

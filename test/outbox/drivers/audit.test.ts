@@ -80,12 +80,14 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
             "'today'::date",
             "timestamp 'now'",
             "('2000-01-01'::date < 'now')",
-            "age('2000-01-01'::date)"
+            "age('2000-01-01'::date)",
+            "age(least('2000-01-01'::date, '1990-01-01'))",
+            // Nothing shows whether a text is read as a time.
+            "'now()'",
+            "'today'"
           ]
           const others = [
-            "'now()'",
             "1 /* now() */",
-            "'today'",
             `(select a.current_date from (select 1) as a ("current_date"))`,
             "(select 1 as now)",
             "age('2000-01-01'::date, '1990-01-01'::date)"

@@ -1,7 +1,9 @@
 /** What is not stored, and that planning harms nobody. */
 import { assert } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
+import * as Derive from "../../../src/tables/derive/Derive.ts"
+import { Source } from "../../../src/tables/observe/Source.ts"
 import type { Reason } from "../../../src/tables/Refusal.ts"
 import { bare, pool } from "../../pgcache/log/world.ts"
 import { until } from "../../support/until.ts"
@@ -222,6 +224,24 @@ suite("planning", (test) => {
     assert.isAtMost(t.app.waitingCount, 8)
     held.release()
     yield* until(Effect.map(derive(`${joined} and 0 >= 0`), ({ refusal }) => refusal === undefined))
+  })
+
+  test("does without a probe that waits for a connection, if the layer limits that", function* () {
+    const [t, gate] = [yield* open("", undefined, { options: "-c jit=off" }), yield* Latch.make(true)]
+    yield* Effect.andThen(t.confirm, withPlanning({ wait: 3_600_000 }))
+    const run = (text: string, values: ReadonlyArray<string> = []) =>
+      Effect.promise(async () => (await t.app.query(text, [...values])).rows)
+    const source = new Source(Effect.as(gate.await, { run, abandon: () => "leave" as const }), () => 0, true)
+    const deriver = Derive.make({
+      tables: t.log.declarations.rules as Derive.Options["tables"],
+      columnsOf: (table) => t.log.follower.catalog?.columnsOf(table),
+      ask: (text, ...values) => Effect.orDie(t.source.run(text, values)),
+      planFunction: "ghostdb_log.ghostdb_log_plan",
+      queueTime: 0
+    })
+    const derive = Effect.suspend(() => deriver.begin()([{ source, text: joined, parameters: [3], settings: [] }]))
+    assert.isEmpty((yield* Effect.andThen(deriver.refresh, derive)).whole)
+    assert.deepStrictEqual((yield* Effect.andThen(gate.close, derive)).whole, ['"users"'])
   })
 
   test("does without a probe that the role may not run", function* () {

@@ -19,12 +19,15 @@ it.each([
 it("words are found around comments and strings, as PostgreSQL spells them", () => {
   const long = "ä".repeat(40)
   const { words } = Words.of(`S./* a */"F""x" -- b\n ('c', $q$ d $q$), (1).e, ${long}`)
-  assert.deepStrictEqual(words, [
-    { text: "s", qualifier: undefined, isCall: false },
-    { text: 'f"x', qualifier: "s", isCall: true },
-    { text: "e", qualifier: ")", isCall: false },
-    { text: long.slice(0, 31), qualifier: undefined, isCall: false }
-  ])
+  assert.deepStrictEqual(
+    words.map(({ isCall, qualifier, text }) => ({ text, qualifier, isCall })),
+    [
+      { text: "s", qualifier: undefined, isCall: false },
+      { text: 'f"x', qualifier: "s", isCall: true },
+      { text: "e", qualifier: ")", isCall: false },
+      { text: long.slice(0, 31), qualifier: undefined, isCall: false }
+    ]
+  )
 })
 
 it("a string of megabytes does not overflow the stack", () => {
