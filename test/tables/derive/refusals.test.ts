@@ -229,7 +229,7 @@ suite("planning", (test) => {
   test("does without a probe that waits for a connection, if the layer limits that", function* () {
     const [t, gate] = [yield* open("", undefined, { options: "-c jit=off" }), yield* Latch.make(true)]
     yield* Effect.andThen(t.confirm, withPlanning({ wait: 3_600_000 }))
-    const run = (text: string, values: ReadonlyArray<string> = []) =>
+    const run = (text: string, values: ReadonlyArray<unknown> = []) =>
       Effect.promise(async () => (await t.app.query(text, [...values])).rows)
     const source = new Source(Effect.as(gate.await, { run, abandon: () => "leave" as const }), () => 0, true)
     const deriver = Derive.make({
