@@ -112,7 +112,7 @@ describe("an applied note", () => {
 describe("a batch", () => {
   const setUp = Effect.gen(function* () {
     const [removals, deletes, driver] = [[], [], { isShared: false }]
-    const backend = { delete: (keys) => Effect.as(held(removals, { keys }), keys.map(Result.succeed)) }
+    const backend = { context: {}, delete: (keys) => Effect.as(held(removals, { keys }), keys.map(Result.succeed)) }
     const rule = { name: "users", entriesOf: (row) => Result.succeed({ keys: [row], tags: [] }) }
     const notes = () => ({ remove: (keys) => held(deletes, { keys }) })
     const batches = Batches.make({
@@ -178,7 +178,7 @@ describe("a later rule's note is applied again", () => {
       const batches = taken.map((note) => {
         const result = note.rule === "down" ? Result.fail({ _tag: "NoMoreServers", failures: [] }) : Result.succeed()
         const rule = { name: note.rule, entriesOf: (row) => Result.succeed({ keys: [row], tags: [] }) }
-        return { taken: [note], target: { rule, backend: { delete: () => Effect.succeed([result]) } } }
+        return { taken: [note], target: { rule, backend: { context: {}, delete: () => Effect.succeed([result]) } } }
       })
       const settings = {
         checkReplicas: () => Effect.succeed(({ rule }) => (rule === "lagging" ? "0" : "1")),
