@@ -45,7 +45,7 @@ export interface NodeView {
   readonly dialect: Dialect | undefined
   readonly death: NodeFailure | undefined
   /** False for a server without fences and hints. */
-  readonly fences?: boolean
+  readonly fences?: boolean | undefined
   /** True for a gateway. */
-  readonly fencesByKey?: boolean
+  readonly fencesByKey?: boolean | undefined
 }

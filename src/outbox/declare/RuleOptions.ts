@@ -150,7 +150,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     client: internals?.client,
     store: keys && internals?.entries.name.text,
     entriesOf: (note) => Result.try({ try: () => entriesOf(note), catch: String }),
-    lacksNamespace: () => unnamed?.expectsNamespace === true,
+    lacksNamespace: (context) => unnamed?.expectsNamespace(context) === true,
     warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)
   }
 }

@@ -28,7 +28,7 @@ const isDataOfPg = (value: object): boolean =>
 
 /** The result of pg also has its parsers, which all copies share. */
 const ofPgResult = (whole: object, copy: Copy): object | undefined => {
-  if (!("rows" in whole && "fields" in whole && "_parsers" in whole)) return undefined
+  if (!("rows" in whole && "fields" in whole && "parseRow" in whole)) return undefined
   const made = { ...whole, rows: copy(whole.rows), fields: copy(whole.fields) }
   return Object.setPrototypeOf(made, Object.getPrototypeOf(whole))
 }
