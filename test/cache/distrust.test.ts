@@ -94,6 +94,13 @@ describe("a change of nodes and back", () => {
   }
 })
 
+test("a deploy with one of the nodes reaches a program that has only loaded", function* () {
+  const nodes = yield* nodesOf(2)
+  const { raise, read } = shop()
+  yield* Effect.andThen(briefly(nodes, read), briefly(nodes.slice(0, 1), raise))
+  expect([(yield* briefly(nodes, read)).old, yield* briefly(nodes, read)]).toEqual([0, hits])
+})
+
 test("the removals of a process that still has the old list reach the moved keys", function* () {
   const four = yield* nodesOf(4)
   const { fill, raise, read } = shop()

@@ -67,16 +67,17 @@ describe.concurrent("a fault on a node", () => {
   it.effect("a request in flight arrives even if its caller has gone", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
-      yield* cluster.inject("node-1", { latency: "5 seconds" }, { times: 1 })
+      // A node would refuse a write that is much later, or that its own sender has overtaken.
+      yield* cluster.inject("node-1", { latency: "50 millis" }, { times: 1 })
       const interrupted = yield* Effect.forkChild(GhostDB.put("key", "late"))
       yield* TestClock.adjust("10 millis")
       expect(Exit.hasInterrupts(yield* Effect.andThen(Fiber.interrupt(interrupted), Fiber.await(interrupted)))).toBe(
         true
       )
-      expect(yield* GhostDB.put("key", "now")).toBe("STORED")
-      yield* TestClock.adjust("4 seconds")
+      expect(yield* Effect.flatMap(cluster.client(), (other) => other.put("key", "now"))).toBe("STORED")
+      yield* TestClock.adjust("39 millis")
       expect(yield* held).toEqual(['"now"'])
-      yield* TestClock.adjust("1 seconds")
+      yield* TestClock.adjust("1 millis")
       expect(yield* held).toEqual(['"late"'])
     }).pipe(Effect.provide(one()))
   )

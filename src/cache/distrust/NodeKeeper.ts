@@ -69,6 +69,8 @@ class NodeKeeper implements Keeper {
   readonly #written = new Set<string>()
   #wroteAt = -Infinity
   #isFollowing = false
+  /** Whether the last sync has found no copy on several nodes, and has left none. */
+  #isUnmarked = false
   readonly #doubts = new Map<string, () => void>()
 
   constructor(context: ClientContext, nodes: Nodes) {
@@ -87,9 +89,14 @@ class NodeKeeper implements Keeper {
       beforeFlush: () => {
         this.#written.clear()
         this.#holder = ""
+        this.#isUnmarked = false
       }
     })
-    const close = Effect.suspend(() => (this.#owes ? context.forkWrite(Effect.flatten(this.#round())) : Effect.void))
+    const close = Effect.suspend(() => {
+      // A process that has only loaded leaves a copy too, or a client of one of its nodes would see no need for a holder.
+      if (this.#isUnmarked) this.#written.add(this.#own)
+      return this.#owes ? context.forkWrite(Effect.flatten(this.#round())) : Effect.void
+    })
     if (context.scope !== undefined) this.#run(Scope.addFinalizer(context.scope, close))
   }
 
@@ -246,6 +253,7 @@ class NodeKeeper implements Keeper {
     this.#written.clear()
     this.#holder = writers.includes(own) ? own : ""
     const next = { ledger: distrust.ledger, holder: this.#holder }
+    this.#isUnmarked = copies.length === 0 && this.#holder === "" && own !== "" && !this.#isAlone(own)
     // A single node needs no holder until a client with other nodes has left a copy there.
     if (next.ledger.size === 0 && (next.holder === "" || (copies.length === 0 && this.#isAlone(own))))
       return Effect.void
