@@ -71,12 +71,18 @@ export class StampedWrite {
     return { sender, lane, serial, sentAt: now + lead, within: this.#within }
   }
 
-  /** Learns from a server that has refused the latest attempt at its own `time`. Returns whether to send another. */
-  refused(server: string, time: number): boolean {
+  /** Learns from a server that has got the latest attempt at its own `time`. */
+  arrived(server: string, time: number): void {
     const { clock, leads } = this.#stamps
     const now = clock.currentTimeMillisUnsafe()
     // The server has read its clock between the attempt and now, so a lead within these bounds may be right.
     leads.set(server, Math.min(Math.max(leads.get(server) ?? 0, time - now), time - this.#attemptedAt))
+  }
+
+  /** Learns from a server that has refused the latest attempt at its own `time`. Returns whether to send another. */
+  refused(server: string, time: number): boolean {
+    this.arrived(server, time)
+    const now = this.#stamps.clock.currentTimeMillisUnsafe()
     // Behind a long queue, an equally strict attempt would be late again.
     this.#within = 2 * Math.max(this.#within, now - this.#attemptedAt)
     const isFirst = !this.#wasRefused

@@ -9,8 +9,10 @@
  * | - | - |
  * | has its receipt's number | repeats the outcome |
  * | has a lower number | refuses it, since its sender has gone on |
- * | is late, and its key may have been written since it was sent | refuses it, since its caller may have left |
+ * | is late, and its key was written since it was sent | refuses it, since its caller may have left |
  * | is any other | applies it, and keeps the receipt |
+ *
+ * Where it cannot tell whether the key was written, a node refuses a late write, and Redis applies it.
  *
  * A refusal has the server's time. If the caller still waits, the sender corrects its idea of that clock and sends the
  * write again, so a wrong clock costs a round trip and no write. `core/backend/Stamps.ts` is the sender's side, and

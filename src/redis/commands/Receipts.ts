@@ -2,8 +2,8 @@
  * Applies each write once, by a script around it. `core/model/Stamp.ts` explains the protocol.
  *
  * A sender's receipts are lines in a few keys on each master. A script may use such a key although it is not among its
- * `KEYS`, and in a Cluster although it has another slot. Where a server refuses that, the write has no receipt. Redis
- * does not know when a key was last written, so it refuses every write that is late.
+ * `KEYS`, and in a Cluster although it has another slot. Where a server refuses that, the write has no receipt.
+ * `WriteTimes.ts` tells whether a late write has been overtaken.
  */
 import type { StampedWrite, Stamps } from "../../core/backend/Stamps.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
@@ -15,36 +15,42 @@ import { receiptsInfix } from "../connection/ReceiptKeys.ts"
 import type { Claims } from "../consistency/Claims.ts"
 import type { Route, Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
+import * as WriteTimes from "./WriteTimes.ts"
 
 /**
- * The script of a write, with two further arguments: the key of its receipt, and its stamp. It replies with the write's
- * first outcome, or refuses it by a list that has the server's time.
+ * The script of a write, with two further arguments: the key of its receipt, and its stamp and kind. It replies with
+ * the write's first outcome, or refuses it by a list that has the server's time. A write that applies although it is
+ * late or early gets that time too, before its outcome, since its sender's clock may be wrong. A flush refuses no
+ * removal, because it may not get as far as the key.
  *
  * In a Cluster, a key of receipts is not created while its slot moves, since the same key on both servers would stop
  * the migration. Only then does `MGET` fail for two missing keys.
  */
 export const stamped = (write: Script): Script =>
   new Script(`
-local lane, serial, sentAt, within = string.match(table.remove(ARGV), ' (%d+) (%d+) (%S+) (%S+)$')
+local lane, serial, sentAt, within, kind = string.match(table.remove(ARGV), ' (%d+) (%d+) (%S+) (%S+) (%a+)$')
+sentAt, within = tonumber(sentAt), tonumber(within)
 local receipts = table.remove(ARGV)
-local kept = redis.pcall('GET', receipts)
-if not kept then
-  local isMoving = string.find(receipts, '{', 1, true) and redis.pcall('MGET', receipts, receipts .. '+').err
-  kept = not isMoving and ''
-end
+local stem, hashTag = string.match(receipts, '^(.*${receiptsInfix})({?%d*}?)')
+local isCluster = string.sub(hashTag, 1, 1) == '{'
+local record = stem .. (isCluster and hashTag or '') .. '${WriteTimes.recordName}'
+local function mayCreate(key) return not isCluster or not redis.pcall('MGET', key, key .. '+').err end
+local kept = redis.pcall('GET', receipts) or mayCreate(receipts) and ''
 local isKept = type(kept) == 'string'
 local from, to, last, outcome = string.find(isKept and kept or '', '\\n' .. lane .. ' (%d+) ([^\\n]*)')
 if last == serial then return tonumber(outcome) or outcome end
 local time = redis.pcall('TIME')
-local now = time.err and tonumber(sentAt) or time[1] * 1000 + math.floor(time[2] / 1000)
-if last and tonumber(last) > tonumber(serial) or math.abs(now - sentAt) > tonumber(within) then return { now } end
+local now = time.err and sentAt or time[1] * 1000 + math.floor(time[2] / 1000)
+if last and tonumber(last) > tonumber(serial) then return { now } end${WriteTimes.functions}
+if now > sentAt + within and (writtenAt() > sentAt or kind ~= 'removal' and flushedAt() > sentAt) then return { now } end
 outcome = (function() ${write.text}
 end)()
 if isKept then
   local others = from and string.sub(kept, 1, from - 1) .. string.sub(kept, to + 1) or kept
   redis.pcall('SET', receipts, others .. '\\n' .. lane .. ' ' .. serial .. ' ' .. outcome, 'PX', '${Stamp.keptFor}')
 end
-return outcome`)
+if kind == 'removal' or kind == 'write' and outcome ~= 0 then remember(math.min(sentAt, now)) end
+return math.abs(now - sentAt) > within and { now, outcome } or outcome`)
 
 /** So many lanes share a key, which each of their writes reads and replaces. */
 const lanesPerKey = 16
@@ -89,13 +95,19 @@ export class Receipts {
   }
 
   /** Sends one attempt of a write. */
-  once(write: StampedWrite, route: Route, key: string, ...[script, args, onReply, plainly]: Parameters<Once>): void {
+  once(
+    write: StampedWrite,
+    kind: WriteTimes.WriteKind,
+    route: Route,
+    key: string,
+    ...[script, args, onReply, plainly]: Parameters<Once>
+  ): void {
     const { claims, now } = this.#env
     if (plainly !== undefined && (now() < this.#pausedUntil || claims.isPaused(now()))) {
       plainly(onReply)
       return
     }
-    this.#run(write, route, key, script, args, (fault, reply) => {
+    this.#run(write, kind, route, key, script, args, (fault, reply) => {
       if (plainly === undefined || fault === undefined || !mayRefuseScripts(fault)) return onReply(fault, reply)
       plainly((fault, reply) => {
         if (fault === undefined) this.#pausedUntil = now() + pause
@@ -104,8 +116,17 @@ export class Receipts {
     })
   }
 
+  /** Has a master refuse the late writes that were sent before now. A flush goes on if it cannot, so nothing waits. */
+  beforeFlush(master: Server): void {
+    const { clock, leads } = this.#env.stamps
+    const time = Math.floor(clock.currentTimeMillisUnsafe() + (leads.get(master.name) ?? 0))
+    const record = `${this.#stemOn(master)}${WriteTimes.recordName}`
+    master.send("eval", [WriteTimes.rememberFlush, "1", record, `${time}`], () => {})
+  }
+
   #run(
     write: StampedWrite,
+    kind: WriteTimes.WriteKind,
     route: Route,
     key: string,
     script: Script,
@@ -123,10 +144,19 @@ export class Receipts {
     // A script that followed its `NOSCRIPT` could be overtaken by a later write, so each connection gets it in full.
     const isNew = connection !== undefined && !sentOn.has(connection)
     if (isNew) sentOn.add(connection)
-    once[isNew ? "runInFull" : "run"](route, key, [...args, receipts, Stamp.encode(stamp)], (fault, reply) => {
-      if (!Array.isArray(reply)) return onReply(fault, reply)
-      onReply(write.refused(route.server.name, Number(reply[0])) ? arrivedLate : tooLate, undefined)
-    })
+    once[isNew ? "runInFull" : "run"](
+      route,
+      key,
+      [...args, receipts, `${Stamp.encode(stamp)} ${kind}`],
+      (fault, reply) => {
+        if (!Array.isArray(reply)) return onReply(fault, reply)
+        const [time, outcome] = reply
+        if (outcome === undefined)
+          return onReply(write.refused(route.server.name, time) ? arrivedLate : tooLate, undefined)
+        write.arrived(route.server.name, time)
+        onReply(undefined, outcome)
+      }
+    )
   }
 
   /** What the keys of receipts begin with on a master. In a Cluster, that has a hash tag for one of its slots. */

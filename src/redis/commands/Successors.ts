@@ -63,6 +63,7 @@ export class Successors {
         return checksumOf(stored)
       },
       isConditional: true,
+      kind: "removal",
       send: (_, __, onReply, call) =>
         call.once(script, args, (fault, reply) => {
           if (typeof reply === "string") stored = reply

@@ -66,13 +66,17 @@ end
  * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the claim scripts
  * make. `hits` and `misses` are the server's counts of all reads, and `calls` gives the number of calls of a command.
  * Each run of the Lua in `inspectKey` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow
- * it. Each script that calls `TIME` also reads one key, such as that of a receipt.
+ * it. Each script that calls `TIME` also reads one key, such as that of a receipt, and `GETRANGE` reads
+ * when a key was written.
  */
 export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
   const [typeCalls, lindexCalls, pttlCalls] = [calls("type"), calls("lindex"), calls("pttl")]
   // Other programs may send `GET` too, and those are real reads.
   const entries = Math.min(Math.max(calls("get") - calls("time"), 0), pttlCalls, typeCalls)
-  const gets = Math.max(hits + misses - typeCalls - lindexCalls - pttlCalls - entries - calls("time"), 0)
+  const gets = Math.max(
+    hits + misses - typeCalls - lindexCalls - pttlCalls - entries - calls("time") - calls("getrange"),
+    0
+  )
   const otherMisses = misses - Math.max(typeCalls - lindexCalls - entries, 0)
   // The other calls of `PTTL` go with the gets of near caches, and are taken to miss as often as gets do.
   const share = gets === 0 ? 0 : gets / (gets + pttlCalls - entries)
