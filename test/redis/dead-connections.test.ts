@@ -41,7 +41,11 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
         const server = yield* start(yield* freePort, ...flags)
         const nat = yield* natTo(scheme === "rediss" ? secure : server.port)
         const url = `${scheme}://127.0.0.1:${nat.port}`
-        const { db, logged } = yield* processOf({ url, tls: { ca: pem("ca.crt") }, ...timeouts })
+        const { db, logged } = yield* processOf({
+          url,
+          tls: scheme === "rediss" ? { ca: pem("ca.crt") } : undefined,
+          ...timeouts
+        })
         yield* eventually(db.get("k"))
         const [old] = yield* nat.forget
         expect(yield* db.put("k", "old")).toBe("STORED")
