@@ -34,7 +34,7 @@ export class Sources implements Watcher {
     this.#memory = memory
   }
 
-  readonly callsSetter = (text: string): boolean => this.#log.deriver.callsSetter(text)
+  readonly changesBy: Watcher["changesBy"] = (text) => this.#log.deriver.changesBy(text)
 
   readonly onChange = (source: Source, isCustom: boolean): void => {
     const use = this.#bySource.get(source)

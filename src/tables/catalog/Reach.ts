@@ -4,6 +4,7 @@
  */
 import * as Refusal from "../Refusal.ts"
 import * as Setters from "../text/Setters.ts"
+import * as Settings from "../text/Settings.ts"
 import * as Words from "../text/Words.ts"
 import * as Builtins from "./Builtins.ts"
 import type { Catalog } from "./Catalog.ts"
@@ -22,8 +23,8 @@ export interface Reach {
   readonly paths: Set<string>
   time: string | undefined
   refusal: Refusal.Refusal | undefined
-  /** Whether it calls a function that may change its session, as `set_limit` of `pg_trgm` does. */
-  callsSetter: boolean
+  /** What the routines that it calls may change in its session. */
+  readonly changes: Array<Settings.Change>
 }
 
 /** The function in whose code a text stands. `isFolded` holds if the planner may replace a call by its result. */
@@ -32,8 +33,12 @@ interface Caller {
   readonly isFolded: boolean
 }
 
-const mayBe = ({ isCall, qualifier }: Words.Word, { isOwn, takesRow }: Routine) =>
-  isCall || (isOwn && (qualifier === ")" || (qualifier !== undefined && takesRow)))
+/** `hasCall` says whether its text has the keyword `CALL`, without which no procedure runs. */
+const mayBe = ({ isCall, qualifier }: Words.Word, { isOwn, isProcedure, takesRow }: Routine, hasCall: boolean) =>
+  isProcedure ? isCall && hasCall : isCall || (isOwn && (qualifier === ")" || (qualifier !== undefined && takesRow)))
+
+/** The function `set_limit` of `pg_trgm` changes what an operator finds. */
+const ofSetLimit: Settings.Change = { _tag: "Set", name: Settings.unknownName, value: undefined, isLocal: false }
 
 /** `isSearched` says whether a name without a schema may be found in one. */
 const follow = (catalog: Catalog, statement: string, isSearched: (schema: string) => boolean): Reach => {
@@ -45,10 +50,10 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     paths: new Set(),
     time: undefined,
     refusal: undefined,
-    callsSetter: false
+    changes: []
   }
   const named = new Set<Relation>()
-  const visited = new Set<string>()
+  const [visited, sources] = [new Set<string>(), new Set<string | null>()]
   // True if the plan may hold a value that was right only when it was made, and may lack scans because of that.
   let hasFoldedValue = false
   const refuse = (reason: Refusal.Reason, subject: string) => {
@@ -63,7 +68,9 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     if (!isOwn && Builtins.timeFunction.test(name)) reach.time ??= `${name}()`
     else if (volatility === "v") refuse(source === null ? "effect" : "volatile", name)
     else if (source === null) refuse("opaque", name)
-    reach.callsSetter ||= name === "set_limit" || (source !== null && Setters.changesSession(source))
+    if (name === "set_limit") reach.changes.push(ofSetLimit)
+    if (source !== null && !sources.has(source)) reach.changes.push(...Setters.changesOf(source))
+    sources.add(source)
     if (source !== null) visit(source, { name, isFolded: volatility === "i" || caller?.isFolded === true })
   }
 
@@ -85,6 +92,7 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     if (namesTime) reach.time ??= "a text such as 'now'"
     // The parser turns `'today'::date` into a constant.
     hasFoldedValue ||= namesTime
+    const hasCall = words.some((word) => word.text === "call")
     for (const word of words) {
       const { hasList, isCall, isQuoted, qualifier, text } = word
       reach.words.add(text)
@@ -97,7 +105,7 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
       hasFoldedValue ||= caller?.isFolded === true && /^(?:current_\w+|session_user|localtime\w*)$/.test(text)
       // With two arguments, PostgreSQL's `age` is immutable.
       const routines = catalog.routinesOf(text).filter(({ isOwn }) => isOwn || text !== "age" || !hasList)
-      for (const routine of routines) if (mayBe(word, routine)) visitRoutine(routine, caller)
+      for (const routine of routines) if (mayBe(word, routine, hasCall)) visitRoutine(routine, caller)
       for (const relation of catalog.relationsOf(text)) {
         const { schema } = relation
         if (qualifier === undefined ? isSearched(schema) : qualifier === Words.keyOf(schema))

@@ -32,10 +32,11 @@ export interface Relation {
   readonly version: string
 }
 
-/** A function whose result may depend on more than its arguments. */
+/** A procedure, or a function whose result may depend on more than its arguments. */
 export interface Routine {
   readonly name: string
   readonly isOwn: boolean
+  readonly isProcedure: boolean
   /** The letter of `pg_proc.provolatile`. */
   readonly volatility: string
   /** Its code in SQL or PL/pgSQL. For an aggregate, it is a call of each of its functions. */
@@ -106,11 +107,11 @@ const source = `case when prokind = 'a' then (select concat_ws(' ', ${["aggtrans
       case when prosrc = '' then substring(pg_get_functiondef(p.oid) from '\\n((?:BEGIN ATOMIC|RETURN ).*)') else prosrc end) end`
 
 const routines = `select json_agg(routine) from (
-    select distinct on (proname, provolatile) json_build_object('name', proname, 'isOwn', false, 'volatility', provolatile,
+    select distinct on (proname, provolatile) json_build_object('name', proname, 'isOwn', false, 'isProcedure', false, 'volatility', provolatile,
       'source', null, 'path', '', 'takesRow', false, 'isOverload', false, 'version', '') as routine
     from pg_proc where not ${isOwn()} and provolatile <> 'i'
     union all
-    select json_build_object('name', proname, 'isOwn', true, 'volatility', provolatile, 'source', ${source},
+    select json_build_object('name', proname, 'isOwn', true, 'isProcedure', prokind = 'p', 'volatility', provolatile, 'source', ${source},
       'path', concat_ws(' ', proconfig, case when prosecdef then proowner::regrole end),
       'takesRow', exists (select from pg_type where oid = proargtypes[0] and typtype in ('c', 'p', 'd')),
       'isOverload', exists (select from pg_proc as other where other.proname = p.proname and not ${isOwn("other.oid")}),

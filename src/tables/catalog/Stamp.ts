@@ -17,8 +17,8 @@ export const server = `concat_ws(' ', (extract(epoch from pg_postmaster_start_ti
 /** The condition on a row of `pg_class` that a query can read it. */
 export const isRelation = "relkind in ('r', 'p', 'v', 'm', 'f', 'S') and relpersistence <> 't'"
 
-/** The condition on a row of `pg_proc` that a query can call it. */
-export const isCallable = "prokind <> 'p' and prorettype not in ('trigger'::regtype, 'event_trigger'::regtype)"
+/** The condition on a row of `pg_proc` that a statement can call it. */
+export const isCallable = "prorettype not in ('trigger'::regtype, 'event_trigger'::regtype)"
 
 /** The hashes of what a statement may depend on without naming it. A new role without rights is no such thing. */
 export const unnamed = [

@@ -20,6 +20,7 @@ import type { Narrowing } from "../plan/Narrowing.ts"
 import type { Column, Scan } from "../plan/Nodes.ts"
 import * as Refusal from "../Refusal.ts"
 import * as PresentTime from "../text/PresentTime.ts"
+import type { Change } from "../text/Settings.ts"
 import * as Shape from "../text/Shape.ts"
 import { Listed } from "./Listed.ts"
 import * as Plan from "./Plan.ts"
@@ -75,8 +76,8 @@ export interface Answers {
 export interface Deriver {
   /** Call it when a load begins, and give the load's statements to its result afterwards. That waits a second at most. */
   readonly begin: (answers?: Answers) => (statements: ReadonlyArray<Statement>) => Effect.Effect<Derived>
-  /** Whether a statement calls a function that may change its session beyond the transaction. */
-  readonly callsSetter: (text: string) => boolean
+  /** What the routines that a statement calls may change in its session beyond the transaction. */
+  readonly changesBy: (text: string) => ReadonlyArray<Change>
   /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
   readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
   /** Compares the stamp, and reads the catalog if that has changed. A load that begins before the first call is refused. */
@@ -106,7 +107,7 @@ const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string)
 
 export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, tables }: Options): Deriver => {
   const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction)]
-  const [shapes, setters] = [byText<Shape.Shape>(), byText<boolean>()]
+  const [shapes, setters] = [byText<Shape.Shape>(), byText<ReadonlyArray<Change>>()]
   let planner: Planner | undefined
   let outdatedTags: Array<string> = []
 
@@ -255,9 +256,9 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       const [catalog, beganAt] = [planner?.catalog, Date.now()]
       return (statements) => derive(statements, catalog, beganAt, answers)
     },
-    callsSetter: (text) => {
+    changesBy: (text) => {
       const catalog = planner?.catalog
-      return catalog !== undefined && remembered(setters, text, () => Reach.of(catalog, text).callsSetter)
+      return catalog === undefined ? [] : remembered(setters, text, () => Reach.of(catalog, text).changes)
     },
     isOnServer: (source) =>
       Effect.suspend(() => {

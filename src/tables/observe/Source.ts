@@ -5,18 +5,21 @@
 import * as Effect from "effect/Effect"
 import { perProcess } from "../../core/model/perProcess.ts"
 import type { Pool } from "../connection/Pool.ts"
+import * as Setters from "../text/Setters.ts"
 import * as Settings from "../text/Settings.ts"
 import type { Step } from "../text/Steps.ts"
 
 /** A layer that keeps results. */
 export interface Watcher {
-  /** Whether a statement calls a function that may change a setting of its session. */
-  readonly callsSetter: (text: string) => boolean
+  /** What the routines that a statement calls may change in its session. */
+  readonly changesBy: (text: string) => ReadonlyArray<Settings.Change>
   /** Says that a connection has changed its state. `isCustom` holds for a setting such as `app.user`. */
   readonly onChange: (source: Source, isCustom: boolean) => void
 }
 
 export const watchers = perProcess("Observe/1/watchers", () => new Set<Watcher>())
+
+const ofRoutinesIn = (text: string) => [...watchers].flatMap(({ changesBy }) => changesBy(text))
 
 /** The name of the change by which a transaction is left open in the pool. */
 export const openTransaction = "an open transaction"
@@ -82,15 +85,14 @@ export class Source {
   follow(steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>, connection: object, isSetUp = false): void {
     for (const step of steps) {
       if (step.control !== undefined) continue
-      for (const change of Settings.of(step.text, parameters).changes) {
+      const { changes } = Settings.of(step.text, parameters)
+      for (const change of [...changes, ...Setters.ofStatement(step.text, ofRoutinesIn)]) {
         if (isSetUp && change._tag === "Set") this.#initial.getOrInsert(connection, new Set()).add(change.name)
         if (isSetUp) continue
         if (change._tag === "Temporary") this.#addTemporary(change.name)
-        else if (change._tag === "Reset") this.#reset(connection, change.name)
+        else if (change._tag === "Reset") this.#reset(connection, change.name, changes.includes(change))
         else if (change._tag === "Set" && !change.isLocal) this.change(connection, change.name)
       }
-      if (isSetUp) continue
-      for (const { callsSetter } of watchers) if (callsSetter(step.text)) this.change(connection, Settings.unknownName)
     }
   }
 
@@ -111,11 +113,12 @@ export class Source {
     for (const name of this.#changes.get(connection) ?? []) this.undo(connection, name)
   }
 
-  #reset(connection: object, name: string | undefined): void {
+  /** A reset in the code of a routine or a block may not have run, and undoes nothing. */
+  #reset(connection: object, name: string | undefined, isSure: boolean): void {
     if (connection === this) return
     const initial = this.#initial.get(connection)
     const isReset = (other: string) => (name === undefined ? !outlastResetAll.includes(other) : other === name)
-    for (const other of this.#changes.get(connection) ?? []) if (isReset(other)) this.undo(connection, other)
+    for (const other of this.#changes.get(connection) ?? []) if (isSure && isReset(other)) this.undo(connection, other)
     for (const other of initial ?? []) if (name === undefined || other === name) this.change(connection, other)
   }
 

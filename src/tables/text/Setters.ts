@@ -1,25 +1,89 @@
-/** Tells whether the code of a function may change its session for longer than a transaction. */
-import { codeOf } from "./Tokens.ts"
+/**
+ * Tells what the code of a routine or of a `DO` block may do to its session for longer than a transaction. It names each
+ * setting if it can, so that a migration's timeout or temporary table costs no hits.
+ */
+import * as Settings from "./Settings.ts"
+import { codeOf, scan, split } from "./Tokens.ts"
+import { firstWordOf } from "./WriteDetection.ts"
 
-/** Matches such a command, also at the start of a string for `EXECUTE`. The `SET` of an `UPDATE` begins no command. */
-const command =
-  /(?:^|[;']|\b(?:begin|then|else|loop))\s*(?:reset|set(?!\s+(?:local|constraints|transaction)\b)|create\s+(?:\w+\s+)?temp(?:orary)?)\s/i
-
-/** The arguments of the call whose parenthesis ends at `start`. */
-const argumentsAt = (code: string, start: number): string => {
-  let [end, depth] = [start, 1]
-  for (; end < code.length && depth > 0; end++) depth += code[end] === "(" ? 1 : code[end] === ")" ? -1 : 0
-  return code.slice(start, end - 1)
+/** A text with blanks for its comments and quotes for its strings, each in its place, and the strings' contents. */
+const masked = (text: string) => {
+  const strings: Array<{ content: string; readonly isContinuation: boolean }> = []
+  let code = ""
+  scan(text, (open, start, end) => {
+    const [before, last] = [text.slice(code.length, start), strings.at(-1)]
+    const isString = /['$]$/.test(open)
+    const content = text.slice(start + open.length, end - (open.endsWith("$") ? open.length : 1))
+    // A doubled quote ends one token and begins the next.
+    if (open === "'" && before === "" && code.endsWith("'") && last !== undefined) last.content += `'${content}`
+    else if (isString) strings.push({ content, isContinuation: before.trimEnd().endsWith("||") })
+    code += before + (isString ? "'" : open === "--" || open === "/*" ? " " : "_").repeat(end - start)
+  })
+  return { code: code + text.slice(code.length), strings }
 }
 
-export const changesSession = (source: string): boolean => {
-  const code = codeOf(source)
-  const calls = Array.from(code.matchAll(/\bset_config\s*\(/gi), ({ 0: open, index }) =>
-    argumentsAt(code, index + open.length)
-  )
-  return (
-    command.test(code) ||
-    (/\bexecute\b/i.test(code) && command.test(source)) ||
-    calls.some((given) => !/[,>=]\s*true\s*$/i.test(given))
-  )
+/** Matches up to a command, which may follow keywords of PL/pgSQL. The `SET` of an `UPDATE` begins no command. */
+const beforeCommand =
+  /(?:^|\b(?:begin|atomic|then|else|loop)\b)\s*(?=(?:set|reset|create|alter|drop|grant|revoke|comment|do)\s)/i
+
+const definers = new Set(["create", "alter", "drop", "grant", "revoke", "comment"])
+
+/** Whether a statement names routines without running them. */
+const isDefinition = (word: string, text: string): boolean =>
+  definers.has(word) && !/^\s*create\s+(?:\w+\s+){0,3}?(?:table|temp|temporary)\s/i.test(codeOf(text))
+
+const dynamic = /\bexecute\b(?!\s+(?:function|procedure|on)\b)/i
+
+/** Matches the strings that are taken for statements where code has `EXECUTE`. */
+const executable = /^\s*(?:set|reset|select|call|create|do)\s/i
+
+/** The code of a `DO` block. */
+const bodyOf = (block: string): string =>
+  masked(block)
+    .strings.map(({ content }) => content)
+    .join(";")
+
+/** The statements that some code may run. Any that is no command of SQL is given as an expression to `PERFORM`. */
+const statementsOf = (source: string): ReadonlyArray<string> => {
+  const isDynamic = dynamic.test(codeOf(source))
+  return split(source).flatMap((part) => {
+    const { code, strings } = masked(part)
+    const found = beforeCommand.exec(code)
+    const text = found === null ? `perform ${part}` : part.slice(found.index + found[0].length)
+    const word = firstWordOf(text)
+    if (word === "do") return statementsOf(bodyOf(text))
+    const conditions = found === null ? [] : [`perform ${part.slice(0, found.index)}`]
+    if (isDefinition(word, text) || /^set\s+local\b/i.test(text)) return conditions
+    const executed = strings.filter(
+      ({ content, isContinuation }) => isDynamic && !isContinuation && executable.test(content)
+    )
+    return [...conditions, text, ...executed.flatMap(({ content }) => statementsOf(content))]
+  })
+}
+
+/** The changes of the statements that are sure to run last, since no branch and no early end can pass them by. */
+const lastChangesOf = (source: string): ReadonlyArray<Settings.Change> => {
+  if (/\b(?:return|exit|exception\s+when)\b/i.test(codeOf(source))) return []
+  const parts = split(source)
+  const from = parts.findLastIndex((part) => !/^\s*(?:reset\s.*|end\s*|)$/is.test(codeOf(part))) + 1
+  return parts.slice(from).flatMap((part) => Settings.of(part, []).changes)
+}
+
+/** What some code may change, apart from the settings that it resets at its end. */
+export const changesOf = (source: string): ReadonlyArray<Settings.Change> => {
+  const reset = lastChangesOf(source).map((change) => change._tag === "Reset" && change.name)
+  return statementsOf(source)
+    .flatMap((text) => Settings.of(text, []).changes)
+    .filter((change) => change._tag !== "Set" || !(change.isLocal || reset.includes(change.name)))
+}
+
+/** What the code that a statement runs may change: its own as a `DO` block, and that of the routines which it calls. */
+export const ofStatement = (
+  text: string,
+  ofRoutinesIn: (text: string) => ReadonlyArray<Settings.Change>
+): ReadonlyArray<Settings.Change> => {
+  const word = firstWordOf(text)
+  if (word !== "do") return isDefinition(word, text) ? [] : ofRoutinesIn(text)
+  const body = bodyOf(text)
+  return [...changesOf(body), ...ofRoutinesIn(statementsOf(body).join("\n;"))]
 }

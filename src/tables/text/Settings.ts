@@ -89,7 +89,7 @@ const plainCall = new RegExp(
 const endsWithTrue = (code: string, from: number): boolean => {
   let at = from
   for (let depth = 1; depth > 0 && at < code.length; at++) depth += code[at] === "(" ? 1 : code[at] === ")" ? -1 : 0
-  return /,\s*true\s*\)$/i.test(code.slice(Math.max(from, at - 100), at))
+  return /[,>=]\s*true\s*\)$/i.test(code.slice(Math.max(from, at - 100), at))
 }
 
 const ofCalls = (text: string, parameters: ReadonlyArray<unknown>): Effects => {

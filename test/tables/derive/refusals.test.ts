@@ -155,7 +155,7 @@ suite("refusals", (test) => {
     )
     const t = yield* Effect.tap(open(functions.join("")), ({ confirm }) => confirm)
     for (const [at, [body, isSetter]] of bodies.entries())
-      assert.strictEqual(t.log.deriver.callsSetter(`select f${at}($1)`), isSetter, body)
+      assert.strictEqual(t.log.deriver.changesBy(`select f${at}($1)`).length > 0, isSetter, body)
   })
 })
 
