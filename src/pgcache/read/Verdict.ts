@@ -38,7 +38,7 @@ const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording:
     if (other.recording?.isOpen !== true) continue
     for (const sent of recording.statements) other.recording.statements.push(sent)
     for (const table of load.tables) other.tables.add(table)
-    other.recording.readsClock ||= recording.readsClock
+    other.recording.clockReads += recording.clockReads
     other.recording.hasUnseenWait ||= recording.hasUnseenWait && !query.hasReads
     if (other.spy !== undefined) other.spy.readsRandom ||= load.spy?.readsRandom === true && !query.hasReads
   }

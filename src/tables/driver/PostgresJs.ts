@@ -96,6 +96,25 @@ const hook = <A extends Sql>(
   return Facade.make(sql, { unsafe: plain("unsafe"), file: plain("file"), batch, identifier, ...more }, trap)
 }
 
+/** The driver's own statements for a savepoint explain a load's waits before and after the body, which `run` calls. */
+const aroundSavepoint = (begin: (run: (body: () => unknown) => unknown) => Promise<unknown>): Promise<unknown> => {
+  const recordings = Callers.recordings()
+  if (recordings.length === 0) return begin((body) => body())
+  let endWait = Waits.onDriver(recordings)
+  const waitAgain = () => {
+    endWait = Waits.onDriver(recordings)
+  }
+  const original = begin((body) => {
+    endWait()
+    const result = body()
+    // The `then` of a query would send it.
+    if (result instanceof Promise) Promise.prototype.then.call(result, waitAgain, waitAgain)
+    return result
+  })
+  const ended = original.finally(() => endWait())
+  return cancellable(ended, original)
+}
+
 /**
  * Rewrites the arguments of `begin` or `savepoint` so that their callback gets a hooked transaction. A tagged template
  * is first turned into a callback that runs it. `run` calls the callback.
@@ -114,7 +133,9 @@ const withHookedBody = (
         // The driver rolls a savepoint back by a statement that the hook does not see.
         open.mayLoseWrites = true
         sender.observe({ text: "savepoint nested", parameters: [] })?.(false)
-        return Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender, open))
+        return aroundSavepoint((run) =>
+          Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender, open, run))
+        )
       }
     const members = { savepoint: nested("savepoint"), begin: nested("begin") }
     return WrappedClients.add(hook(tx, { sender }, members), sender)

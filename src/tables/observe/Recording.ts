@@ -70,7 +70,8 @@ export class Recording {
   hasUnseenWait = false
   /** Whether such a wait was for a promise or a callback, as that for a pool without a hook is. */
   hasUnseenPromise = false
-  readsClock = false
+  /** How often it has read Effect's clock, other than for a log. */
+  clockReads = 0
   /** Whether one of its statements may have served other callers too, whose rows it has then read as well. */
   hasBatch = false
   /** True if it has run in a transaction of an outer load, whose settings are not those of its other callers. */
@@ -78,6 +79,10 @@ export class Recording {
 
   constructor(outer: ReadonlyArray<Recording>) {
     this.outer = outer
+  }
+
+  get readsClock(): boolean {
+    return this.clockReads > 0
   }
 
   refuse(reason: Refusal.Reason, subject?: string): void {

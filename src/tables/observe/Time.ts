@@ -2,13 +2,41 @@
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import * as References from "effect/References"
+import type { Recording } from "./Recording.ts"
 import * as Waits from "./Waits.ts"
+
+type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+/** Each fiber's last read of the clock, until it takes on another context. */
+const lastReads = new WeakMap<AnyFiber, { time: unknown }>()
+
+/** `Effect.withLogSpan` reads the clock, and then adds a span with that time to its fiber. Such a read is taken back. */
+const watchLogSpans = (fiber: AnyFiber, recording: Recording) => {
+  const last: { time: unknown } = { time: undefined }
+  const { setContext } = fiber
+  fiber.setContext = (context) => {
+    if (last.time !== undefined) {
+      const [added, ...outer] = Context.get(context, References.CurrentLogSpans)
+      const before = fiber.getRef(References.CurrentLogSpans)
+      if (added?.[1] === last.time && outer.length === before.length) recording.clockReads--
+      last.time = undefined
+    }
+    setContext.call(fiber, context)
+  }
+  return last
+}
 
 const noted = <A>(read: Effect.Effect<A>): Effect.Effect<A> =>
   Effect.withFiber((fiber) => {
     const recording = Waits.recordingOf(fiber)
-    if (recording !== undefined) recording.readsClock = true
-    return read
+    if (recording === undefined) return read
+    recording.clockReads++
+    return Effect.map(read, (time) => {
+      lastReads.getOrInsertComputed(fiber, () => watchLogSpans(fiber, recording)).time = time
+      return time
+    })
   })
 
 /** The clock of the loads, under both itself and the clock that it wraps. */
