@@ -1,6 +1,7 @@
 /** With `audit: true`, each mistake is a defect of its read, and again of the layer's end. */
+import { AsyncLocalStorage } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Schema } from "effect"
+import { type Context, Effect, Fiber, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.ts"
 import { listBy, ofUser, on, onEffectSql, posts, select, type Verdict } from "./audited.ts"
@@ -51,6 +52,16 @@ const mistakes: Record<string, Mistake> = {
         user = id
         return own()
       })
+    }
+  ],
+  "a user from an AsyncLocalStorage in a query with reads": [
+    /"own" has served a value that differs from a fresh load/,
+    (db) => {
+      const user = new AsyncLocalStorage<number>()
+      const own = PgCache.query("own", () => select(db, ofUser)(user.getStore() ?? 0), { reads: () => [users.all] })
+      return Effect.contextWith((context: Context.Context<PgCache.PgCache>) =>
+        Effect.forEach([1, 2], (id) => Fiber.join(user.run(id, () => Effect.runForkWith(context)(own()))))
+      )
     }
   ],
   "Date.now() in a query without a ttl": [

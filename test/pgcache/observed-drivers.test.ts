@@ -1,8 +1,11 @@
 /** Queries without options on wrapped drivers: their libraries, their transactions, and the state of their connections. */
 // @ts-nocheck: These tests call several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
+import { drizzle } from "drizzle-orm/node-postgres"
 import { Effect, Fiber, Logger } from "effect"
+import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
+import { Kysely, PostgresDialect } from "kysely"
 import * as Habits from "../../src/pgcache/read/Habits.ts"
 import { limits } from "../../src/pgcache/read/Sources.ts"
 import * as Planner from "../../src/tables/derive/Planner.ts"
@@ -114,6 +117,37 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     )
 
     it.effect(
+      "has hits with a client as its argument",
+      on(drivers.pg, function* (pool) {
+        const query = bare((_client) => nameBy(pool))
+        for (const client of [pool, drizzle({ client: pool }), new Kysely({ dialect: new PostgresDialect({ pool }) })])
+          assert.isTrue(yield* Effect.andThen(query(client), isHit(query(client))))
+      })
+    )
+
+    it.effect(
+      "on postgres.js has hits with a savepoint, unless it waits for something unseen there",
+      on(drivers.postgresJs, function* (sql, raw) {
+        const nested = (body) => bare(() => promised(() => sql.begin((tx) => tx.savepoint(body))))()
+        for (const body of [
+          (tx) => tx.unsafe(ofAda),
+          async (tx) => await tx.savepoint(async (tx) => tx.unsafe(ofAda))
+        ]) {
+          const read = nested(body)
+          yield* Effect.andThen(
+            promised(() => sql`update users set name = 'Ada' where id = 1`),
+            read
+          )
+          assert.isTrue(yield* isHit(read))
+          yield* promised(() => sql`update users set name = 'Ann' where id = 1`)
+          assert.strictEqual((yield* read)[0].name, "Ann")
+        }
+        yield* nested(async (tx) => [await tx.unsafe(ofAda), await raw.unsafe(ofAda)].length)
+        assert.deepStrictEqual((yield* lastStats).notStored, { unseen: 1 })
+      })
+    )
+
+    it.effect(
       "is not stored if it also asks a pool that is not wrapped",
       on(drivers.pg, function* (pool, raw) {
         const ways = [
@@ -134,13 +168,21 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         yield* promised(() =>
           exec(
             raw,
-            `${other}; create function enter(text) returns text language sql as $$ select set_config('search_path', $1, false) $$`
+            `${other}; create function enter(text) returns text language sql as $$ select set_config('search_path', $1, false) $$;
+            create procedure move(path text) language plpgsql as $$ begin execute format('set search_path = %I', path); end $$;
+            create procedure relay() language plpgsql as $$ begin call public.move('b'); end $$`
           )
         )
         const changes = [
           ["set search_path = b", "reset search_path"],
           ["select set_config('search_path', 'b', false)", "discard all"],
-          ["select enter('b')"],
+          ["select enter('b')", "reset all"],
+          ["call move('b')", "reset search_path"],
+          ["call relay()"],
+          ["do $$ begin set search_path = b; end $$", "reset search_path"],
+          ["do $$ begin perform set_config('search_path', 'b', false); end $$"],
+          ["do $$ begin perform enter('b'); end $$"],
+          ["do $$ begin execute 'call move(''b'')'; end $$"],
           ["create temp table users as select 1 as id, 'Other' as name"],
           ["begin; update users set name = 'Other'", "rollback"]
         ]
@@ -153,6 +195,30 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           if (undo === undefined) continue
           yield* promised(() => pool.query(undo))
           assert.deepStrictEqual([yield* read, yield* isHit(read)], ["Ada", true], undo)
+        }
+      })
+    )
+
+    it.effect(
+      "keeps its hits after migrations and procedures that leave the session as it was",
+      on(drivers.postgresJs, function* (sql) {
+        const login =
+          "function login(id text) returns text language sql as $f$ select set_config('role', id, false) $f$"
+        const statements = [
+          `create ${login}`,
+          "create procedure tidy() language plpgsql as $$ begin set lock_timeout = 900; update users set name = name; end $$",
+          PgCache.migration([users]),
+          Outbox.migration([users]),
+          `create or replace ${login}`,
+          `do $$ begin create or replace ${login}; grant execute on function login(text) to public; end $$`,
+          "do $$ begin set search_path = pg_catalog; create temp table old (id int); reset search_path; end $$",
+          "call tidy()"
+        ]
+        // A new definition reaches the layer with the first plan after it.
+        for (const [at, text] of [...statements, PgCache.migration([users])].entries()) {
+          yield* promised(() => sql.unsafe(text))
+          const read = bare(() => promised(() => sql.unsafe(`select name as name${at} from users where id = 1`)))()
+          yield* until(text.slice(0, 80), isHit(read))
         }
       })
     )

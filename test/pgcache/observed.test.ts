@@ -29,6 +29,7 @@ const stored = {
     Effect.withSpan("read"),
     Effect.timeout("1 hour")
   ),
+  "spans of the log": ada.pipe(Effect.withLogSpan("inner"), Effect.withLogSpan("outer")),
   "concurrent statements and a sleep": Effect.map(
     Effect.all([ada, ada, Effect.sleep(1)], { concurrency: 3 }),
     ([name]) => name
@@ -45,6 +46,8 @@ const stored = {
 /** What else a load may do, with the reason why it is then not stored. */
 const refused = {
   "Effect's clock": [DateTime.now, "time"],
+  "the clock before a span of the log": [Effect.andThen(DateTime.now, Effect.withLogSpan(ofBob, "span")), "time"],
+  "the clock in a span of the log": [Effect.withLogSpan(DateTime.now, "span"), "time"],
   "now()": [withSql((sql) => sql`select now()::text from users where id = 1`), "time"],
   "the present as a parameter": [
     withSql((sql) => sql`select ${new Date()}::timestamptz from users where id = 1`),
@@ -203,6 +206,42 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       }
       box.id = 2
       assert.deepStrictEqual(yield* Effect.forEach([query(box), query(1, 1), query()], isHit), [false, false, false])
+    })
+
+    test("gives a changed argument no earlier result, and says so if it cannot see the change", function* (logged) {
+      class Private {
+        #id = 1
+        get = () => this.#id
+        set = (id) => (this.#id = id)
+      }
+      class Box {
+        constructor(_id) {
+          this._id = _id
+        }
+      }
+      const ofPrivate = [(arg) => arg.get(), (arg) => arg.set(2)]
+      const kinds = {
+        headers: [true, new Headers({ id: "1" }), (arg) => Number(arg.get("id")), (arg) => arg.set("id", "2")],
+        nested: [true, new Box(new Box(1)), (arg) => arg._id._id, (arg) => (arg._id._id = 2)],
+        private: [false, new Private(), ...ofPrivate],
+        inherited: [false, new (class extends Private {})(), ...ofPrivate],
+        inside: [false, { box: new Box(new Private()) }, ...ofPrivate.map((f) => (arg) => f(arg.box._id))],
+        builtIn: [false, new Int32Array([1]), (arg) => arg[0], (arg) => (arg[0] = 2)],
+        proxy: [false, new Proxy({ id: 1 }, {}), (arg) => arg.id, (arg) => (arg.id = 2)]
+      }
+      for (const [kind, [hasHits, arg, idOf, change]] of Object.entries(kinds)) {
+        const query = bare((given) => findName(idOf(given)))
+        assert.deepStrictEqual([yield* query(arg), yield* isHit(query(arg))], ["Ada", hasHits], kind)
+        change(arg)
+        assert.strictEqual(yield* query(arg), "Bob", kind)
+      }
+      assert.lengthOf(logged("because of its key"), 5)
+      const inner = bare((given) => findName(given.get()))
+      const outer = bare(() => inner(new Private()))()
+      assert.deepStrictEqual(
+        [yield* outer, yield* isHit(outer), yield* Effect.andThen(rename("Ann"), outer)],
+        ["Ada", true, "Ann"]
+      )
     })
 
     test("lets a schema project its result, and joins a wrong reads with what it has read", function* () {

@@ -15,9 +15,35 @@ export const isPlain = (value: object): boolean => {
   return prototype === Object.prototype || prototype === null
 }
 
+/** Matches the source of a built-in class, or of one with private members, also as compilers write those. */
+const hiding = /\.#[\w$]|[pP]rivate(?:Field|Get|Add)|\[native code\]/
+
 const hasPrivateMembers = (constructor: unknown): boolean =>
   typeof constructor === "function" &&
-  (/\.#\w/.test(Function.prototype.toString.call(constructor)) || hasPrivateMembers(Object.getPrototypeOf(constructor)))
+  constructor !== Object &&
+  constructor !== Function.prototype &&
+  (hiding.test(Function.prototype.toString.call(constructor)) || hasPrivateMembers(Object.getPrototypeOf(constructor)))
+
+const hidingClasses = new WeakMap<object, boolean>()
+
+/** Whether an object that is not plain may have state which its members do not show. Without any, it is elsewhere. */
+export const hidesState = (value: object): boolean =>
+  isProxy(value) ||
+  Reflect.ownKeys(value).length === 0 ||
+  hidingClasses.getOrInsertComputed(Object.getPrototypeOf(value), ({ constructor }) => hasPrivateMembers(constructor))
+
+/** The methods of the clients of pg, PGlite, Drizzle, Kysely and Prisma. Those of postgres.js and Effect are functions. */
+const ofClients = [
+  ["query", "connect"],
+  ["query", "transaction"],
+  ["select", "transaction"],
+  ["selectFrom", "transaction"],
+  ["$queryRaw", "$executeRaw"]
+]
+
+/** Whether it is a client of a database. Its statements are observed, so its inner state has no part in a result. */
+export const isClient = (value: object): boolean =>
+  ofClients.some((names) => names.every((name) => typeof Reflect.get(value, name) === "function"))
 
 const dataClasses = new WeakMap<object, boolean>()
 

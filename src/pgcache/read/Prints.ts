@@ -19,6 +19,10 @@ const ofMembers = (value: object, print: (part: unknown) => string): string => {
   return `${text}}`
 }
 
+/** The global `Headers` is not named, since Node.js loads its whole HTTP client for that. */
+const isHeaders = (value: object): boolean =>
+  value.constructor?.name === "Headers" && Reflect.get(value, Symbol.toStringTag) === "Headers"
+
 const ofData = (value: object, print: (part: unknown) => string): string | undefined => {
   if (Kinds.isProxy(value)) return undefined
   if (Kinds.isPlain(value)) return ofMembers(value, print)
@@ -27,7 +31,8 @@ const ofData = (value: object, print: (part: unknown) => string): string | undef
   const { constructor } = value
   if (constructor === RegExp || constructor === URL || constructor === URLSearchParams)
     return `${constructor.name}(${print(String(value))})`
-  if (constructor === Map || constructor === Set) return constructor.name + print([...Object(value)])
+  if (constructor === Map || constructor === Set || isHeaders(value))
+    return constructor.name + print([...Object(value)])
   if (value instanceof Uint8Array) return `${constructor.name}(${value.toBase64()})`
   if (Option.isOption(value)) return Option.isSome(value) ? `Some(${print(value.value)})` : "None"
   if (Redacted.isRedacted(value)) return `Redacted(${Sha256.hex(print(Redacted.value(value)))})`
@@ -93,9 +98,41 @@ export const ofService = (value: unknown): string => {
   return text
 }
 
-/** A caller may change an instance between two calls, so its public members count too. */
-export const ofArgument = (whole: unknown): string =>
-  of(whole, (value) => {
-    const members = typeof value === "object" ? Object.entries(value).filter(([name]) => !name.startsWith("_")) : []
-    return byNumber(value) + of(members, byNumber)
-  })
+/** An argument with more instances is too dear to compare on each hit. */
+const mostInstances = 500
+
+const ofClient = (client: object): string =>
+  of(
+    Object.entries(client).filter(([name]) => !name.startsWith("_")),
+    byNumber
+  )
+
+/**
+ * A caller may change an instance between two calls, so all its members count too. If they do not show its state, the
+ * text is no key, and `onHidden` gets the words for that part.
+ */
+export const ofArgument = (whole: unknown, onHidden?: (part: string) => void): string => {
+  if (!hasIdentity(whole)) return ofPrimitive(whole)
+  let seen: Set<object> | undefined
+  let hidden: string | undefined
+  const contentOf = (value: object): string => {
+    if (Kinds.isClient(value)) return ofClient(value)
+    if (Kinds.isPlain(value) || Array.isArray(value)) hidden ??= "a proxy, a getter that throws, or too deep data"
+    else if (Kinds.hidesState(value)) hidden ??= `an instance of ${value.constructor?.name || "a class"}`
+    return hidden === undefined ? ofMembers(value, (part) => of(part, identify)) : ""
+  }
+  const identify: Identify = (value) => {
+    if (typeof value !== "object" || seen?.has(value) === true) return byNumber(value)
+    seen ??= new Set()
+    if (seen.add(value).size > mostInstances) hidden ??= `more than ${mostInstances} instances`
+    try {
+      return byNumber(value) + contentOf(value)
+    } catch {
+      hidden ??= "a getter that throws"
+      return byNumber(value)
+    }
+  }
+  const text = of(whole, identify)
+  if (hidden !== undefined) onHidden?.(hidden)
+  return text
+}
