@@ -5,6 +5,11 @@ import { Option } from "effect"
 import * as FastCheck from "fast-check"
 import * as StorePrefixes from "../src/core/backend/StorePrefixes.ts"
 import * as Patience from "../src/pgcache/log/Patience.ts"
+import { registry } from "../src/pgcache/read/Namesakes.ts"
+
+// Files share their process, and a query whose name an earlier file has taken would not be shared.
+registry.byName = new Map()
+
 import * as Planner from "../src/tables/derive/Planner.ts"
 
 // On a busy machine, any connection of `PgCache` could pass for silent.

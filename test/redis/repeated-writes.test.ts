@@ -166,7 +166,7 @@ for (const [name, place] of Object.entries(places)) {
   )
 }
 
-for (const name of ["one Redis", "a Redis Cluster"]) {
+for (const name of ["one Redis", "a Redis Cluster", "a gateway to Redis"]) {
   it.live.skipIf(!isInstalled)(`on ${name}, a late write applies unless it has been overtaken`, () =>
     Effect.gen(function* () {
       const { connect, proxy } = yield* places[name]!
