@@ -19,6 +19,7 @@ const setUp = ({ down = [], schema = "ghostdb" } = {}) =>
     const targets = ["names", "pages"].map((name) => ({
       rule: { name, entriesOf: () => Result.succeed({ keys: [name], tags: [] }) },
       backend: {
+        context: {},
         delete: () => Effect.sync(() => calls.removed.push(name) && [down.includes(name) ? outage : Result.succeed()])
       }
     }))
