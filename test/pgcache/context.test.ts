@@ -60,6 +60,20 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("a query that reads its user from the context", (it) => {
     const test = (title, body) => it.effect(title, inWorld(body))
 
+    test("may get it from an AsyncLocalStorage by a bound getter, or through a subclass", function* () {
+      class Users extends AsyncLocalStorage {
+        current() {
+          return super.getStore()
+        }
+      }
+      const [user, run] = [new Users(), Effect.runPromiseWith(yield* Effect.context())]
+      for (const current of [user.getStore.bind(user), () => user.current()]) {
+        const query = bare(() => Effect.suspend(() => findName(current().id)))
+        const names = Effect.forEach([1, 2, 1], (id) => Effect.promise(() => user.run({ id }, () => run(query()))))
+        assert.deepStrictEqual(yield* names, ["Ada", "Bob", "Ada"])
+      }
+    })
+
     test("may have it in an AsyncLocalStorage, even if its first caller has no store", function* () {
       const [user, request, trace] = [new AsyncLocalStorage(), new AsyncLocalStorage(), new AsyncLocalStorage()]
       const run = Effect.runPromiseWith(yield* Effect.context())

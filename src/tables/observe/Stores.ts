@@ -15,28 +15,28 @@ const onRead = (storage: Storage): void => {
   for (const recording of Callers.recordings()) recording.onStore?.(storage)
 }
 
-/** Says whether the storage is the program's, and was new. */
-const hook = (storage: Storage): boolean => {
-  if (known.has(storage) || Callers.isOwn(storage)) return false
+const hook = (storage: Storage): void => {
+  if (known.has(storage) || Callers.isOwn(storage)) return
   known.add(storage)
   const { getStore } = storage
   const value = () => {
     onRead(storage)
     return getStore.call(storage)
   }
-  return Reflect.defineProperty(storage, "getStore", { value, configurable: true, writable: true })
+  Reflect.defineProperty(storage, "getStore", { value, configurable: true, writable: true })
 }
 
 /**
  * Call it in the async context that a load begins in. A storage in which the caller has no store shows only when it asks
- * that context. It counts too, or a job's result would go to the users.
+ * that context. It counts too, or a job's result would go to the users. So does a bound `getStore`, which has no hook.
  */
 export const watch = (): void => {
   const frame = AsyncContext.frame<Storage>()
   if (frame === undefined) return
   for (const storage of frame.keys()) hook(storage)
   const value = (storage: Storage) => {
-    if (hook(storage)) onRead(storage)
+    hook(storage)
+    if (!Callers.isOwn(storage)) onRead(storage)
     return Map.prototype.has.call(frame, storage)
   }
   Reflect.defineProperty(frame, "has", { value })
