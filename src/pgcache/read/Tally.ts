@@ -21,7 +21,7 @@ export interface QueryStats {
   readonly hits: number
   readonly loads: number
   /** The loads whose results were not stored, by their reasons. */
-  readonly notStored: { readonly [Reason in NotStoredReason | Refusal.Reason]?: number }
+  readonly notStored: { readonly [Name in NotStoredReason | Refusal.Reason]?: number }
   /** The tables on which a result has depended as a whole, so that any write to them has ended it. */
   readonly wholeTables: ReadonlyArray<string>
   /** The table whose writes have caused the most loads, if any has. */
@@ -39,7 +39,7 @@ const silent: ReadonlyArray<Refusal.Reason> = ["no_statement", "inner", "changed
 
 export class Tally {
   readonly #recorder: StoreStats.Recorder
-  readonly #notStored: { [Reason in NotStoredReason | Refusal.Reason]?: number } = {}
+  readonly #notStored: { [Name in NotStoredReason | Refusal.Reason]?: number } = {}
   readonly #whole = new Set<string>()
   readonly #ends = new Map<string, number>()
   readonly #warned = new Set<Refusal.Reason>()
