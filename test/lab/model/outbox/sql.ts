@@ -83,7 +83,9 @@ export const observation = `
 export const query = (table: Table, selections: ReadonlyArray<Selection>): string => {
   const matches = (selection: Selection) =>
     Object.entries(selection)
-      .map(([column, values]) => values.map((value) => `${column} is not distinct from ${literal(value)}`).join(" or "))
+      .map(([column, values]) =>
+        values.map((value) => (value === null ? `${column} is null` : `${column} = ${literal(value)}`)).join(" or ")
+      )
       .reduce((all, one) => `${all} and (${one})`, `id < ${firstFiller}`)
   return `select id, org, team, stamp from ${table} where ${selections.map(matches).join(" or ")}`
 }
