@@ -1,8 +1,10 @@
 /** Runs the effect of a load so that its statements are recorded. No statement is changed, held back or failed. */
-import type * as Context from "effect/Context"
+
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Callers from "./Callers.ts"
 import * as EffectSql from "./EffectSql.ts"
 import type { Recording } from "./Recording.ts"
@@ -43,13 +45,17 @@ export const inOwnFiber = <A, E, R>(
   )
 }
 
+/** A fiber without a parent, and with just its starter's services, would pass for a resolver's batch. This tells it apart. */
+const OfLoad = Fibers.reference<object | undefined>("effect-ghostdb/Observe/load", undefined)
+
 /** Records only the statements of an effect that runs as `load`. */
 export const statements = <A, E, R>(
   load: EnclosingLoads.Load,
   recording: Recording,
   effect: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
-  if (Callers.hasDrivers()) return inOwnFiber(load, recording, effect, EffectSql.instrumented)
+  if (Callers.hasDrivers())
+    return inOwnFiber(load, recording, effect, (context) => Context.add(EffectSql.instrumented(context), OfLoad, load))
   const observed = Effect.updateContext(effect, (context: Context.Context<R>) => {
     Callers.register(load, recording)
     recording.context = context

@@ -121,7 +121,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
     })
   }
 
-  it.live("without track, hits and writes go to the cache, and one warning names the remedy", () =>
+  it.live("without track, hits and writes go to the cache, and the warnings name the remedies", () =>
     Effect.gen(function* () {
       const { lines, name, store, transaction } = yield* open(false, 1)
       yield* store.put("1", "cached")
@@ -129,8 +129,9 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       expect(lines).toEqual([])
       const answers = yield* transaction(Effect.all([store.delete("1"), name, name, store.put("1", "put"), name]))
       expect(answers).toEqual(["REMOVED", "old", "old", "STORED", "put"])
-      expect(lines.map(({ level }) => level)).toEqual(["WARN"])
-      expect(lines[0]?.text).toContain("Transactions.track(SqlClient.SqlClient)")
+      expect(lines.map(({ level }) => level)).toEqual(["WARN", "WARN"])
+      expect(lines.map(({ text }) => text).join()).toContain("Transactions.track(SqlClient.SqlClient)")
+      expect(lines.map(({ text }) => text).join()).toContain("a value that is put before the commit stays")
     })
   )
 
