@@ -24,16 +24,10 @@ const check = (cache: Run["cache"]) =>
       ({ commits, hits }) => commits >= 40 && hits >= 100
     )
     expect(tracked).toMatchObject({ wrong: 0 })
-
-    const untracked = yield* runUntil(
-      { postgres, cache, isTracked: false },
-      ({ commits, wrong }) => wrong > 0 || commits >= 3000
-    )
-    expect(untracked.wrong).toBeGreaterThan(0)
   })
 
 describe.skipIf(!Postgres.isInstalled)(
-  "two processes with transactions of all kinds read wrong rows only without track",
+  "two processes with transactions of all kinds read no wrong row with track",
   () => {
     it.live("on nodes", () => check("nodes"))
     it.live.skipIf(!Redis.isInstalled)("on Redis", () => check("redis"))

@@ -15,7 +15,9 @@ export const loadLimits = ({ hasHungLoads }: Pick<Program, "hasHungLoads">) => (
   leastPatience: hasHungLoads ? 100 : Infinity,
   firstMisses: 1,
   missesAfterChange: 1,
-  longestLead: Infinity
+  longestLead: Infinity,
+  // The judges take a value for stored once its caller has it.
+  longestDelay: 3_600_000
 })
 
 /** The timeout of a patient caller, in milliseconds. It is there only to end a wait that nothing else would. */
