@@ -1,7 +1,4 @@
-/**
- * The guide's recipe (fork, adjust, join) on Effect's own test clock, which the rest of the suite does not use.
- * `test/lab/effect4/smoke.ts` also runs this file with the real `@effect/vitest` on the newest Effect.
- */
+/** The guide's recipe (fork, adjust, join) on Effect's own test clock, which the rest of the suite does not use. */
 import { describe, expect, it } from "@effect/vitest"
 import { Context, Effect, Fiber, Layer, Logger, Option, Schema } from "effect"
 import { TestClock } from "effect/testing"

@@ -1,4 +1,4 @@
-/** The benchmark runs, and prints the tables that the documents have. Its times are not judged. */
+/** The benchmark runs, and prints the tables that the guide and a fixture have. Its times are not judged. */
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -43,7 +43,7 @@ const figureOf = (markdown: string, label: string, heading: string) => {
   return Number.parseFloat(lines.find(([first]) => first === label)?.[headings.indexOf(heading)] ?? "")
 }
 
-const pages = ["examples/guide/speed.md", "test/lab/bench/README.md"]
+const pages = ["examples/guide/speed.md", "test/fixtures/bench-tables.txt"]
   .map((file) => readFileSync(join(root, file), "utf8"))
   .join("\n")
 
@@ -63,7 +63,7 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
 
   // Each table has a run of its own, because on a busy machine all of them take longer than one command may.
   it.runIf(Postgres.isInstalled).each(Object.entries(headings))(
-    "prints the documents' table for --only %s, with a figure in each cell that has one there",
+    "prints the recorded table for --only %s, with a figure in each cell that has one there",
     { timeout: 900_000 },
     async (name, heading) => {
       const { code, stderr, stdout } = await bench(`--only ${name}`)
