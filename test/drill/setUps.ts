@@ -2,36 +2,38 @@
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { build } from "esbuild"
-import { root, snippets } from "../docs/snippets.ts"
+import { programWith, root } from "../docs/snippets.ts"
 import { bundling } from "../prebuilt.ts"
 import { buildCommand } from "./command.ts"
 
+const page = "examples/guide/outbox-setup.md"
+
 const onEffectSql = {
-  page: "examples/guide/outbox-effect-sql.md",
+  library: "@effect/sql-pg",
   read: "taught.countTodos",
   write: "taught.addTodo",
   query: "(text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"
 }
 
-/** Each set-up's page, and the expressions that count an organisation's todos, add one, and run a query on its pool. */
-const pages = {
+/** The import that tells each set-up's program from the other, and the expressions that count an organisation's todos, add one, and run a query on its pool. */
+const programs = {
   "Effect SQL": onEffectSql,
   "local queries": onEffectSql,
   Drizzle: {
-    page: "examples/guide/outbox-setup.md",
+    library: "drizzle-orm",
     read: "(org) => Effect.map(taught.listTodos(org), (list) => list.length)",
     write: '(org) => taught.addTodo(org, 1, "Tea")',
     query: "(text) => Effect.flatMap(taught.Db, (db) => Effect.tryPromise(() => db.execute(text)))"
   }
 }
 
-export type SetUp = keyof typeof pages
+export type SetUp = keyof typeof programs
 export const setUps: ReadonlyArray<SetUp> = ["Effect SQL", "Drizzle", "local queries"]
 
 export type BackEnd = "nodes" | "Redis"
 export const backEnds: ReadonlyArray<BackEnd> = ["nodes", "Redis"]
 
-/** The tables of both pages, and two of the drill's own. */
+/** The tables of both programs, and two of the drill's own. */
 export const schema = `
   create table users (id int primary key, name text not null, login_ends timestamptz, last_seen timestamptz);
   create table todos (org_id int, author int references users on delete cascade, title text, viewed_at timestamptz);
@@ -55,11 +57,8 @@ const layers = {
 
 /** The page's program, with the layer of this back end, and with the probes around its outbox. */
 const textOf = (setUp: SetUp, backEnd: BackEnd) => {
-  const { page } = pages[setUp]
-  const program = snippets
-    .readme()
-    .find(({ code, source }) => source.startsWith(`${page}:`) && code.includes("export const Live"))
-  if (program === undefined || !layerOfLive.test(program.code)) {
+  const program = programWith(page, programs[setUp].library)
+  if (!layerOfLive.test(program.code)) {
     throw new Error(`${page} exports no Live on GhostDBLive("gdb.conf") or on Redis.layer({ url })`)
   }
   const { from, layer } = layers[backEnd]
@@ -73,7 +72,7 @@ export const serviceIn = (folder: string, setUp: SetUp, backEnd: BackEnd): strin
   join(folder, `${setUp} on ${backEnd}.js`)
 
 const writeService = (folder: string, setUp: SetUp, backEnd: BackEnd) => {
-  const { query, read, write } = pages[setUp]
+  const { query, read, write } = programs[setUp]
   const main = serviceIn(folder, setUp, backEnd).replace(/js$/, "ts")
   const taught = main.replace(/ts$/, "taught.ts")
   writeFileSync(taught, textOf(setUp, backEnd))

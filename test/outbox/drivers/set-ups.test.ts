@@ -17,7 +17,10 @@ import * as Postgres from "../../support/postgres.ts"
 import { serverLayer } from "../support.ts"
 import { database, pgClient, promised } from "./support.ts"
 
-const [page, onEffectSql] = ["examples/guide/outbox-setup.md", "examples/guide/outbox-effect-sql.md"]
+const page = "examples/guide/outbox-setup.md"
+
+/** The imports that tell the page's two programs apart. */
+const [onDrizzle, onEffectSql] = ["drizzle-orm", "@effect/sql-pg"]
 
 interface SetUp<Services> {
   readonly Live: Layer.Layer<Services, unknown, GhostDB>
@@ -39,20 +42,20 @@ const eventually = <A, E, R>(attempt: Effect.Effect<A, E, R>) =>
 
 let copies = 0
 
-/** Loads a document's set-up for a new database. Its `Live` takes the cache's client from the test. */
-const prepare = <Module extends SetUp<never>>(document: string) =>
+/** Loads the set-up of a library for a new database. Its `Live` takes the cache's client from the test. */
+const prepare = <Module extends SetUp<never>>(library: string) =>
   Effect.gen(function* () {
     const url = yield* database
     const admin = yield* pgClient(url)
     const query = (text: string) => promised(() => admin.query(text))
     yield* query(/psql .*? -c '(.*?)'/s.exec(readFileSync(page, "utf8"))![1]!)
     yield* query("alter table todos add viewed_at timestamptz; insert into users values (1, 'Ann')")
-    const code = programWith(document, "export const Live")
+    const code = programWith(page, library)
       .code.replace("process.env", JSON.stringify({ DATABASE_URL: url }))
       .replace(/(?:GhostDBLive|Redis\.layer)\(.*?\)/, "Layer.empty")
       // On a slow machine, the queries of concurrent audits may wait long for the layer's two connections.
       .replace(/connectTimeout: ".*?"/, 'connectTimeout: "1 minute"')
-    const [written] = write(`set-up-${copies++}`, [{ source: document, code }])
+    const [written] = write(`set-up-${copies++}`, [{ source: page, code }])
     const setUp: Module = yield* promised(() => import(written!.file))
     yield* setUp.migrate
 
@@ -109,7 +112,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
 
     it.effect("with Drizzle reads a transaction's own writes, and caches none that is rolled back", () =>
       Effect.gen(function* () {
-        const { setUp } = yield* prepare<OnDrizzle>(page)
+        const { setUp } = yield* prepare<OnDrizzle>(onDrizzle)
         const { addAndCount, countTodos, inTransaction } = setUp
         yield* Effect.gen(function* () {
           assert.deepStrictEqual([yield* countTodos(1), yield* addAndCount(1, 1, "Tea")], [0, 1])
@@ -159,7 +162,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
 
     it.effect("with Drizzle outlives the loss of a connection in any state, and keeps its slot", () =>
       Effect.gen(function* () {
-        const { dropAll, readsOwnWrite, setUp, untilClosed } = yield* prepare<OnDrizzle>(page)
+        const { dropAll, readsOwnWrite, setUp, untilClosed } = yield* prepare<OnDrizzle>(onDrizzle)
         const pool = yield* Effect.gen(function* () {
           const db = yield* setUp.Db
           const pool = db.$client
@@ -192,7 +195,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
     // Version 3 does not outlive a loss in a transaction, as the page says.
     it.effect("with postgres.js reads its own writes, and outlives the loss of idle connections", () =>
       Effect.gen(function* () {
-        const { dropAll, setUp, untilClosed } = yield* prepare<OnDrizzle>(page)
+        const { dropAll, setUp, untilClosed } = yield* prepare<OnDrizzle>(onDrizzle)
         yield* Effect.gen(function* () {
           const sql = yield* setUp.makeSql
           const insert = Effect.tryPromise(() => sql`insert into todos values (1, 1, 'Tea')`)
@@ -209,7 +212,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
     for (const [name, client] of Object.entries({ cached: GhostDBTest, audited: GhostDB.audited(GhostDBTest) })) {
       it.effect(`has a join that sees a new row, a changed parent and another parent, ${name}`, () =>
         Effect.gen(function* () {
-          const { setUp } = yield* prepare<OnDrizzle>(page)
+          const { setUp } = yield* prepare<OnDrizzle>(onDrizzle)
           const program = Effect.gen(function* () {
             const db = yield* setUp.Db
             const after = (text: string) =>
