@@ -13,6 +13,9 @@ const readers = new WeakSet<object>()
 /** Matches a frame of a library, of the runtime, or of this package's sources. */
 const foreign = /node_modules|\bnode:|\/src\/(?:core|cache|near|tables|pgcache|outbox)\//
 
+/** In a bundle not even this file's frame matches, so a library's call would pass for the program's. */
+const isBundled = (): boolean => !foreign.test(String(new Error().stack).split("\n")[1] ?? "")
+
 /** `patch` is the function that the clock's reader has called. */
 const onRead = (patch: (...parts: never) => unknown): void => {
   const loads = Callers.loads().filter((load) => watched.has(load))
@@ -20,7 +23,8 @@ const onRead = (patch: (...parts: never) => unknown): void => {
   const holder = { stack: "" }
   Object(Error).captureStackTrace?.(holder, patch)
   const caller = String(holder.stack).split("\n")[1]
-  if (caller !== undefined && !foreign.test(caller)) for (const load of loads) readers.add(load)
+  if (caller === undefined || foreign.test(caller) || isBundled()) return
+  for (const load of loads) readers.add(load)
 }
 
 /** Patches the global, and gives the function that restores it. */
