@@ -3,14 +3,17 @@
  * from package.json. A warning, as of a link without a target, fails the build.
  */
 import { basename } from "node:path"
-import { Application, Converter } from "typedoc"
+import { Application, Converter, OptionDefaults } from "typedoc"
 import { keepCodeInAnchors } from "./anchors.ts"
 import { SiteTheme } from "./navigation.ts"
 import { addLinkedPages } from "./pages.ts"
 import { SiteRouter } from "./router.ts"
 import { tuneSearch } from "./search.ts"
 
-const app = await Application.bootstrapWithPlugins({ markdownItLoader: keepCodeInAnchors })
+const app = await Application.bootstrapWithPlugins({
+  markdownItLoader: keepCodeInAnchors,
+  blockTags: [...OptionDefaults.blockTags, "@stability"]
+})
 app.converter.on(
   Converter.EVENT_RESOLVE_BEGIN,
   ({ project }) => {
