@@ -47,11 +47,17 @@ export const seal = (value: unknown, depth = 0): boolean => {
   // A transformation may have made a cycle.
   if (depth > maxDepth) return false
   const prototype = Object.getPrototypeOf(value)
+  if (prototype === Date.prototype) return !Object.isFrozen(value)
   const isData = prototype === Object.prototype || prototype === Array.prototype || Option.isOption(value)
-  const parts: Array<unknown> = isData ? Object.values(value) : []
+  const parts: Array<unknown> = isData ? (Array.isArray(value) ? value : Object.values(value)) : []
   if (!isData && withParts(value, (part) => parts.push(part)) === undefined) return false
-  if (!parts.every((part) => seal(part, depth + 1))) return false
-  if (!isData || !parts.every(isShared)) return !Object.isFrozen(value)
+  let isAllShared = isData
+  for (const part of parts) {
+    if (!isObject(part)) continue
+    if (!seal(part, depth + 1)) return false
+    isAllShared &&= isShared(part)
+  }
+  if (!isAllShared) return !Object.isFrozen(value)
   Object.freeze(value)
   return true
 }

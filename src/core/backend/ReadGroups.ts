@@ -57,10 +57,10 @@ export class Group {
   /** Middleware also surrounds a streamed response and a WebSocket, whose reads answer later events. */
   readonly hasResponded: (() => boolean) | undefined
 
-  constructor(fiber: AnyFiber, outer: Group | undefined) {
+  constructor(fiber: AnyFiber, outer?: Group, hasResponded?: () => boolean) {
     this.outer = outer
     this.clock = fiber.getRef(Clock.Clock)
-    this.hasResponded = EffectInternals.watchResponse(Fibers.unnoticed(fiber.context))
+    this.hasResponded = hasResponded
     this.restart()
   }
 
@@ -84,7 +84,8 @@ const innermostOf = (fiber: AnyFiber) => entered.get(fiber) ?? inherited.of(fibe
 /** Runs an effect as a read group. */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
-    const [before, group] = [entered.get(fiber), new Group(fiber, innermostOf(fiber))]
+    const hasResponded = EffectInternals.watchResponse(Fibers.unnoticed(fiber.context))
+    const [before, group] = [entered.get(fiber), new Group(fiber, innermostOf(fiber), hasResponded)]
     const grouped = Effect.suspend(() => {
       entered.set(fiber, group)
       return inherited.locallyWith(self, () => group)

@@ -22,42 +22,51 @@ const fractionOfRoot = (prime: number, degree: bigint): number => {
   return Number(BigInt.asIntN(32, root))
 }
 
+/** The constants, and room for the work, which each digest uses anew. */
 const makeConstants = () => ({
   initial: Int32Array.from(firstPrimes(8), (prime) => fractionOfRoot(prime, 2n)),
-  rounds: Int32Array.from(firstPrimes(64), (prime) => fractionOfRoot(prime, 3n))
+  rounds: Int32Array.from(firstPrimes(64), (prime) => fractionOfRoot(prime, 3n)),
+  ofBytes: Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0")),
+  encoder: new TextEncoder(),
+  room: new Uint8Array(1024),
+  state: new Int32Array(8),
+  schedule: new Int32Array(64)
 })
 
 let constants: ReturnType<typeof makeConstants> | undefined
 
 const rotate = (word: number, bits: number): number => (word >>> bits) | (word << (32 - bits))
 
-/** The message in whole blocks of 64 bytes, which end with a 1 bit, zeros, and the message's length in bits. */
-const padded = (message: Uint8Array): DataView => {
-  const bytes = new Uint8Array(Math.ceil((message.length + 9) / 64) * 64)
-  bytes.set(message)
-  bytes[message.length] = 0x80
-  const view = new DataView(bytes.buffer)
-  view.setBigUint64(bytes.length - 8, BigInt(message.length * 8))
-  return view
+/** Pads a message of this length to whole blocks of 64 bytes: a 1 bit, zeros, and its length in bits. It gives their end. */
+const pad = (bytes: Uint8Array, length: number): number => {
+  const end = Math.ceil((length + 9) / 64) * 64
+  bytes.fill(0, length, end)
+  bytes[length] = 0x80
+  for (let at = end - 1, bits = length * 8; bits > 0; at--, bits = Math.floor(bits / 256)) bytes[at] = bits % 256
+  return end
 }
 
 /** The digest of a text's UTF-8 bytes, in hexadecimal digits. */
 export const hex = (text: string): string => {
   constants ??= makeConstants()
-  const { initial, rounds } = constants
-  const message = padded(new TextEncoder().encode(text))
-  const state = initial.slice()
-  const schedule = new Int32Array(64)
-  const word = (at: number) => schedule[at] ?? 0
-  for (let block = 0; block < message.byteLength; block += 64) {
-    for (let at = 0; at < 16; at++) schedule[at] = message.getInt32(block + 4 * at)
+  const { encoder, initial, ofBytes, room, rounds, schedule, state } = constants
+  const most = 3 * text.length + 72
+  const bytes = most <= room.length ? room : new Uint8Array(most)
+  const end = pad(bytes, encoder.encodeInto(text, bytes).written)
+  const [byte, word] = [(at: number) => bytes[at] ?? 0, (at: number) => schedule[at] ?? 0]
+  const part = (at: number) => state[at] ?? 0
+  state.set(initial)
+  for (let block = 0; block < end; block += 64) {
+    for (let at = 0, from = block; at < 16; at++, from += 4)
+      schedule[at] = (byte(from) << 24) | (byte(from + 1) << 16) | (byte(from + 2) << 8) | byte(from + 3)
     for (let at = 16; at < 64; at++) {
-      const [far, near] = [word(at - 15), word(at - 2)]
+      const far = word(at - 15)
+      const near = word(at - 2)
       const sigma0 = rotate(far, 7) ^ rotate(far, 18) ^ (far >>> 3)
       const sigma1 = rotate(near, 17) ^ rotate(near, 19) ^ (near >>> 10)
       schedule[at] = word(at - 16) + sigma0 + word(at - 7) + sigma1
     }
-    let [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0, g = 0, h = 0] = state
+    let [a, b, c, d, e, f, g, h] = [part(0), part(1), part(2), part(3), part(4), part(5), part(6), part(7)]
     for (let at = 0; at < 64; at++) {
       const choice = (e & f) ^ (~e & g)
       const majority = (a & b) ^ (a & c) ^ (b & c)
@@ -72,7 +81,10 @@ export const hex = (text: string): string => {
       b = a
       a = (first + second) | 0
     }
-    for (const [at, added] of [a, b, c, d, e, f, g, h].entries()) state[at] = (state[at] ?? 0) + added
+    const added = [a, b, c, d, e, f, g, h]
+    for (let at = 0; at < 8; at++) state[at] = part(at) + (added[at] ?? 0)
   }
-  return Array.from(state, (part) => (part >>> 0).toString(16).padStart(8, "0")).join("")
+  let digits = ""
+  for (let at = 0; at < 32; at++) digits += ofBytes[(part(at >> 2) >>> (24 - 8 * (at % 4))) & 255]
+  return digits
 }

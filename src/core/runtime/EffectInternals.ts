@@ -112,6 +112,31 @@ export const showsBatches: () => boolean = Probes.once(() => {
 export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
   "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
 
+// Contexts
+
+/** A service that was added to a context, and those that were added before. */
+export interface Overlay {
+  readonly key: string
+  readonly value: unknown
+  readonly parent: Overlay | undefined
+}
+
+/** A context is a map that many contexts share, and a short list of further services. */
+interface Layered {
+  readonly base: ReadonlyMap<string, unknown>
+  readonly overlay?: Overlay | undefined
+}
+
+const showsOverlays = Probes.once(() => {
+  const base = new Map<string, unknown>([["a", 1]])
+  const { base: own, overlay } = Object(Context.addUnsafe(Context.makeUnsafe(base), "b", 2))
+  return own === base && overlay.key === "b" && overlay.value === 2 && overlay.parent === undefined
+})
+
+/** Shows the services of a context without copying them into one map. Without the private members, it gives undefined. */
+export const layered = (context: Context.Context<never>): Layered | undefined =>
+  showsOverlays() ? Object(context) : undefined
+
 // Layers
 
 /** The contexts that the layers of a memo map have built so far. Without the private members, there are none. */

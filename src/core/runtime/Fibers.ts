@@ -12,6 +12,7 @@ import * as Scope from "effect/Scope"
 import * as Supervisor from "effect/Supervisor"
 import * as Tracer from "effect/Tracer"
 import * as AsyncContext from "./AsyncContext.ts"
+import * as EffectInternals from "./EffectInternals.ts"
 
 // Services
 
@@ -21,19 +22,23 @@ export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
   return tracer !== undefined && tracer !== Tracer.nativeTracer && !("isSilent" in tracer)
 }
 
-/** A context that notes which services are read has this function, which lists them without reading them. */
-export const Lister = Context.Service<never, (context: Context.Context<never>) => ReadonlyMap<string, unknown>>(
-  "effect-ghostdb/Lister"
-)
+/** What a context that notes which services are read offers to those whose reads do not count. */
+export interface Lister {
+  /** The context that it stands in for. */
+  readonly behind: Context.Context<never>
+  readonly list: (context: Context.Context<never>) => ReadonlyMap<string, unknown>
+}
+
+export const Lister = Context.Service<never, Lister>("effect-ghostdb/Lister")
 
 /** All services of a context, by their keys. */
 export const mapOf = (context: Context.Context<never>): ReadonlyMap<string, unknown> =>
-  Context.getOrUndefined(context, Lister)?.(context) ?? context.mapUnsafe
+  Context.getOrUndefined(context, Lister)?.list(context) ?? context.mapUnsafe
 
 /** The same services, for reads that have no part in a load's result. */
 export const unnoticed = (context: Context.Context<never>): Context.Context<never> => {
-  const list = Context.getOrUndefined(context, Lister)
-  return list === undefined ? context : Context.makeUnsafe(list(context))
+  const lister = Context.getOrUndefined(context, Lister)
+  return lister === undefined ? context : Context.makeUnsafe(lister.list(context))
 }
 
 /** `Effect.retry` and `Effect.repeat` give each attempt its own reference with this key. */
@@ -93,6 +98,30 @@ export const errorsOf = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
 
 // Values
 
+type Entry = readonly [key: string, service: unknown]
+
+/** Makes the function that finds the services whose keys have a prefix. Each load asks that, so no context is copied. */
+const finder = (prefix: string) => {
+  const ofBases = new WeakMap<object, ReadonlyArray<Entry>>()
+  const inMap = (services: ReadonlyMap<string, unknown>): ReadonlyArray<Entry> => {
+    const found: Array<Entry> = []
+    for (const key of services.keys()) if (key.startsWith(prefix)) found.push([key, services.get(key)])
+    return found
+  }
+  const find = (context: Context.Context<never>): ReadonlyArray<Entry> => {
+    const behind = Context.getOrUndefined(context, Lister)?.behind
+    const layered = EffectInternals.layered(context)
+    if (layered === undefined) return inMap(mapOf(context))
+    const added: Array<Entry> = []
+    for (let one = layered.overlay; one !== undefined; one = one.parent)
+      if (one.key.startsWith(prefix)) added.unshift([one.key, one.value])
+    const { base } = layered
+    const below = behind === undefined ? ofBases.getOrInsertComputed(base, () => inMap(base)) : find(behind)
+    return added.length === 0 ? below : below.length === 0 ? added : [...below, ...added]
+  }
+  return find
+}
+
 /** A value for each fiber. A forked fiber starts with that of its parent, and joining it changes nothing. */
 export interface Local<A> {
   readonly get: Effect.Effect<A>
@@ -112,33 +141,27 @@ export const inherited = <A>(
 ): Local<A> => {
   const ref = reference(name, initial)
   let count = 0
-  const keysIn = (services: ReadonlyMap<string, unknown>) =>
-    [...services.keys()].filter((key) => key.startsWith(`${name}#`))
+  const entriesIn = finder(`${name}#`)
+  /** Only the contexts with several values are keys. A value may lead back to its key, which then lasts until a full GC. */
   const merged = new WeakMap<object, A>()
   const valueIn = (context: Context.Context<never>): A => {
     const latest = Context.get(context, ref)
     if (merge === undefined || latest === initial) return latest
-    let value = merged.get(context)
-    if (value === undefined) {
-      const services = mapOf(context)
-      // Only `withValue` adds these keys.
-      const all = [...new Set([latest, ...keysIn(services).map((key) => services.get(key))])] as Array<NonNullable<A>>
-      value = all.length === 1 ? latest : merge(all)
-      merged.set(context, value)
-    }
-    return value
+    const entries = entriesIn(context)
+    if (entries.every((entry) => entry[1] === latest)) return latest
+    // Only `withValue` adds these keys.
+    const all = [...new Set([latest, ...entries.map(([, service]) => service)])] as Array<NonNullable<A>>
+    return merged.getOrInsertComputed(context, () => merge(all))
   }
   const withValue = <R>(context: Context.Context<R>, change: (value: A) => A): Context.Context<R> => {
     const [own, before] = [context as Context.Context<never>, valueIn(context as Context.Context<never>)]
     const value = change(before)
     if (merge === undefined) return Context.add(context, ref, value)
     // Nobody sets such a value back to `initial`, so a context with that value has none of these keys.
-    const keys = before === initial ? [] : keysIn(mapOf(own)).map((key) => Context.Service<never, A>(key))
+    const keys = before === initial ? [] : entriesIn(own).map(([key]) => Context.Service<never, A>(key))
     // These keys are no requirements of any effect, so the context keeps its type.
     const cleared = keys.length === 0 ? context : (Context.omit(...keys)(context) as Context.Context<R>)
-    const next = Context.addUnsafe<R, never, A>(Context.add(cleared, ref, value), `${name}#${++count}`, value)
-    merged.set(next, value)
-    return next
+    return Context.addUnsafe<R, never, A>(Context.add(cleared, ref, value), `${name}#${++count}`, value)
   }
   return {
     get: Effect.withFiber((fiber) => Effect.succeed(valueIn(fiber.context))),

@@ -36,10 +36,12 @@ const ofPgResult = (whole: object, copy: Copy): object | undefined => {
 /** An object of the same kind, with `copy` applied to its members. It is undefined if the object may hide some state. */
 const withParts = (whole: object, copy: Copy): object | undefined => {
   if (Array.isArray(whole)) return ofList(whole, copy)
-  if (Kinds.isPlain(whole) || Kinds.isOfDataClass(whole) || isDataOfPg(whole)) {
+  const prototype = Object.getPrototypeOf(whole)
+  // Most results have nothing but rows and dates.
+  if (prototype === Date.prototype) return Copies.withParts(whole, copy)
+  if (prototype === Object.prototype || prototype === null || Kinds.isOfDataClass(whole) || isDataOfPg(whole)) {
     const made = Copies.membersOf(whole)
     for (const name in made) made[name] = copy(made[name])
-    const prototype = Object.getPrototypeOf(whole)
     return prototype === Object.prototype ? made : Object.setPrototypeOf(made, prototype)
   }
   if (whole.constructor === URL) return new URL(String(whole))

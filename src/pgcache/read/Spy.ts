@@ -61,14 +61,14 @@ const keyUnlessPlumbing = (name: string) => {
 }
 
 /** Stands in for the services of a context. Its size keeps Effect from copying it for speed. */
-class Window extends Map<string, unknown> {
-  readonly #spy: Spy
-  readonly #context: Context.Context<never>
+class Window extends Map<string, unknown> implements Fibers.Lister {
+  readonly spy: Spy
+  readonly behind: Context.Context<never>
 
   constructor(spy: Spy, context: Context.Context<never>) {
     super()
-    this.#spy = spy
-    this.#context = context
+    this.spy = spy
+    this.behind = context
   }
 
   override get size(): number {
@@ -76,20 +76,25 @@ class Window extends Map<string, unknown> {
   }
 
   override has(name: string): boolean {
-    return quietly(() => Option.isSome(Context.getOption(this.#context, Services.keyOf(name))))
+    return quietly(() => Option.isSome(Context.getOption(this.behind, Services.keyOf(name))))
+  }
+
+  /** `Context.omit` copies a context without leaving the copy in it, where later ones would be made from it unseen. */
+  list(context: Context.Context<never>): ReadonlyMap<string, unknown> {
+    return quietly(() => Context.omit()(context).mapUnsafe)
   }
 
   override get(name: string): unknown {
-    if (name === Fibers.Lister.key) return this.#spy.list
-    const value = Context.getOrUndefined(this.#context, Services.keyOf(name))
-    if (muted === 0) this.#spy.onGet(name, value, this.#context)
+    if (name === Fibers.Lister.key) return this
+    const value = Context.getOrUndefined(this.behind, Services.keyOf(name))
+    if (muted === 0) this.spy.onGet(name, value, this.behind)
     // That is the type of this reference.
     return value !== undefined && name === Logger.CurrentLoggers.key ? quiet(value as Loggers) : value
   }
 
   #copied(): ReadonlyMap<string, unknown> {
-    if (muted === 0) this.#spy.onCopy()
-    return Fibers.mapOf(this.#context)
+    if (muted === 0) this.spy.onCopy()
+    return Fibers.mapOf(this.behind)
   }
 
   override keys() {
@@ -128,10 +133,6 @@ export class Spy {
     this.#caller = caller
     this.#waits = waits
   }
-
-  /** `Context.omit` copies a context without leaving the copy in it, where later ones would be made from it unseen. */
-  readonly list = (context: Context.Context<never>): ReadonlyMap<string, unknown> =>
-    quietly(() => Context.omit()(context).mapUnsafe)
 
   /** The same services, whose reads are noted. */
   around<R>(context: Context.Context<R>): Context.Context<R> {
@@ -203,7 +204,8 @@ export class Spy {
   #follow(fiber: AnyFiber): void {
     const { setContext } = fiber
     fiber.setContext = (context) => {
-      const isSeen = !this.#waits.recording.isOpen || Context.getOrUndefined(context, Fibers.Lister) === this.list
+      const window = Context.getOrUndefined(context, Fibers.Lister)
+      const isSeen = !this.#waits.recording.isOpen || (window instanceof Window && window.spy === this)
       if (!isSeen && this.#isCopying()) this.#copy = undefined
       setContext.call(fiber, isSeen ? context : Observe.instrumented(this.around(context)))
     }

@@ -138,7 +138,8 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
     onCompiled(compiled, sql, source, fiber, span, recordings)
     return compiled
   }
-  return Effect.succeed(Object.create(statement, { compile: { value: compile } }))
+  // An object with the statement as its prototype would get a hidden class of its own, and slow down all statements.
+  return Effect.succeed(Object.assign(Object.create(Object.getPrototypeOf(statement)), statement, { compile }))
 }
 
 /** A transformer of the user's runs first. */

@@ -19,7 +19,11 @@ export interface Watcher {
 
 export const watchers = perProcess("Observe/1/watchers", () => new Set<Watcher>())
 
-const ofRoutinesIn = (text: string) => [...watchers].flatMap(({ changesBy }) => changesBy(text))
+const ofRoutinesIn = (text: string) => {
+  const all: Array<Settings.Change> = []
+  for (const watcher of watchers) for (const change of watcher.changesBy(text)) all.push(change)
+  return all
+}
 
 /** The name of the change by which a transaction is left open in the pool. */
 export const openTransaction = "an open transaction"
