@@ -115,8 +115,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
         RealTime.now() - refreshedAt > refreshInterval && (last === undefined || last.pollUnsafe() !== undefined)
       if (last === undefined || isAudited || isDue) last = refresh()
       if (hasCatalog && !isAudited) return finish(statements)
-      return Effect.andThen(
-        RealTime.joinWithin(last, isAudited ? timeLimits.audit : timeLimits.startup),
+      return Effect.andThen(RealTime.joinWithin(last, isAudited ? timeLimits.audit : timeLimits.startup), () =>
         finish(statements)
       )
     }

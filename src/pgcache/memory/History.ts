@@ -37,6 +37,8 @@ export class History {
   readonly #tables = new Map<string | undefined, Table>()
   /** No change from before this position is known. */
   #start: Position | undefined
+  /** The ticket of the last change. */
+  #changedAt = 0
   #bytes = 0
 
   constructor(maxBytes: number) {
@@ -51,6 +53,7 @@ export class History {
     const table = this.#tables.getOrInsertComputed(tableOf(tag), () => new Table())
     const before = table.changes.total
     table.changedAt = position.ticket
+    this.#changedAt = position.ticket
     table.changes.set(tag, { position, xids })
     this.#bytes += table.changes.total - before
     while (this.#bytes > this.#maxBytes) this.#forgetOne()
@@ -66,6 +69,7 @@ export class History {
   /** Rule 5: whether none of these tags has changed after the confirmation with this ticket. */
   isUnchangedSince(ticket: number, tags: ReadonlyArray<string>): boolean {
     if (this.#start === undefined || ticket < this.#start.ticket) return false
+    if (this.#changedAt <= ticket) return true
     return tags.every((tag) => {
       const table = this.#tables.get(tableOf(tag))
       if (table === undefined || table.changedAt <= ticket) return true

@@ -20,7 +20,7 @@ export const limits = {
   missesAfterChange: 32,
   /** A load goes ahead only for this long after one that was confirmed. So misses alone keep up with the log too. */
   longestLead: 250,
-  /** How long a leader waits for the plans and probes that follow its load. */
+  /** How long a leader waits for the plans that follow its load. */
   longestDelay: 100
 }
 

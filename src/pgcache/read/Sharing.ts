@@ -72,11 +72,10 @@ const keysOf = ClientContext.slot(() => new Map<string, Key>())
 /** Whether another caller is waiting for a load of this call's key. */
 export const isAwaited = <A, E, R>({ cache, slot }: Call<A, E, R>): boolean => keysOf(cache.context).has(slot)
 
+export type OnMiss<A, E, R> = (call: Call<A, E, R>, reason: MissReason) => Effect.Effect<A, E, R>
+
 /** Looks into memory, and calls `onMiss` unless that answers the call. */
-export type Find = <A, E, R>(
-  call: Call<A, E, R>,
-  onMiss: (call: Call<A, E, R>, reason: MissReason) => Effect.Effect<A, E, R>
-) => Effect.Effect<A, E, R>
+type Find = <A, E, R>(call: Call<A, E, R>, onMiss: OnMiss<A, E, R>) => Effect.Effect<A, E, R>
 
 /** Answers a call that has missed in memory. */
 export const share = <A, E, R>(call: Call<A, E, R>, reason: MissReason, find: Find): Effect.Effect<A, E, R> => {
@@ -241,10 +240,10 @@ export class Caller<A, E, R> implements Waiting {
     return ++this.#failures > 1 && this.#own === undefined
   }
 
-  #take({ isUnguarded, result, tags }: Outcome): Effect.Effect<A, E, R> {
-    const { call } = this
+  #take(outcome: Outcome): Effect.Effect<A, E, R> {
+    const [{ call }, { result }] = [this, outcome]
     const taken = (answer: Effect.Effect<A, E>) => {
-      for (const load of call.outer) load.inherit(tags, isUnguarded, "failure" in result ? undefined : result)
+      for (const load of call.outer) load.inherit(outcome, "failure" in result ? undefined : result)
       if (this.#own === undefined) call.missed(this.#reason, "Shared")
       return answer
     }
@@ -342,7 +341,7 @@ export class Caller<A, E, R> implements Waiting {
     for (const flight of claims.keys()) departed.get(flight)?.checkBacking()
     if (own === undefined || own.hasEnded) return Effect.void
     // The loads around the call may make a value of its timeout.
-    if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load.tags, own.load.isUnguarded)
+    if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load)
     this.#hasLeft = true
     departed.set(own, this)
     own.onRead = () => EventLoop.inMicrotask(() => this.checkBacking())

@@ -21,7 +21,6 @@ import * as Refusal from "../../tables/Refusal.ts"
 import * as WriteDetection from "../../tables/text/WriteDetection.ts"
 import type { Call } from "./Call.ts"
 import type { Load } from "./Load.ts"
-import * as ProbeAnswers from "./ProbeAnswers.ts"
 import * as Spies from "./Spy.ts"
 
 /** Prisma joins the calls of one tick into one statement, whoever has made them. */
@@ -62,12 +61,13 @@ const adopt = <A, E, R>(
   recording: Recording,
   derived: Derived
 ): Effect.Effect<void> => {
-  const [{ cache, query }, { definitions, ignored, readsSettings, refusal, rows }] = [call, derived]
+  const [{ cache, query }, { definitions, ignored, probes, readsSettings, refusal, rows }] = [call, derived]
   const time = derived.time ?? (ignored && `the ignored column ${ignored}`)
   cache.auditor?.onDerived(load, derived)
   // Where the tables are declared, the rows of a batch's other callers would only cost hits.
   const declared = new Set(query.hasReads && recording.hasBatch ? load.tables : [])
   for (const some of rows) if (!declared.has(some.table)) load.follow(some)
+  for (const probe of probes) if (!probe.whole.every(({ table }) => declared.has(table))) load.join(probe)
   for (const tag of definitions) load.tags.add(tag)
   for (const { since, source, text } of recording.statements) {
     const change = source.changeFor(text, since, readsSettings)
@@ -118,7 +118,7 @@ export const observed = <A, E, R>(
   const { cache, outer, query } = call
   if (cache.log === undefined || (!mayStore && outer.length === 0 && cache.auditor === undefined)) return effect
   const recording = new Recording(outer.flatMap((other) => other.recording ?? []))
-  const [waits, derive] = [Waits.watch(recording), cache.log.deriver.begin(ProbeAnswers.of(cache.memory, load))]
+  const [waits, derive] = [Waits.watch(recording), cache.log.deriver.begin(true)]
   load.recording = recording
   const run = Observe.inOwnFiber(load, recording, effect, (context) => {
     const spy = new Spies.Spy(context, waits)

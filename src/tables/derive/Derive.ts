@@ -5,6 +5,7 @@
  * old and new rows are all outside these cannot change the result.** A function that depends only on its key and its
  * statements' results then sends the same statements, and returns the same value. `../README.md` has the rules.
  */
+
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import { Lru } from "../../core/runtime/Lru.ts"
@@ -15,9 +16,7 @@ import * as Stamp from "../catalog/Stamp.ts"
 import { driverErrorOf, hasCode, isRefusal } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import type * as Session from "../connection/Session.ts"
-import { noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
-import type { Narrowing } from "../plan/Narrowing.ts"
-import type { Column, Scan } from "../plan/Nodes.ts"
+import type { Rows, Table } from "../declare/DeclaredTable.ts"
 import * as Refusal from "../Refusal.ts"
 import * as PresentTime from "../text/PresentTime.ts"
 import type { Change } from "../text/Settings.ts"
@@ -28,6 +27,7 @@ import * as PlanFunction from "./PlanFunction.ts"
 import { limits, outdated, Planner } from "./Planner.ts"
 import * as Probe from "./Probe.ts"
 import { Requests } from "./Requests.ts"
+import * as Scans from "./Scans.ts"
 import type { Source, Statement } from "./Statement.ts"
 import * as Values from "./Values.ts"
 
@@ -36,8 +36,8 @@ export type { Settings, Source, Statement } from "./Statement.ts"
 export interface Derived {
   /** The rows of the listed tables. After a refusal, they are those that could be found all the same. */
   readonly rows: ReadonlyArray<Rows>
-  /** The quoted names of the tables on which it depends as a whole. */
-  readonly whole: ReadonlyArray<string>
+  /** The probes that were deferred, whose rows belong to it too. */
+  readonly probes: ReadonlyArray<Probe.Probe>
   /** The tables that it reads and the layer lacks, as `schema.table`. */
   readonly unlisted: ReadonlyArray<string>
   /** The tags of the definitions that it relies on, such as those of views. */
@@ -67,15 +67,12 @@ export interface Options {
   readonly queueTime?: number | undefined
 }
 
-/** Remembers the answers of probes, each until the rows change that it was read from. */
-export interface Answers {
-  readonly find: (query: string) => string | undefined
-  readonly keep: (query: string, answer: string, rows: ReadonlyArray<Rows>) => void
-}
-
 export interface Deriver {
-  /** Call it when a load begins, and give the load's statements to its result afterwards. That waits a second at most. */
-  readonly begin: (answers?: Answers) => (statements: ReadonlyArray<Statement>) => Effect.Effect<Derived>
+  /**
+   * Call it when a load begins, and call its result with the load's statements afterwards. That starts at once, and waits
+   * a second at most. If it `defers` the probes and knows all plans, it gives an `Exit`.
+   */
+  readonly begin: (defers?: boolean) => (statements: ReadonlyArray<Statement>) => Effect.Effect<Derived>
   /** What the routines that a statement calls may change in its session beyond the transaction. */
   readonly changesBy: (text: string) => ReadonlyArray<Change>
   /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
@@ -140,7 +137,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
   // An older answer must not replace a newer one.
   const oneAtATime = Semaphore.makeUnsafe(1).withPermit
 
-  const planOf = Effect.fnUntraced(function* (statement: Statement, shape: Shape.Shape, deadline: number) {
+  const planOf = Effect.fnUntracedEager(function* (statement: Statement, shape: Shape.Shape, deadline: number) {
     for (let attempt = 0; attempt < 2 && planner !== undefined; attempt++) {
       const used = planner
       const plan = yield* used.planOf(statement, shape, deadline)
@@ -151,56 +148,15 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
     return { plan: planner === undefined ? withoutCatalog : changed, catalog: undefined }
   })
 
-  const probe = (plan: Plan.Plan, { settings, source }: Statement, query: string, deadline: number) => {
-    const call = { settings: [...settings, ...Probe.settings], queries: [query] }
-    const answer = Effect.match(PlanFunction.call(planFunction, source, call), {
-      onSuccess: ([text]) => text,
-      onFailure: ({ code }) => {
-        if (code.startsWith("42")) plan.mayProbe = false
-        return undefined
-      }
-    })
-    return requests.ask(source, answer, deadline, RealTime.now() + queueTime)
-  }
-
-  /** The rows of each scan. A scan whose values are uncertain counts as a whole, and so do those that probe it. */
-  const rowsOf = (
-    plan: Plan.Plan,
-    narrowing: Narrowing,
-    known: Values.Known,
-    probed?: (column: Column) => Values.Texts
-  ) => {
-    const narrowed = new Map<Scan, ReadonlyArray<Rows>>()
-    for (const [scan, terms] of narrowing) {
-      const rows = terms.flatMap((term) => {
-        const lists = [known(term), ...Probe.probedBy(term).map((from) => narrowed.get(from.scan) && probed?.(from))]
-        if (!lists.every((texts) => texts !== undefined)) return [undefined]
-        const texts = lists.flat()
-        return texts.length === 0 ? [] : [listed.whereOf(plan.scans.get(scan) ?? [], term.column)?.(texts)]
-      })
-      if (rows.every((some) => some !== undefined)) narrowed.set(scan, rows)
-    }
-    // A scan that can match no row still reads its table, whose triggers must work.
-    return (scan: Scan): ReadonlyArray<Rows> => {
-      const [rows, whole] = [
-        narrowed.get(scan),
-        plan.scans
-          .get(scan)
-          ?.slice(0, 1)
-          .map(({ all }) => all) ?? []
-      ]
-      return rows?.length === 0 ? whole.map(noneOf) : (rows ?? whole)
-    }
-  }
-
-  const derive = Effect.fnUntraced(function* (
+  const derive = Effect.fnUntracedEager(function* (
     statements: ReadonlyArray<Statement>,
     first: Catalog | undefined,
     beganAt: number,
-    answers: Answers | undefined
+    defers: boolean
   ): Effect.fn.Return<Derived> {
     const [deadline, endedAt] = [RealTime.now() + limits.wait, Date.now()]
     const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Set<string>()]
+    const probes: Array<Probe.Probe> = []
     const refusals: Array<Refusal.Refusal | undefined> = []
     let [time, ignored]: Array<string | undefined> = []
     let readsSettings = false
@@ -220,25 +176,26 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
         if (tag !== first?.tagOf(word)) refusals.push(changed.refusal)
       }
 
-      const known = Values.make(statement, shape, plan.columns)
       const [withResult, withoutResult] = plan.narrowings
-      const lacksOutput = [...withResult.values()]
-        .flat()
-        .some((term) => term.values.some(({ _tag }) => _tag === "Output") && known(term) === undefined)
-      const narrowing = lacksOutput ? withoutResult : withResult
-      const wanted = plan.mayProbe && plan.refusal === undefined ? Probe.make(narrowing, known) : undefined
-      const kept = wanted && answers?.find(wanted.query)
-      const answer = wanted && (kept ?? (yield* probe(plan, statement, wanted.query, deadline)))
-      const ofScan = rowsOf(plan, narrowing, known, answer === undefined ? undefined : wanted?.read(answer))
-      // No note tells of a change to an ignored column, which the probe may have read.
-      if (wanted !== undefined && answer !== undefined && kept === undefined && plan.ignored === undefined)
-        answers?.keep(wanted.query, answer, wanted.scans.flatMap(ofScan))
-      for (const some of [...plan.scans.keys().flatMap(ofScan), ...plan.hidden]) rows.add(some)
+      const ofResult = Values.of(withResult, statement, shape, plan.columns)
+      const scans = ofResult === undefined ? withoutResult : withResult
+      const known = ofResult ?? Values.of(scans, statement, shape, plan.columns) ?? new Map()
+      const isProbed = plan.refusal === undefined && scans.some(({ isJoined }) => isJoined) && !Probe.isRefused(scans)
+      for (const scan of scans) {
+        if (scan.isJoined && isProbed) continue
+        const narrowed = scan.isJoined ? undefined : Scans.rowsOf(scan, (term) => known.get(term))
+        for (const some of narrowed ?? [scan.whole]) rows.add(some)
+      }
+      for (const some of plan.hidden) rows.add(some)
+      if (!isProbed) continue
+      const probe = new Probe.Probe(requests, scans, known, statement)
+      if (defers) probes.push(probe)
+      else for (const some of yield* probe.run(deadline, RealTime.now() + queueTime)) rows.add(some)
     }
     const found = refusals.filter((refusal) => refusal !== undefined)
     return {
       rows: [...rows],
-      whole: [...new Set(tables.filter(({ all }) => rows.has(all)).map(({ all }) => all.table))],
+      probes,
       unlisted: [...unlisted],
       definitions: [...definitions],
       time,
@@ -252,9 +209,9 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
   })
 
   return {
-    begin: (answers) => {
+    begin: (defers = false) => {
       const [catalog, beganAt] = [planner?.catalog, Date.now()]
-      return (statements) => derive(statements, catalog, beganAt, answers)
+      return (statements) => derive(statements, catalog, beganAt, defers)
     },
     changesBy: (text) => {
       const catalog = planner?.catalog

@@ -1,4 +1,5 @@
 /** What is kept of a statement's plan: how each of its scans is narrowed, and what else it depends on. */
+
 import type { Catalog } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"
 import type { Relation } from "../catalog/Relations.ts"
@@ -10,12 +11,11 @@ import * as UsedColumns from "../plan/UsedColumns.ts"
 import * as Refusal from "../Refusal.ts"
 import { keyOf } from "../text/Words.ts"
 import type { Listed } from "./Listed.ts"
+import * as Scans from "./Scans.ts"
 
 export interface Plan {
-  /** The scans of listed tables, each with the declarations that can give its rows. */
-  readonly scans: ReadonlyMap<Scan, ReadonlyArray<Table>>
-  /** The narrowing that may take values from the result, and the one that does without. */
-  readonly narrowings: readonly [Narrowing.Narrowing, Narrowing.Narrowing]
+  /** Its scans of listed tables, as narrowed with values from the result, and without. */
+  readonly narrowings: readonly [ReadonlyArray<Scans.Scan>, ReadonlyArray<Scans.Scan>]
   /** How many columns the result has at most. */
   readonly columns: number
   /** The listed tables that it may read apart from its scans. */
@@ -27,8 +27,6 @@ export interface Plan {
   readonly readsSettings: boolean
   readonly ignored: string | undefined
   readonly refusal: Refusal.Refusal | undefined
-  /** False once PostgreSQL has refused its probe, as for a table that the role may read only through a view. */
-  mayProbe: boolean
 }
 
 /** What PostgreSQL has said of a statement. */
@@ -42,8 +40,7 @@ export interface Explained {
 
 /** The plan of a statement of which nothing is known but what its words reach. */
 export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
-  scans: new Map(),
-  narrowings: [new Map(), new Map()],
+  narrowings: [[], []],
   columns: 0,
   hidden: [],
   unlisted: [],
@@ -51,8 +48,7 @@ export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
   time: reach?.time,
   readsSettings: reach?.words.has("current_setting") ?? true,
   ignored: undefined,
-  refusal: reach?.refusal ?? refusal,
-  mayProbe: false
+  refusal: reach?.refusal ?? refusal
 })
 
 const untracked: Readonly<Record<string, string>> = { m: "materialized view", f: "foreign table", S: "sequence" }
@@ -130,8 +126,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, ro
     })
 
   return {
-    scans,
-    narrowings: [narrow(root.Output ?? []), narrow([])],
+    narrowings: [Scans.of(scans, narrow(root.Output ?? []), listed), Scans.of(scans, narrow([]), listed)],
     columns: root.Output?.length ?? 0,
     hidden: [...new Set(hidden)],
     unlisted: [...unlisted],
@@ -139,7 +134,6 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, ro
     time: reach.time,
     readsSettings: reach.words.has("current_setting"),
     ignored,
-    refusal,
-    mayProbe: true
+    refusal
   }
 }

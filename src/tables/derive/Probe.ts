@@ -1,77 +1,85 @@
-/** The one query that reads the values by which a statement's joins go from narrowed rows to further tables. */
-import { identifier, literal, qualified } from "../declare/Quote.ts"
-import type { Narrowing, Term } from "../plan/Narrowing.ts"
-import type { Column, Scan } from "../plan/Nodes.ts"
-import type { Settings } from "./Statement.ts"
-import type { Known, Texts } from "./Values.ts"
+/** Finds the rows that the joins of one statement lead to. An entry may hold it for later, so it holds little itself. */
+import * as Effect from "effect/Effect"
+import type { Rows } from "../declare/DeclaredTable.ts"
+import * as PlanFunction from "./PlanFunction.ts"
+import * as ProbeQuery from "./ProbeQuery.ts"
+import type { Requests } from "./Requests.ts"
+import * as Scans from "./Scans.ts"
+import type { Settings, Source, Statement } from "./Statement.ts"
 
-/** If a scan has more rows than this, the tables that are joined to it count as a whole. */
-export const maxRows = 1000
+/** The lists of scans whose probe PostgreSQL has refused, as for a table that the role may read only through a view. */
+const refused = new WeakSet<ReadonlyArray<Scans.Scan>>()
 
-/** A probe goes by indexes. With row security off, a policy that would hide rows from it is an error. */
-export const settings: Settings = [
-  ["enable_seqscan", "off"],
-  ["row_security", "off"]
-]
+export const isRefused = (scans: ReadonlyArray<Scans.Scan>): boolean => refused.has(scans)
 
-export interface Probe {
-  readonly query: string
-  /** The scans whose rows it reads. */
-  readonly scans: ReadonlyArray<Scan>
-  /** Gives the texts of each probed column from the query's answer. */
-  readonly read: (answer: string) => (column: Column) => Texts
-}
+/** Rough sizes on the heap, in bytes. The scans count in full, since their plan may be forgotten. */
+const sizes = { scan: 400, text: 32 }
 
-export const probedBy = ({ values }: Term): ReadonlyArray<Column> =>
-  values.flatMap((value) => (value._tag === "Probed" ? [value.column] : []))
+export class Probe {
+  /** The joined tables, each as a whole. */
+  readonly whole: ReadonlyArray<Rows>
+  readonly #requests: Requests
+  readonly #scans: ReadonlyArray<Scans.Scan>
+  readonly #known: Scans.Known
+  readonly #settings: Settings
+  /** A program may make a pool for each tenant, and give it up. */
+  readonly #source: WeakRef<Source>
 
-/** Makes the probe of a narrowing, unless it needs none. */
-export const make = (narrowing: Narrowing, known: Known): Probe | undefined => {
-  const wanted = Map.groupBy([...narrowing.values()].flat().flatMap(probedBy), ({ scan }) => scan)
-  if (wanted.size === 0) return undefined
-  const steps = new Map<Scan, { readonly name: string; readonly query: string; readonly columns: Array<string> }>()
-
-  const conditionOf = (term: Term): string | undefined => {
-    const [texts, column] = [known(term), identifier(term.column.name)]
-    if (texts === undefined || texts.length > maxRows || !probedBy(term).every(({ scan }) => steps.has(scan)))
-      return undefined
-    // A string without a type takes that of the column, so the index serves.
-    const members = texts.flatMap((text) => (text === null ? [] : `"${text.toWellFormed().replace(/["\\]/g, "\\$&")}"`))
-    const arrays = probedBy(term).map(
-      ({ name, scan }) => `array(select ${identifier(name)} from ${steps.get(scan)?.name})`
-    )
-    if (members.length > 0) arrays.push(literal(`{${members}}`))
-    const tests = arrays.map((array) => `${column} = any (${array})`)
-    return [...tests, texts.includes(null) ? `${column} is null` : "false"].join(" or ")
+  constructor(
+    requests: Requests,
+    scans: ReadonlyArray<Scans.Scan>,
+    known: Scans.Known,
+    { settings, source }: Statement
+  ) {
+    this.whole = scans.filter(({ isJoined }) => isJoined).map(({ whole }) => whole)
+    this.#requests = requests
+    this.#scans = scans
+    this.#known = known
+    this.#settings = settings
+    this.#source = new WeakRef(source)
   }
 
-  for (const [scan, terms] of narrowing) {
-    const columns = [...new Set(wanted.get(scan)?.map(({ name }) => name))]
-    const conditions = columns.length === 0 ? [undefined] : terms.map(conditionOf)
-    if (conditions.includes(undefined)) continue
-    const table = qualified(scan.relation.schema, scan.relation.name)
-    const query = `select ${columns.map(identifier)} from only ${table} where ${conditions.join(" or ")} limit ${maxRows + 1}`
-    steps.set(scan, { name: `step_${steps.size}`, query, columns })
+  get bytes(): number {
+    let bytes = sizes.scan * this.#scans.length
+    for (const texts of [...this.#known.values(), ...this.#settings])
+      for (const text of texts ?? []) bytes += sizes.text + (text?.length ?? 0)
+    return bytes
   }
-  if (steps.size === 0) return undefined
 
-  const all = [...steps.values()]
-  const lists = all.map(({ columns, name }) => {
-    const texts = columns.map((column) => `to_jsonb(${identifier(column)}) #>> '{}'`)
-    return `(select coalesce(json_agg(array[${texts}]), '[]') from ${name})`
-  })
-  return {
-    query: `with ${all.map(({ name, query }) => `${name} as materialized (${query})`)} select array_to_json(array[${lists}])`,
-    scans: [...steps.keys()],
-    read: (answer) => {
-      const results: ReadonlyArray<ReadonlyArray<ReadonlyArray<string | null>>> = JSON.parse(answer)
-      return ({ name, scan }) => {
-        const step = steps.get(scan)
-        const rows = step && results[all.indexOf(step)]
-        if (step === undefined || rows === undefined || rows.length > maxRows) return undefined
-        const at = step.columns.indexOf(name)
-        return rows.flatMap((row) => row[at] ?? [])
+  /**
+   * Gives the joined rows as they are now. Their tables count as a whole if there is no answer by the `deadline`, or no
+   * connection by `connectedBy`.
+   */
+  run(deadline: number, connectedBy?: number): Effect.Effect<ReadonlyArray<Rows>> {
+    const [source, query] = [this.#source.deref(), ProbeQuery.make(this.#scans, this.#known)]
+    if (source === undefined || query === undefined || isRefused(this.#scans)) return Effect.succeed(this.whole)
+    const call = { settings: [...this.#settings, ...ProbeQuery.settings], queries: [query.text] }
+    const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, source, call), {
+      onSuccess: ([text]) => text,
+      onFailure: ({ code }) => {
+        if (code.startsWith("42")) refused.add(this.#scans)
+        return undefined
       }
+    })
+    return Effect.map(this.#requests.ask(source, answer, deadline, connectedBy), (text) =>
+      text === undefined ? this.whole : this.#rowsOf(query.read(text))
+    )
+  }
+
+  /** A scan whose values are uncertain counts as a whole, and so do those that probe it. */
+  #rowsOf(read: (probed: Scans.Probed) => Scans.Texts): ReadonlyArray<Rows> {
+    const narrowed = new Set<Scans.Scan>()
+    const textsOf = (term: Scans.Term) => {
+      const lists = [
+        this.#known.get(term),
+        ...term.probed.map((from) => (narrowed.has(from.scan) ? read(from) : undefined))
+      ]
+      return lists.every((texts) => texts !== undefined) ? lists.flat() : undefined
     }
+    return this.#scans.flatMap((scan) => {
+      const rows = Scans.rowsOf(scan, textsOf)
+      if (rows !== undefined) narrowed.add(scan)
+      return scan.isJoined ? (rows ?? scan.whole) : []
+    })
   }
 }

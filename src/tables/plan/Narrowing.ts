@@ -2,8 +2,7 @@
  * Chooses for each scan the rows that can change the result: those where a column has one of some values.
  *
  * Take `todos join users on users.id = todos.author where todos.org = $1`. The first round narrows `todos` by `org`. The
- * second narrows `users` by the authors of those todos, which a probe reads. The probe may run late, since the rows that
- * it reads are named too. A scan that no round narrows counts as a whole.
+ * second narrows `users` by the authors of those todos, which a probe reads. A scan that no round narrows counts as a whole.
  */
 import * as Conditions from "./Conditions.ts"
 import * as Joins from "./Joins.ts"

@@ -9,7 +9,7 @@ import type { Source } from "../../../src/tables/derive/Derive.ts"
 import { pool } from "../../pgcache/log/world.ts"
 import { Server, start } from "../../pgcache/support.ts"
 import * as PgBouncer from "../../support/pgBouncer.ts"
-import { base, open, processOn, rename, suite } from "./support.ts"
+import { base, open, processOn, rename, suite, wholeOf } from "./support.ts"
 
 const text = "select name from todos join users on users.id = author where org = $1"
 
@@ -28,9 +28,9 @@ it.live("PGlite plans and probes", () =>
       run: (text, values) =>
         Effect.promise(async () => (await db.query<{ answer: string }>(text, [...values])).rows[0]!.answer)
     }
-    const { refusal, rows, whole } = yield* log.deriver.begin()([{ source, text, parameters: [3], settings: [] }])
+    const derived = yield* log.deriver.begin()([{ source, text, parameters: [3], settings: [] }])
     assert.deepStrictEqual(
-      [refusal, whole, rows.map(({ table }) => table).sort()],
+      [derived.refusal, wholeOf(derived), derived.rows.map(({ table }) => table).sort()],
       [undefined, [], ['"todos"', '"users"']]
     )
   })

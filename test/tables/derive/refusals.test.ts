@@ -8,7 +8,7 @@ import type { Reason } from "../../../src/tables/Refusal.ts"
 import { bare, pool } from "../../pgcache/log/world.ts"
 import { until } from "../../support/until.ts"
 import { withPlanning } from "../../support/withLimits.ts"
-import { base, open, processOn, rename, suite } from "./support.ts"
+import { base, open, processOn, rename, suite, wholeOf } from "./support.ts"
 
 const joined = "select name from todos join users on users.id = author where org = $1"
 
@@ -215,7 +215,7 @@ suite("planning", (test) => {
     yield* withPlanning({ wait: 1 })
     const held = yield* Effect.promise(() => t.app.connect())
     const unprobed = yield* derive(joined)
-    assert.deepStrictEqual([unprobed.refusal, unprobed.whole], [undefined, ['"users"']])
+    assert.deepStrictEqual([unprobed.refusal, wholeOf(unprobed)], [undefined, ['"users"']])
     const late = yield* Effect.forEach(
       Array.from({ length: 20 }, (_, at) => at),
       (at) => derive(`${joined} and ${at} >= 0`)
@@ -240,8 +240,8 @@ suite("planning", (test) => {
       queueTime: 0
     })
     const derive = Effect.suspend(() => deriver.begin()([{ source, text: joined, parameters: [3], settings: [] }]))
-    assert.isEmpty((yield* Effect.andThen(deriver.refresh, derive)).whole)
-    assert.deepStrictEqual((yield* Effect.andThen(gate.close, derive)).whole, ['"users"'])
+    assert.isEmpty(wholeOf(yield* Effect.andThen(deriver.refresh, derive)))
+    assert.deepStrictEqual(wholeOf(yield* Effect.andThen(gate.close, derive)), ['"users"'])
   })
 
   test("does without a probe that the role may not run", function* () {

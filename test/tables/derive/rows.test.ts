@@ -179,20 +179,6 @@ suite("derived rows", (test) => {
     yield* t.check(text, [3], undefined, rename(2))
   })
 
-  test("probe again only after the rows have changed that lead to the join", function* () {
-    const t = yield* open()
-    const read = t.read("select name from todos join users on users.id = author where org = $1", [3])
-    const callsAfter = (write: string) =>
-      Effect.gen(function* () {
-        const before = yield* Effect.as(t.sql(write), t.calls.length)
-        return [(yield* read).tags.filter((tag) => /users\/.*=/.test(tag)).length, t.calls.length - before]
-      })
-    yield* read
-    assert.deepStrictEqual(yield* callsAfter(rename(1)), [1, 0])
-    assert.deepStrictEqual(yield* callsAfter("insert into todos values (3, 4, 3)"), [1, 0])
-    assert.deepStrictEqual(yield* callsAfter("insert into todos values (4, 3, 3)"), [2, 1])
-  })
-
   test("probe only by an index, and only up to a limit", function* () {
     const t = yield* open(
       "insert into todos select n, 5, 1 from generate_series(10, 1100) as n; insert into todos values (2000, 5, 3)",

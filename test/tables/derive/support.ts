@@ -1,13 +1,16 @@
 /** A database, and a process that keeps the result of each statement for as long as its derived rows stay the same. */
 
+import * as StoreStats from "../../../src/cache/stats/StoreStats.ts"
+import * as Tally from "../../../src/pgcache/read/Tally.ts"
+import * as Probing from "../../../src/pgcache/read/Probing.ts"
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import type pg from "pg"
 import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
 import { tablesOf } from "../../../src/pgcache/Options.ts"
+import { isInDoubt } from "../../../src/pgcache/memory/Memory.ts"
 import { Load } from "../../../src/pgcache/read/Load.ts"
-import * as ProbeAnswers from "../../../src/pgcache/read/ProbeAnswers.ts"
 import * as Names from "../../../src/pgcache/sql/Names.ts"
 import type * as Derive from "../../../src/tables/derive/Derive.ts"
 import type { Derived, Settings, Source } from "../../../src/tables/derive/Derive.ts"
@@ -22,14 +25,24 @@ export interface Options {
   readonly settings?: Settings
   /** Whether the result's values are at hand. Default true. */
   readonly hasOutput?: boolean
+  /** Whether the probes wait until a joined table changes, as in `PgCache`. Otherwise they run at once, as in the outbox. */
+  readonly defers?: boolean
 }
 
 export interface Read extends Derived {
   readonly result: ReadonlyArray<ReadonlyArray<unknown>>
   readonly tags: ReadonlyArray<string>
+  /** The quoted names of the tables on which it depends as a whole. */
+  readonly whole: ReadonlyArray<string>
   /** Whether the process would still serve the result, after one more confirmation. */
   readonly isKept: Effect.Effect<boolean>
 }
+
+export const wholeOf = ({ rows }: Derived): ReadonlyArray<string> => [
+  ...new Set(rows.filter(({ tagsFor }) => !tagsFor(anyColumn)[0]?.includes("/")).map(({ table }) => table))
+]
+
+const anyColumn: ReadonlySet<string> = Object.assign(new Set<string>(), { has: () => true })
 
 interface ProcessOptions {
   /** The layer's pool. */
@@ -47,7 +60,10 @@ export const processOn = (
 ) =>
   Effect.gen(function* () {
     const inside = yield* start(PgCache.layer(tables, { driver: driver ?? (yield* pool(w.port, w.database)) }))
-    const { log, memory } = (yield* inside(Effect.service(PgCache.PgCache))).cache
+    const { cache } = yield* inside(Effect.service(PgCache.PgCache))
+    const { log, memory } = cache
+    const tally = Tally.of(StoreStats.of(cache.context, { text: "test", isChosen: true }))
+    let reads = 0
     assert(log !== undefined)
     /** The parameters of each call of the planning function. */
     const calls: Array<ReadonlyArray<string>> = []
@@ -85,12 +101,12 @@ export const processOn = (
     const read = (
       text: string,
       parameters: ReadonlyArray<unknown> = [],
-      { hasOutput = true, settings = [] }: Options = {}
+      { defers = false, hasOutput = true, settings = [] }: Options = {}
     ) =>
       Effect.gen(function* () {
         yield* confirm
         const load = new Load(log, { name: "test", hasTtl: true }, true, undefined)
-        const finish = deriver.begin(ProbeAnswers.of(memory, load))
+        const finish = deriver.begin(defers)
         const result = yield* fresh(text, parameters, settings)
         const output = hasOutput ? (at: number) => result.map((row) => row[at]) : undefined
         const derived = yield* finish([{ source, text, parameters, settings, output }])
@@ -98,8 +114,16 @@ export const processOn = (
         for (const rows of derived.rows) load.follow(rows)
         const tags = [...load.tags, ...derived.definitions]
         const isStored = !load.isUnguarded && (derived.refusal ?? derived.time ?? derived.ignored) === undefined
-        const isKept = Effect.map(confirm, () => isStored && memory.history.isUnchangedSince(load.asOf, tags))
-        return { ...derived, result, tags, isKept } satisfies Read
+        for (const probe of derived.probes) load.join(probe)
+        const slot = `read ${++reads}`
+        if (isStored && memory.history.isUnchangedSince(load.asOf, tags))
+          memory.keep(slot, { text: "", shared: undefined, schema: "", expiresAt: Infinity }, tags, load.joins, load.asOf)
+        const holds = Effect.gen(function* () {
+          const entry = memory.find(slot)
+          if (entry === undefined || entry.tags.isWritten()) return false
+          return !isInDoubt(entry) || (yield* Probing.narrow({ cache, slot, tally }, entry)) !== undefined
+        })
+        return { ...derived, result, tags, whole: wholeOf(derived), isKept: Effect.andThen(confirm, holds) } satisfies Read
       })
     return { log, source, calls, confirm, fresh, read }
   })

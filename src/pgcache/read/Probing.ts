@@ -1,0 +1,63 @@
+/**
+ * Narrows the tables that an entry has joined, once one of them has changed. Until then, the entry depends on them as a
+ * whole. Most entries end before that, or join tables that are seldom written, and so never cost a probe.
+ *
+ * **A late probe finds the rows that the load has read, if none of the entry's rows has changed in between.** Only a
+ * confirmation that follows the probe can show that:
+ *
+ * 1. A load reads a todo and its author.
+ * 2. The author is renamed, and a read gets that note.
+ * 3. The todo is deleted, so the probe does not find the author.
+ * 4. Without the todo's note, the read would get the old name.
+ */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as ReadGroups from "../../core/backend/ReadGroups.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import { limits } from "../../tables/derive/Planner.ts"
+import { type Log, tagsOf } from "../log/Log.ts"
+import type { Entry, Memory, Unprobed } from "../memory/Memory.ts"
+import type { Call } from "./Call.ts"
+import type { Tally } from "./Tally.ts"
+
+type Tags = ReadonlyArray<string>
+
+const running = new WeakMap<Unprobed, Fiber.Fiber<Tags | undefined>>()
+
+const probe = Effect.fnUntraced(function* (
+  log: Log,
+  memory: Memory,
+  tally: Tally,
+  slot: string,
+  entry: Entry,
+  { asOf, joins }: Unprobed
+): Effect.fn.Return<Tags | undefined> {
+  const [deadline, found] = [RealTime.now() + limits.wait, new Set<string>()]
+  for (const join of joins)
+    for (const rows of yield* join.probe.run(deadline)) for (const tag of tagsOf(log, rows) ?? join.tags) found.add(tag)
+  const probed = [...found]
+  tally.onLoaded(probed)
+  const isUnchanged = () => {
+    const changed = probed.find((tag) => !memory.history.isUnchangedSince(asOf, [tag]))
+    tally.onEnded(changed)
+    return changed === undefined && !entry.tags.isWritten() && memory.find(slot) === entry
+  }
+  if (!isUnchanged() || !(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchanged()) return undefined
+  const tags = [...found.union(new Set(entry.tags.keys))]
+  memory.keep(slot, entry.content, tags)
+  return tags
+})
+
+/**
+ * Gives all tags of an entry, and stores it with those. It gives undefined if the entry has ended, or may have. An entry
+ * has one probe for all callers, which outlasts those that leave.
+ */
+export const narrow = ({ cache, slot, tally }: Pick<Call<unknown, unknown, unknown>, "cache" | "slot" | "tally">,
+  entry: Entry
+): Effect.Effect<Tags | undefined> => {
+  const [{ log, memory }, { unprobed }] = [cache, entry]
+  if (log === undefined || unprobed === undefined) return Effect.succeed(entry.tags.keys)
+  return Fiber.join(
+    running.getOrInsertComputed(unprobed, () => Effect.runFork(probe(log, memory, tally, slot, entry, unprobed)))
+  )
+}

@@ -1,0 +1,127 @@
+/** `PgCache` probes the joins of an entry only once a joined table has changed. */
+import { assert } from "@effect/vitest"
+import { Effect, Schema } from "effect"
+import { SqlClient } from "effect/sql"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { connect, Server, start } from "../../pgcache/support.ts"
+import { open, rename, suite } from "./support.ts"
+
+const joined = "select name from todos join users on users.id = author where org = $1"
+
+const deferred = Effect.gen(function* () {
+  const t = yield* open()
+  yield* t.read(joined, [3], { defers: true })
+  const planned = t.calls.length
+  return { ...t, read: t.read(joined, [3], { defers: true }), probes: () => t.calls.length - planned }
+})
+
+/** Runs a write just before the next probe. */
+const beforeProbe = (t: Effect.Success<typeof deferred>, write: string) => {
+  const { run } = t.source
+  Object.assign(t.source, {
+    run: (...parts: Parameters<typeof run>) => Effect.andThen(t.sql(write), run(...parts))
+  })
+}
+
+suite("a deferred probe", (test) => {
+  test("is not sent while the joined table is quiet, or for an entry that has ended anyway", function* () {
+    const t = yield* deferred
+    const read = yield* t.read
+    yield* t.sql("update todos set title = 'x' where id = 2")
+    assert.isTrue(yield* read.isKept)
+    yield* t.sql(`${rename(2)}; update todos set title = 'x' where id = 1`)
+    assert.isFalse(yield* read.isKept)
+    assert.strictEqual(t.probes(), 0)
+  })
+
+  test("is sent once, for all callers and all later writes", function* () {
+    const t = yield* deferred
+    const read = yield* t.read
+    for (const id of [2, 3]) {
+      yield* t.sql(rename(id))
+      const kept = yield* Effect.replicateEffect(read.isKept, 5, { concurrency: "unbounded" })
+      assert.deepStrictEqual(kept, [true, true, true, true, true])
+    }
+    yield* t.sql(rename(1))
+    assert.isFalse(yield* read.isKept)
+    assert.strictEqual(t.probes(), 1)
+  })
+
+  test("ends an entry whose joined row has changed before it", function* () {
+    const t = yield* deferred
+    const read = yield* t.read
+    yield* t.sql(rename(1))
+    assert.isFalse(yield* read.isKept)
+  })
+
+  for (const write of ["delete from todos where id = 1", "update todos set author = 3 where id = 1"]) {
+    test(`does not lose that row to a write that the read has not confirmed: ${write}`, function* () {
+      const t = yield* deferred
+      const read = yield* t.read
+      yield* t.sql(rename(1))
+      beforeProbe(t, write)
+      assert.isFalse(yield* read.isKept)
+    })
+  }
+
+  test("ends the entry if it fails", function* () {
+    const t = yield* deferred
+    const read = yield* t.read
+    yield* t.sql(rename(2))
+    Object.assign(t.source, { run: () => Effect.fail("the pool has ended") })
+    assert.isFalse(yield* read.isKept)
+  })
+})
+
+const namesIn = (org: number) =>
+  SqlClient.SqlClient.use((sql) =>
+    Effect.map(sql.unsafe<{ name: string }>(joined, [org]), (rows) => rows.map(({ name }) => name))
+  )
+
+const schemas = { args: Schema.Number, schema: Schema.Array(Schema.String) }
+
+suite("a query with a join", (test) => {
+  const world = Effect.gen(function* () {
+    const t = yield* open()
+    const client = Effect.provideService(SqlClient.SqlClient, yield* connect(yield* Server, t.database))
+    /** Starts a process, whose function gives a result and the number of its loads so far. */
+    const processOf = <R>(layer: Parameters<typeof start<R>>[0]) =>
+      Effect.map(
+        client(start(layer)),
+        (inside) =>
+          <A, E, S>(read: Effect.Effect<A, E, S>) =>
+            client(inside(Effect.zipWith(read, PgCache.stats, (value, { loads }) => [value, loads])))
+      )
+    return { ...t, processOf }
+  })
+
+  for (const isWarm of [false, true]) {
+    test(`passes it on to a query around it, from a ${isWarm ? "hit" : "load"}`, function* () {
+      const t = yield* world
+      const inner = PgCache.query(`inner ${isWarm}`, namesIn)
+      const outer = PgCache.query(`outer ${isWarm}`, (org: number) => inner(org))(3)
+      const read = yield* t.processOf(PgCache.layer(["users", "todos"]))
+      if (isWarm) yield* read(inner(3))
+      assert.deepStrictEqual(yield* read(outer), [["Ann"], 2])
+      yield* t.sql(rename(2))
+      assert.deepStrictEqual(yield* read(outer), [["Ann"], 2])
+      yield* t.sql(rename(1))
+      assert.deepStrictEqual(yield* read(outer), [["Ann!"], 4])
+    })
+  }
+
+  test("is shared with its joined rows", function* () {
+    const t = yield* world
+    const names = Effect.tap(PgCache.query("shared", namesIn, schemas)(3), GhostDB.awaitIdle)
+    yield* Effect.gen(function* () {
+      const process = Effect.suspend(() => t.processOf(PgCache.layerShared(["users", "todos"], { release: "1" })))
+      const [first, second, third] = yield* Effect.all([process, process, process])
+      assert.deepStrictEqual(yield* first(names), [["Ann"], 1])
+      yield* t.sql(rename(2))
+      assert.deepStrictEqual(yield* second(names), [["Ann"], 0])
+      yield* t.sql(rename(1))
+      assert.deepStrictEqual(yield* third(names), [["Ann!"], 1])
+    }).pipe(Effect.provide(GhostDBTest))
+  })
+})
