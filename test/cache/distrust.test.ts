@@ -101,6 +101,14 @@ test("a deploy with one of the nodes reaches a program that has only loaded", fu
   expect([(yield* briefly(nodes, read)).old, yield* briefly(nodes, read)]).toEqual([0, hits])
 })
 
+test("it also reaches such a program while that runs", function* () {
+  const nodes = yield* nodesOf(2)
+  const { raise, read } = shop()
+  const { run } = yield* processOn(nodes)
+  yield* Effect.all([run(read), briefly(nodes.slice(0, 1), raise), skip])
+  expect([(yield* run(read)).old, yield* run(read)]).toEqual([0, hits])
+})
+
 test("the removals of a process that still has the old list reach the moved keys", function* () {
   const four = yield* nodesOf(4)
   const { fill, raise, read } = shop()

@@ -23,6 +23,7 @@ const messages: ReadonlyArray<HandoffMessages.Message> = [
   { _tag: "Invalidate", keys: ["a"] },
   { _tag: "InvalidateMatching", filter: "AAAA" },
   { _tag: "InvalidateAll" },
+  { _tag: "Overtake", writes: [["a", 1]] },
   { _tag: "Confirm", owner: "a", id: 1 },
   { _tag: "Settle", peers, away: 3, incarnation: "a" },
   { _tag: "Report", peers },

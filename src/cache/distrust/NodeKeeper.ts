@@ -12,16 +12,14 @@
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
-import * as Scope from "effect/Scope"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { Distrust, type Keeper } from "../../core/backend/Distrust.ts"
 import type { Nodes, NodeView } from "../../core/backend/Nodes.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import { Upkeep } from "../../core/backend/Upkeep.ts"
 import * as Ledger from "../../core/model/Ledger.ts"
 import * as Ring from "../../core/ring/Ring.ts"
-import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Placement from "./Placement.ts"
 
@@ -53,6 +51,7 @@ class NodeKeeper implements Keeper {
   readonly isolatesCallers: boolean
   readonly #context: ClientContext
   readonly #nodes: Nodes
+  readonly #upkeep: Upkeep
   readonly #clock: Clock.Clock
   readonly #rings = new Lru<string, Ring.Ring>(32)
   /** The nodes as they were last seen, and all of them as a placement. */
@@ -69,13 +68,12 @@ class NodeKeeper implements Keeper {
   readonly #written = new Set<string>()
   #wroteAt = -Infinity
   #isFollowing = false
-  /** Whether the last sync has found no copy on several nodes, and has left none. */
-  #isUnmarked = false
   readonly #doubts = new Map<string, () => void>()
 
   constructor(context: ClientContext, nodes: Nodes) {
     this.#context = context
     this.#nodes = nodes
+    this.#upkeep = new Upkeep(context, nodes)
     this.#clock = Context.get(nodes.services, Clock.Clock)
     this.#isQuiet = context.isInProcess === true
     this.isolatesCallers = context.isolatesCallers
@@ -89,15 +87,11 @@ class NodeKeeper implements Keeper {
       beforeFlush: () => {
         this.#written.clear()
         this.#holder = ""
-        this.#isUnmarked = false
       }
     })
-    const close = Effect.suspend(() => {
-      // A process that has only loaded leaves a copy too, or a client of one of its nodes would see no need for a holder.
-      if (this.#isUnmarked) this.#written.add(this.#own)
-      return this.#owes ? context.forkWrite(Effect.flatten(this.#round())) : Effect.void
-    })
-    if (context.scope !== undefined) this.#run(Scope.addFinalizer(context.scope, close))
+    this.#upkeep.onClose(
+      Effect.suspend(() => (this.#owes ? context.forkWrite(Effect.flatten(this.#round())) : Effect.void))
+    )
   }
 
   maxAge(): number {
@@ -114,7 +108,7 @@ class NodeKeeper implements Keeper {
   sync(onRead: () => void): void {
     this.#isQuiet &&= !this.#lacksHints && !this.distrust.hasSuspects && this.distrust.era === 0
     if (this.#isQuiet || this.#context.tasks.isClosed) onRead()
-    else this.#fork(Effect.flatMap(this.#round(), this.#context.forkWrite)).addObserver(onRead)
+    else this.#upkeep.fork(Effect.flatMap(this.#round(), this.#context.forkWrite)).addObserver(onRead)
   }
 
   get #owes(): boolean {
@@ -128,16 +122,6 @@ class NodeKeeper implements Keeper {
       this.#rings.set(placement, ring)
     }
     return Ring.owner(ring, key)
-  }
-
-  #run(work: Effect.Effect<unknown>): Fiber.Fiber<unknown> {
-    const run = () => Effect.runForkWith(this.#nodes.services)(Effect.interruptible(work))
-    return this.isolatesCallers ? run() : AsyncContext.outside(run)
-  }
-
-  /** Runs work until it ends or the connections close. */
-  #fork(work: Effect.Effect<unknown>): Fiber.Fiber<unknown> {
-    return Fiber.runIn(this.#run(Effect.andThen(Effect.yieldNow, work)), Context.get(this.#nodes.services, Scope.Scope))
   }
 
   /** Follows the client's view of its nodes. */
@@ -201,7 +185,7 @@ class NodeKeeper implements Keeper {
     if (isNew) this.distrust.sync()
     if (this.#isQuiet || this.#isFollowing || this.isolatesCallers) return
     this.#isFollowing = true
-    this.#fork(Effect.sleep(this.distrust.interval)).addObserver(() => {
+    this.#upkeep.fork(Effect.sleep(this.distrust.interval)).addObserver(() => {
       this.#isFollowing = false
       if (this.#owes) this.distrust.sync()
     })
@@ -243,6 +227,8 @@ class NodeKeeper implements Keeper {
     const own = this.#own
     const copies = [...answers.values()].filter((copy) => copy !== undefined)
     for (const { ledger } of copies) distrust.merge(ledger)
+    // A process that only loads leaves the first copy too, or a client of one of its nodes would see no need for a holder.
+    if (copies.length === 0 && !this.#isAlone(own)) this.#written.add(own)
     // A copy that has missed its holder's era is outdated, as on a node that refuses writes.
     const holders = copies.flatMap(({ holder, ledger }) =>
       Placement.is(holder) && eraOf(ledger, holder) === eraOf(distrust.ledger, holder) ? holder : []
@@ -253,7 +239,6 @@ class NodeKeeper implements Keeper {
     this.#written.clear()
     this.#holder = writers.includes(own) ? own : ""
     const next = { ledger: distrust.ledger, holder: this.#holder }
-    this.#isUnmarked = copies.length === 0 && this.#holder === "" && own !== "" && !this.#isAlone(own)
     // A single node needs no holder until a client with other nodes has left a copy there.
     if (next.ledger.size === 0 && (next.holder === "" || (copies.length === 0 && this.#isAlone(own))))
       return Effect.void

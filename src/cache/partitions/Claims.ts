@@ -10,12 +10,16 @@ import { rollCallKey } from "../../core/model/Fallback.ts"
 import * as Ring from "../../core/ring/Ring.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
+import { Forwarding } from "./Forwarding.ts"
 import * as Note from "./Note.ts"
 
-/** After the first answer, the other nodes get so many milliseconds, since a silent one must not hold reads up. */
+/**
+ * Once two nodes have been heard, the others get so many milliseconds, since a silent one must not hold reads up. One
+ * is not enough: it may be the very node that another client misses, and so lack that client's claim.
+ */
 const grace = 100
 
-/** No read waits for a call for more than so many milliseconds, and no call for a first answer. */
+/** No read waits for a call for more than so many milliseconds, and no call for two answers. */
 export const patience = 500
 
 /** An answer that comes too late for its call counts for the next one, if that begins within so many milliseconds. */
@@ -54,6 +58,7 @@ export class Claims {
   learnedAt = -Infinity
   /** The live nodes whose hints are being fetched. */
   readonly repairing = new Set<string>()
+  readonly forwarding: Forwarding
   private readonly host: Host
   readonly #peers = new Map<string, Peer>()
   /** The claims under which this client uses fallback nodes. */
@@ -65,12 +70,15 @@ export class Claims {
 
   constructor(host: Host) {
     this.host = host
+    this.forwarding = new Forwarding(host.nodes, host.clock)
   }
 
   /** Reads the notes, acts on them, and stores what they lack. */
   readonly call: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
+    const writes = this.forwarding.take()
     const reached = yield* this.#read()
     if (reached.size === 0 || (this.note === Note.blank && this.host.absent().length === 0)) return
+    yield* this.forwarding.send(writes, this.note, reached.keys())
     yield* this.#release([...reached.values()])
     const found = this.note.absences.flatMap(({ node }) => (reached.has(node) && Note.claimOf(this.note, node)) || [])
     yield* Effect.forEach(found, (claim) => this.#withdraw(claim), { concurrency: "unbounded", discard: true })
@@ -83,6 +91,11 @@ export class Claims {
 
   get #view() {
     return this.host.nodes.state.current
+  }
+
+  /** A checksum of this client's list of nodes. */
+  get #list(): number {
+    return Ring.crc32(Ring.nodes(this.#view.ring).toSorted().join(" "))
   }
 
   get #time(): number {
@@ -107,7 +120,8 @@ export class Claims {
     const live = new Set(this.#view.nodes.states.flatMap(({ death, node }) => (death === undefined ? node : [])))
     for (const node of this.#peers.keys()) if (!live.has(node)) this.#peers.delete(node)
     const awaited = new Set<Peer>()
-    const [first, all] = [Deferred.makeUnsafe<void>(), Deferred.makeUnsafe<void>()]
+    const [enough, all] = [Deferred.makeUnsafe<void>(), Deferred.makeUnsafe<void>()]
+    const isHeard = ({ answeredAt }: Peer) => answeredAt > startedAt - memory
     let isOver = false
 
     const requests = [...live].flatMap((node) => {
@@ -130,7 +144,8 @@ export class Claims {
         peer.note = note ?? peer.note
         if (note !== undefined && this.#learn(note) && isOver) this.host.onLateNews()
         awaited.delete(peer)
-        if (note !== undefined || awaited.size === 0) Later.complete(first, Effect.void)
+        const hasTwo = note !== undefined && this.#peers.values().some((other) => other !== peer && isHeard(other))
+        if (hasTwo || awaited.size === 0) Later.complete(enough, Effect.void)
         if (awaited.size === 0) Later.complete(all, Effect.void)
       }
       const note = Effect.map(nodes.get(node, rollCallKey), (read) => Note.of(read._tag === "Hit" && read.value))
@@ -138,7 +153,7 @@ export class Claims {
     })
     for (const request of requests) fork(request)
     if (awaited.size > 0) {
-      const inTime = Effect.andThen(Deferred.await(first), Effect.timeoutOption(Deferred.await(all), grace))
+      const inTime = Effect.andThen(Deferred.await(enough), Effect.timeoutOption(Deferred.await(all), grace))
       yield* Effect.timeoutOption(inTime, patience)
     }
     for (const peer of awaited) peer.isLate = true
@@ -184,7 +199,9 @@ export class Claims {
     this.repairing.add(claim.node)
     const delivered = yield* Effect.all(deliveries, { concurrency: "unbounded" })
     this.repairing.delete(claim.node)
-    this.#learn(Note.withdrawal(claim, !delivered.includes(false), this.#time))
+    // A client with another list may have left hints on a node that this one lacks.
+    const isWhole = !delivered.includes(false) && (claim.lists ?? []).every((list) => list === this.#list)
+    this.#learn(Note.withdrawal(claim, isWhole, this.#time))
   })
 
   #claim(node: string): void {
@@ -195,7 +212,9 @@ export class Claims {
   #hold(node: string): void {
     if (Note.claimOf(this.note, node) === undefined) this.#claim(node)
     const claim = Note.claimOf(this.note, node)
-    if (claim !== undefined) this.#held.set(node, claim)
+    if (claim === undefined) return
+    this.#held.set(node, claim)
+    this.#learn(Note.held(claim, this.#list))
   }
 
   #write(node: string, peer: Peer): Effect.Effect<void> {

@@ -11,6 +11,8 @@ const Absence = Schema.Struct({
   round: Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: 2 ** 30 })),
   /** When the latest claim was made. */
   since: Schema.Finite,
+  /** Checksums of the lists of nodes that clients have used under that claim. */
+  lists: Schema.optionalKey(Schema.Array(Schema.Int)),
   /** The node's own entries that were loaded before this time may have missed a write, whose hint it did not get. */
   distrusted: Schema.optionalKey(Schema.Finite)
 })
@@ -67,9 +69,11 @@ export const merge = (nodes: ReadonlyArray<string>, ...notes: ReadonlyArray<Note
     .filter(([node]) => nodes.includes(node))
     .map(([node, all]): Absence => {
       const round = all.reduce((round, one) => Math.max(round, one.round), 0)
-      const since = all.reduce((since, one) => (one.round === round ? Math.max(since, one.since) : since), 0)
+      const latest = all.filter((one) => one.round === round)
+      const since = latest.reduce((since, one) => Math.max(since, one.since), 0)
+      const lists = [...new Set(latest.flatMap((one) => one.lists ?? []))].sort((one, other) => one - other)
       const distrusted = all.reduce((time, one) => Math.max(time, one.distrusted ?? time), -Infinity)
-      return { node, round, since, ...(Number.isFinite(distrusted) && { distrusted }) }
+      return { node, round, since, lists, ...(Number.isFinite(distrusted) && { distrusted }) }
     })
     .sort((one, other) => (one.node < other.node ? -1 : 1))
   return { absences, spans: joined(notes.flatMap(({ spans }) => spans)) }
@@ -85,6 +89,9 @@ export const claim = (note: Note, node: string, now: number): Note => {
   const round = (absenceOf(note, node)?.round ?? 0) | 1
   return { absences: [{ node, round, since: now }], spans: [] }
 }
+
+/** Records that a client with this list of nodes goes by a claim. */
+export const held = (claim: Absence, list: number): Note => ({ absences: [{ ...claim, lists: [list] }], spans: [] })
 
 /** A span begins so many milliseconds before its claim, since writes precede the claim, and clocks differ. */
 const margin = 500

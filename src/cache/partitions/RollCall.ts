@@ -7,12 +7,11 @@ import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Scope from "effect/Scope"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import type { Nodes } from "../../core/backend/Nodes.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import { Upkeep } from "../../core/backend/Upkeep.ts"
 import { warn } from "../../core/backend/WarningLog.ts"
-import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
 import { Claims, patience } from "./Claims.ts"
@@ -40,6 +39,7 @@ export class RollCall {
   /** The dead nodes whose keys this client takes to fallback nodes. */
   absent: ReadonlyArray<string> = []
   private readonly context: ClientContext
+  readonly #upkeep: Upkeep
   readonly #clock: Clock.Clock
   #dueAt = -Infinity
   #validUntil = -Infinity
@@ -60,12 +60,13 @@ export class RollCall {
   constructor(context: ClientContext, nodes: Nodes) {
     this.context = context
     this.nodes = nodes
+    this.#upkeep = new Upkeep(context, nodes)
     this.#clock = Context.get(nodes.services, Clock.Clock)
     this.claims = new Claims({
       nodes,
       clock: this.#clock,
       absent: () => this.absent,
-      fork: (work) => void this.#fork(work),
+      fork: (work) => void this.#upkeep.fork(work),
       onClaim: () => this.#expire(),
       onLateNews: () => this.owe(),
       onPartition: (node) => warn(context, cutOff, "a partial partition", { subject: ["node", node] })
@@ -74,10 +75,10 @@ export class RollCall {
     nodes.state.onChange(() => this.#look())
     context.writeListeners.push({
       beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.owe()),
+      beforeReplace: (...write) => void (this.isNeeded && this.claims.forwarding.add(...write)),
       beforeFlush: () => this.owe()
     })
-    const close = Effect.sync(() => this.#close())
-    if (context.scope !== undefined) this.#run(Scope.addFinalizer(context.scope, close))
+    this.#upkeep.onClose(Effect.sync(() => this.#close()))
   }
 
   /** All claims that had ended by this time, in milliseconds since 1970, are known to this client. */
@@ -149,16 +150,6 @@ export class RollCall {
     this.#dueAt = this.#validUntil = -Infinity
   }
 
-  #run<A>(work: Effect.Effect<A>): Fiber.Fiber<A> {
-    const run = () => Effect.runForkWith(this.nodes.services)(Effect.interruptible(work))
-    return this.context.isolatesCallers ? run() : AsyncContext.outside(run)
-  }
-
-  /** Runs work until it ends or the connections close. */
-  #fork(work: Effect.Effect<void>): Fiber.Fiber<void> {
-    return Fiber.runIn(this.#run(Effect.andThen(Effect.yieldNow, work)), Context.get(this.nodes.services, Scope.Scope))
-  }
-
   /** Calls until the absent nodes are the same at the end as at the start. */
   #call = Effect.fnUntraced(function* (this: RollCall) {
     for (let seen = -1; seen !== this.#changes; ) {
@@ -180,7 +171,7 @@ export class RollCall {
     const running = { ready: Deferred.makeUnsafe<void>(), done: Deferred.makeUnsafe<void>() }
     this.#running = running
     const impatient = Effect.map(Effect.sleep(patience), () => Later.complete(running.ready, Effect.void))
-    this.#fork(Effect.andThen(Effect.forkChild(impatient), this.#call())).addObserver(() => {
+    this.#upkeep.fork(Effect.andThen(Effect.forkChild(impatient), this.#call())).addObserver(() => {
       this.#running = undefined
       Later.complete(running.ready, Effect.void)
       Later.complete(running.done, Effect.void)
@@ -190,7 +181,9 @@ export class RollCall {
 
   /** A call of the caller's own, for a transport that isolates callers. */
   #alone(): Effect.Effect<void> {
-    return Effect.suspend(() => Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#fork(this.#call())), patience)))
+    return Effect.suspend(() =>
+      Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#upkeep.fork(this.#call())), patience))
+    )
   }
 
   /** Starts the fiber that makes the calls which are owed. A closing client waits for it, and it does not pause then. */
@@ -207,12 +200,12 @@ export class RollCall {
         if (this.#running === undefined && this.#startedAt <= before) this.#start()
       }
     })
-    const follower = this.#fork(calls)
+    const follower = this.#upkeep.fork(calls)
     this.#follower = follower
     follower.addObserver(() => {
       if (this.#follower === follower) this.#follower = undefined
     })
-    if (this.#isClosing) this.#run(this.context.forkWrite(Effect.asVoid(Fiber.await(follower))))
+    if (this.#isClosing) this.#upkeep.run(this.context.forkWrite(Effect.asVoid(Fiber.await(follower))))
   }
 
   #close(): void {

@@ -35,7 +35,7 @@ export interface Cluster
     LeaderSearch.LeaderSearch,
     FallbackWrites.FallbackWrites,
     FailureDetector.Suspicion,
-    Pick<HandoffClient.Handoff, "deliver">,
+    Pick<HandoffClient.Handoff, "deliver" | "overtake">,
     Pick<RetryDelays.Delays, "delay">,
     Pick<AbsentOwners.Absences, "answered" | "protocolFor"> {
   readonly state: StateRef.StateRef
@@ -101,6 +101,7 @@ export const make = Effect.fnUntraced(function* (
     },
     protocolFor: absences.protocolFor,
     deliver: handoff.deliver,
+    overtake: handoff.overtake,
     ...revival,
     ...leaderSearch,
     ...suspicion,

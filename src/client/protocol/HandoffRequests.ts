@@ -41,7 +41,7 @@ const requestOf = <A>(message: HandoffMessages.Message, read: (document: unknown
 })
 
 /** The messages that a node answers with its status. */
-export type WithStatus = Exclude<HandoffMessages.Message, { _tag: "Collect" | "TakeFences" }>
+export type WithStatus = Exclude<HandoffMessages.Message, { _tag: "Collect" | "Overtake" | "TakeFences" }>
 
 export const send = (message: WithStatus): OwnRequest<HandoffMessages.Status> =>
   requestOf(message, HandoffMessages.decodeStatus)
@@ -51,6 +51,9 @@ export const collect = (
   isBack: boolean
 ): OwnRequest<HandoffMessages.Hints | typeof HandoffMessages.busy> =>
   requestOf({ _tag: "Collect", owner, isBack }, HandoffMessages.decodeHints)
+
+export const overtake = (writes: HandoffMessages.AgedWrites): OwnRequest<boolean> =>
+  requestOf({ _tag: "Overtake", writes }, HandoffMessages.decodeStandsIn)
 
 export const takeFences = (
   keys: ReadonlyArray<string>,

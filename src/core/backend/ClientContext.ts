@@ -5,6 +5,7 @@ import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import type { RequestLimit } from "../model/RequestLimit.ts"
+import type { Ttl } from "../model/Ttl.ts"
 import * as BackgroundWrites from "../runtime/BackgroundWrites.ts"
 import * as Fibers from "../runtime/Fibers.ts"
 import * as InternalsCheck from "../runtime/InternalsCheck.ts"
@@ -70,7 +71,15 @@ export interface ClientContext {
 export interface WriteListener {
   /** Returns an effect if the write has to wait, because an older value of one of its keys is being stored. */
   beforeWrite(keys: ReadonlyArray<string>, spares?: Spares): Effect.Effect<void> | undefined
+  /** Hears of each `put` and `delete` but a load's, with the servers' keys. A fenced one is `isConditional`. */
+  beforeReplace?(targets: ReadonlyArray<Target>, isConditional: boolean): void
   beforeFlush(): void
+}
+
+/** A key that a command writes. A `delete` has no `ttl`. */
+export interface Target {
+  readonly key: string
+  readonly ttl?: Ttl
 }
 
 /**

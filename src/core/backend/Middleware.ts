@@ -4,10 +4,9 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type { Ttl } from "../model/Ttl.ts"
 import * as Fibers from "../runtime/Fibers.ts"
 import type { Backend, Commands, Results, WriteOptions } from "./Backend.ts"
-import type { ClientContext, Spares } from "./ClientContext.ts"
+import type { ClientContext, Spares, Target } from "./ClientContext.ts"
 import * as LaterPuts from "./LaterPuts.ts"
 import * as ReadGroups from "./ReadGroups.ts"
 
@@ -24,19 +23,21 @@ export const withMiddleware = (backend: Backend, middleware: Middleware): Backen
 
 /** Runs around a write of any kind. `write` sends it, with the options given. */
 export type AroundWrite = <A extends string>(
-  targets: ReadonlyArray<{ readonly key: string; readonly ttl?: Ttl }>,
+  targets: ReadonlyArray<Target>,
   options: WriteOptions | undefined,
-  write: (options: WriteOptions | undefined) => Results<A>
+  write: (options: WriteOptions | undefined) => Results<A>,
+  command: "put" | "add" | "delete"
 ) => Results<A>
 
 export const aroundWrites = (backend: Backend, around: AroundWrite): Pick<Commands, "put" | "add" | "delete"> => ({
-  put: (entries, options) => around(entries, options, (options) => backend.put(entries, options)),
-  add: (entries, options) => around(entries, options, (options) => backend.add(entries, options)),
+  put: (entries, options) => around(entries, options, (options) => backend.put(entries, options), "put"),
+  add: (entries, options) => around(entries, options, (options) => backend.add(entries, options), "add"),
   delete: (keys, options) =>
     around(
       keys.map((key) => ({ key })),
       options,
-      (options) => backend.delete(keys, options)
+      (options) => backend.delete(keys, options),
+      "delete"
     )
 })
 
@@ -45,8 +46,13 @@ export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
   withMiddleware(backend, {
     get: backend.get,
     getMany: backend.getMany,
-    ...aroundWrites(backend, (targets, options, send) => {
-      const write: typeof send = (own) => LaterPuts.noting(backend.context, targets, own?.fill !== undefined, send(own))
+    ...aroundWrites(backend, (targets, options, send, command) => {
+      const write: typeof send = (own) => {
+        if (command !== "add" && own?.fill !== "load" && backend.wrapper === undefined)
+          for (const listener of backend.context.writeListeners)
+            listener.beforeReplace?.(targets, own?.fill === "replace")
+        return LaterPuts.noting(backend.context, targets, own?.fill !== undefined, send(own))
+      }
       if (options?.fill === "load") return write(options)
       if (options?.fill === "replace") return Effect.withFiber((fiber) => ReadGroups.writing(fiber, write(options)))
       const keys = targets.map(({ key }) => key)

@@ -22,6 +22,11 @@ export interface Nodes {
    * undefined if they have not arrived.
    */
   readonly deliver: (node: string, owner: string) => Effect.Effect<number | undefined>
+  /**
+   * Has a node drop what it holds of these keys for other owners, unless that was written after the given time of the
+   * monotonic clock. It says whether the node stands in for any owner.
+   */
+  readonly overtake: (node: string, writes: ReadonlyMap<string, number>) => Effect.Effect<boolean, Fault>
   /** Pings the dead nodes, and waits for that until a time of the monotonic clock. */
   readonly probeDead: (deadline: number) => Effect.Effect<void>
 }

@@ -19,6 +19,9 @@ export interface Peer {
   readonly age: number
 }
 
+/** Keys, each with the milliseconds since its write began. */
+export type AgedWrites = ReadonlyArray<readonly [key: string, age: number]>
+
 export type Message =
   /** Asks an owner for its {@link Status}. `away` is for how long the client could not reach it. */
   | { readonly _tag: "Status"; readonly away: number | undefined }
@@ -32,6 +35,8 @@ export type Message =
   /** Makes an owner drop the keys that match a Bloom filter. */
   | { readonly _tag: "InvalidateMatching"; readonly filter: string }
   | { readonly _tag: "InvalidateAll" }
+  /** Makes a fallback node drop its earlier values of keys that were written on their owner. */
+  | { readonly _tag: "Overtake"; readonly writes: AgedWrites }
   /** Lets a fallback node forget the hints with this id, because the owner has them. */
   | { readonly _tag: "Confirm"; readonly owner: string; readonly id: number }
   /**
@@ -81,6 +86,7 @@ const members = {
   Written: Schema.optional(Schema.NullOr(Texts)),
   Renews: Schema.optional(Schema.Boolean),
   Filter: Schema.optional(Schema.String),
+  Overtaken: Schema.optional(Schema.Array(Schema.Tuple([Schema.String, Schema.Finite]))),
   Told: Schema.optional(Schema.String),
   Id: Schema.optional(Schema.Finite),
   Known: Schema.optional(Schema.Finite),
@@ -122,6 +128,8 @@ export const encode = (message: Message): Document => {
       return { Written: null, Filter: message.filter }
     case "InvalidateAll":
       return { Written: null }
+    case "Overtake":
+      return { Overtaken: message.writes }
     case "Confirm":
       return { Told: message.owner, Id: message.id }
     case "Settle": {
@@ -158,6 +166,7 @@ export const decode = (document: unknown): Message | Malformed => {
     return Filter === undefined ? { _tag: "InvalidateAll" } : { _tag: "InvalidateMatching", filter: Filter }
   }
   if (Written !== undefined) return { _tag: "Invalidate", keys: Written, renewsVersions: document.Renews }
+  if (document.Overtaken !== undefined) return { _tag: "Overtake", writes: document.Overtaken }
   if (Known !== undefined) {
     // COMPAT(0.1.0, requests): A client of that release sends no list of peers, but one age for all of them. It does
     // not say which peers it has reached, so they count as a single peer that was reached.
@@ -176,7 +185,7 @@ export const decode = (document: unknown): Message | Malformed => {
   return { _tag: "Status", away }
 }
 
-/** The reply to all messages but `Collect` and `TakeFences`. */
+/** The reply to all messages but `Collect`, `Overtake` and `TakeFences`. */
 export interface Status {
   /** True if no client has sent the node `Settle` since it started, or since the asking client lost it. */
   readonly isBehind: boolean
@@ -256,6 +265,11 @@ export const decodeHints = (document: unknown): Hints | typeof busy | undefined 
   const keys = Filter === undefined ? Written : Listed
   return { term: Term, id: Id, age: Known, keys, filter: Filter, awaits: Awaits }
 }
+
+/** The reply to `Overtake`: whether the node may hold entries for any owner. */
+export const encodeStandsIn = (StandsIn: boolean) => ({ StandsIn })
+
+export const decodeStandsIn = (document: unknown): boolean => isRecord(document) && document.StandsIn === true
 
 /** The reply to `TakeFences`, in the order of the keys. `null` stands for a key that needs no fence. */
 export type Fences = ReadonlyArray<string | null>

@@ -38,6 +38,11 @@ export class Fallback {
     return { hints: this.#hints.saved, hintsSince: this.#hintsSince }
   }
 
+  /** Whether the node may hold entries for others. */
+  get isInUse(): boolean {
+    return this.#terms.isInUse
+  }
+
   /** The nodes that have not yet learned of all writes made here in their place; at most `maxAnnounced` of them. */
   get owed(): ReadonlyArray<string> {
     return this.#hints.owners(maxAnnounced)
@@ -76,13 +81,16 @@ export class Fallback {
    * owner is old now, so it is deleted, and the owner gets a hint to drop its own copy.
    */
   writtenPlainly(key: string, now: number): void {
-    if (!this.#terms.isInUse) return
-    const { entries, fences } = this.node
-    for (const [place, owners] of this.#terms.placesOf(key)) {
-      fences.written(place)
-      if (!entries.apply({ _tag: "Delete", key: place }, now)) continue
-      if (isTagVersion(key)) fences.tagLosses.lost(place, now)
-      this.#addHint(owners, key, now)
+    if (!this.isInUse) return
+    for (const [place, owners] of this.#terms.placesOf(key))
+      if (this.#drop(key, place, now)) this.#addHint(owners, key, now)
+  }
+
+  /** Handles a write that began on the key's owner at the time `at`. A value that was written here since then stays. */
+  overtaken(key: string, at: number, now: number): void {
+    const { fences, writes } = this.node
+    for (const [place] of this.#terms.placesOf(key)) {
+      if (fences.holds(place, fences.at(at)) && this.#drop(key, place, now)) writes.written(key, now)
     }
   }
 
@@ -123,6 +131,15 @@ export class Fallback {
   dropAll(now: number): void {
     this.#terms.endAll(now)
     this.#endedServing()
+  }
+
+  /** Deletes a key that is held for others at `place`, and says whether it had an entry. */
+  #drop(key: string, place: string, now: number): boolean {
+    const { entries, fences } = this.node
+    fences.written(place)
+    const isDropped = entries.apply({ _tag: "Delete", key: place }, now)
+    if (isDropped && isTagVersion(key)) fences.tagLosses.lost(place, now)
+    return isDropped
   }
 
   /**

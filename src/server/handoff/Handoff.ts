@@ -107,6 +107,9 @@ export class Handoff {
         const hints = this.fallback.collect(message.owner, message.isBack, now)
         return Messages.encodeHints(hints === Messages.busy ? hints : { ...hints, awaits: this.#awaits })
       }
+      case "Overtake":
+        for (const [key, age] of message.writes) this.fallback.overtaken(key, now - age, now)
+        return Messages.encodeStandsIn(this.fallback.isInUse)
       case "Confirm":
         this.fallback.confirm(message.owner, message.id)
         break

@@ -143,6 +143,15 @@ describe("in a partial partition, an old value lasts about a second", () => {
     expect(yield* watch(healthy.read)).toBeLessThan(bound)
   })
 
+  test("for a new reader whose other nodes are far away", function* ({ db, start }) {
+    const [healthy, cutOff, far] = [yield* start(), yield* start(), yield* start()]
+    yield* Effect.andThen(healthy.read, healthy.exit)
+    cutOff.cuts.set("a", "refused")
+    yield* Effect.andThen(cutOff.write, cutOff.exit)
+    for (const name of ["b", "c"]) far.lags.set(name, 150)
+    expect(yield* far.read).toBe(db.row)
+  })
+
   test("after a flush has removed the notes", function* ({ start, watch }) {
     const [healthy, cutOff] = [yield* start(), yield* start()]
     cutOff.cuts.set("a", "refused")
@@ -274,6 +283,14 @@ for (const servers of ["nodes", "Go servers"] as const) {
     )
   })
 }
+
+test("an owner's entries end if its fallback node leaves the list with the hints (V21)", function* (world) {
+  const { db, loadsIn, restart, start, stop } = world
+  const before = yield* start()
+  yield* Effect.all([before.read, stop("a"), before.write, before.exit, stop("b"), restart("a")])
+  const { read } = yield* start({ nodes: ["a", "c"] })
+  expect([yield* read, yield* loadsIn(read)]).toEqual([db.row, 0])
+})
 
 describe("the price of the roll call", () => {
   const onA = Array.from({ length: 4 }, (_, nth) => textOn("abc", "p:", nth))

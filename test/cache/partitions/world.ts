@@ -69,6 +69,7 @@ export interface ProcessOptions extends Pick<ClientOptions, "failover"> {
   readonly wrap?: (client: GhostDBService) => GhostDBService
   /** Its clock is ahead by so many milliseconds. */
   readonly skew?: number
+  readonly nodes?: ReadonlyArray<Name>
 }
 
 export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, roundTrip = 1) {
@@ -85,23 +86,26 @@ export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, ro
   const clock = yield* Clock.Clock
 
   const start = Effect.fnUntraced(function* (options: ProcessOptions = {}) {
-    const { failover, isolatesCallers, near, skew = 0, wrap = (client) => client } = options
+    const { failover, isolatesCallers, near, nodes: listed = names, skew = 0, wrap = (client) => client } = options
     const cuts = new Map<string, Cut>()
-    /** Its requests for the notes. */
+    /** The nodes whose round trips take longer, in milliseconds. */
+    const lags = new Map<string, number>()
+    /** Its requests for the notes, and those that forward its writes. */
     const sent: Array<string> = []
     let isKilled = false
     const transport = FakeTransport.layer(
       (name, command, body) => {
         if (body.includes(JSON.stringify(rollCallKey))) sent.push(command)
+        if (body.includes('"Overtaken"')) sent.push("forward")
         const cut = isKilled ? "refused" : (cuts.get(name) ?? down.get(name))
         if (cut === "refused") return Effect.fail({ reason: "Refused", detail: "" })
         if (cut === "silent") return Effect.delay(Effect.fail({ reason: "AttemptTimeout", detail: "" }), 1000)
         const reply = nodes[name as Name].handle(command, body)
-        return roundTrip === 0 ? reply : Effect.delay(reply, roundTrip)
+        return roundTrip === 0 ? reply : Effect.delay(reply, lags.get(name) ?? roundTrip)
       },
       { isolatesCallers }
     )
-    const client = Layer.provide(Client.layer({ nodes: names, replicas, failover, metrics: false }), transport)
+    const client = Layer.provide(Client.layer({ nodes: listed, replicas, failover, metrics: false }), transport)
     const layer =
       near === undefined
         ? client
@@ -127,6 +131,7 @@ export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, ro
     const run = <A, E>(self: Effect.Effect<A, E, GhostDB>) => inside(Effect.provideService(self, GhostDB, service))
     return {
       cuts,
+      lags,
       sent,
       run,
       read: run(prices.getOrElse(key, load)),

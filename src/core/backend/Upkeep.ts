@@ -1,0 +1,33 @@
+/** Runs the work that a client does on its nodes by itself, for the roll call and the ledger. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
+import * as AsyncContext from "../runtime/AsyncContext.ts"
+import type { ClientContext } from "./ClientContext.ts"
+import type { Nodes } from "./Nodes.ts"
+
+export class Upkeep {
+  readonly #context: ClientContext
+  readonly #services: Nodes["services"]
+
+  constructor(context: ClientContext, { services }: Nodes) {
+    this.#context = context
+    this.#services = services
+  }
+
+  /** Starts work at once. It belongs to no caller, unless the transport allows no such work. */
+  run<A>(work: Effect.Effect<A>): Fiber.Fiber<A> {
+    const run = () => Effect.runForkWith(this.#services)(Effect.interruptible(work))
+    return this.#context.isolatesCallers ? run() : AsyncContext.outside(run)
+  }
+
+  /** Runs work until it ends or the connections close. */
+  fork<A>(work: Effect.Effect<A>): Fiber.Fiber<A> {
+    return Fiber.runIn(this.run(Effect.andThen(Effect.yieldNow, work)), Context.get(this.#services, Scope.Scope))
+  }
+
+  onClose(finalizer: Effect.Effect<unknown>): void {
+    if (this.#context.scope !== undefined) this.run(Scope.addFinalizer(this.#context.scope, finalizer))
+  }
+}
