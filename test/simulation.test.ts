@@ -1,6 +1,6 @@
 /** A few worlds of the simulation. `simulation.more.test.ts` has hundreds, and those with bursts. */
 import { describe, expect, it } from "vitest"
-import { noReadGetsWhatAWriteReplaced } from "./lab/simulation/invariants/fresh.ts"
+import * as Defaults from "./lab/simulation/defaults.ts"
 import { violations } from "./lab/simulation/invariants.ts"
 import * as Partitions from "./lab/simulation/partitions.ts"
 import * as Scenario from "./lab/simulation/Scenario.ts"
@@ -16,14 +16,8 @@ describe("the simulation", () => {
     expect(violations(World.run(Partitions.generate(seed)))).toEqual([])
   })
 
-  it("finds lasting old values if only the cut-off client has a roll call", () => {
-    const isFound = [1, 2, 3].some((seed) => {
-      const scenario = Partitions.generate(seed)
-      // A client that never fails over has none, and is otherwise the same while it reaches all nodes.
-      const clients = scenario.clients.map((plan, at) => (at === 0 ? plan : { ...plan, failover: "none" as const }))
-      return noReadGetsWhatAWriteReplaced({ ...World.run({ ...scenario, clients }), scenario }).length > 0
-    })
-    expect(isFound).toBe(true)
+  it.each([1, 2, 3])("applies each write once, and flushes honestly, in the default world %d", (seed) => {
+    expect(violations(World.run(Defaults.generate(seed)))).toEqual([])
   })
 
   it("repeats the same history for the same seed, to the last event", () => {

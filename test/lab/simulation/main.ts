@@ -4,6 +4,8 @@
  * `--seeds <n>`: the number of seeds (default 2000), starting with `--from <seed>` (default 1). `--seed <n>`: only this one; with
  * `--trace`, prints all that happens in it. `--keep-going`: does not stop at the first failure. `--brief`: prints no stories.
  *
+ * `--defaults`: worlds of clients with the default options, whose replies are lost.
+ *
  * `--fresh`: worlds of clients that read and change the same values in every way, instead of all commands.
  *
  * `--partitions`: such worlds, in which clients with the default options lose single nodes for seconds.
@@ -11,6 +13,7 @@
  * `--late`: such worlds, in which the last message of a handoff arrives late.
  */
 import { parseArgs } from "node:util"
+import * as Defaults from "./defaults.ts"
 import * as Freshness from "./freshness.ts"
 import { violations } from "./invariants.ts"
 import * as LateMessages from "./lateMessages.ts"
@@ -28,6 +31,7 @@ const { values } = parseArgs({
     trace: { type: "boolean", default: false },
     "keep-going": { type: "boolean", default: false },
     brief: { type: "boolean", default: false },
+    defaults: { type: "boolean", default: false },
     fresh: { type: "boolean", default: false },
     "when-down": { type: "boolean", default: false },
     partitions: { type: "boolean", default: false },
@@ -37,6 +41,7 @@ const { values } = parseArgs({
 
 /** The kinds of worlds that have a flag. */
 const kinds = [
+  ["defaults", Defaults.generate],
   ["partitions", Partitions.generate],
   ["late", LateMessages.generate],
   ["when-down", Freshness.whenDown],

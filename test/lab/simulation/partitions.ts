@@ -1,28 +1,10 @@
 /** Worlds in which clients with the default options lose single nodes for seconds, while all go on reading and writing. */
 import { familyOf, isSweeping, keyCount } from "../fresh/ways.ts"
+import { planOf } from "./defaults.ts"
 import * as Random from "./Random.ts"
-import { type ClientPlan, type Fault, healedOperations, type Operation, type Scenario } from "./Scenario.ts"
+import { type Fault, healedOperations, type Operation, type Scenario } from "./Scenario.ts"
 
 const span = 10_000
-
-const planOf = (name: string, startsAt: number, isJob: boolean): ClientPlan => ({
-  name,
-  startsAt,
-  isJob,
-  attemptTimeout: 1000,
-  deadline: 5000,
-  failureThreshold: 3,
-  revive: 1000,
-  connections: 1,
-  pipelining: 256,
-  traced: false,
-  onRevival: "keep",
-  nearCache: undefined,
-  readFrom: "leaderPreferred",
-  leaderLease: 2000,
-  idleTimeout: 90_000,
-  failover: "standIn"
-})
 
 /** The world of a seed. The first client is cut off from one node, and sometimes a second one from any. */
 export const generate = (seed: number): Scenario => {

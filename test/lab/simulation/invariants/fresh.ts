@@ -30,45 +30,63 @@ const divisionsOf = ({ scenario: { clients, faults }, views }: History, client: 
   )
 }
 
-/** Whether a node has carried out the `put` of a version once more, by an attempt that timed out. */
-const isRepeated = ({ executions, seen }: History, { read: [key, version] }: Old) => {
+/** Whether an attempt that timed out has carried a version's `put` to a node without its receipt (V2). */
+const isRepeated = ({ executions, scenario: { faults }, seen }: History, { read: [key, version] }: Old) => {
   const [, , , answeredAt = 0, writer] = seen.writes.find((write) => write[0] === key && write[1] === version) ?? []
   const puts = executions.filter(({ command, process }) => command === "put" && process === writer)
   const own = puts.filter(({ time }) => time <= answeredAt).at(-1)
+  const lacksReceipt = (node: string) =>
+    node !== own?.node ||
+    faults.some((fault) => (fault._tag === "down" || fault._tag === "upgraded") && fault.node === node)
   return puts.some(
-    (put) => put.time > answeredAt && put.key === own?.key && put.value === own?.value && put.isAbandoned
+    ({ isAbandoned, key, node, time, value }) =>
+      time > answeredAt && key === own?.key && value === own?.value && isAbandoned && lacksReceipt(node)
   )
 }
+
+/** Whether an old value has the mark of a load. */
+const isLoaded = ({ seen }: History, { read: [key, version] }: Old): boolean =>
+  isMarked(key) && !seen.writes.some((one) => one[0] === key && one[1] === version && one[2].startsWith("put"))
+
+/** Clients with different lists of nodes hear of each other within so many milliseconds (V20). */
+const ledgerTakes = 10_000
+
+/** Whether a change of the nodes file excuses an old value: a written one for ever, and a loaded one for a while. */
+const isMoved = (history: History, old: Old, until: number): boolean =>
+  history.scenario.faults.some(({ _tag, at }) => _tag === "nodes file" && at <= until) &&
+  (!isLoaded(history, old) || old.age <= ledgerTakes)
 
 /** The roll call ends an old value within so many milliseconds. */
 const rollCallTakes = 1500
 
 /** Whether the roll call has had the time and the means to tell the reader of the write (V18). */
-const isTold = ({ scenario: { clients, faults, nodes }, seen }: History, { age, read, write }: Old): boolean => {
-  const [[key, version, , readAt, reader], [, , , , writer]] = [read, write]
+const isTold = (history: History, old: Old): boolean => {
+  const { clients, faults, nodes } = history.scenario
+  const [{ age }, [, , , readAt, reader], [, , , , writer]] = [old, old.read, old.write]
   const plans = clients.filter(({ name }) => name === reader || name === writer)
   const begun = faults.filter(({ at }) => at <= readAt)
   const own = begun.filter((fault) => !("client" in fault) || fault.client === reader || fault.client === writer)
   const skew = begun.reduce((sum, fault) => sum + (fault._tag === "wall clock" ? Math.abs(fault.step) : 0), 0)
-  const isPut = seen.writes.some((one) => one[0] === key && one[1] === version && one[2].startsWith("put"))
-  const readsCopies = own.some((fault) => "node" in fault && (!("client" in fault) || fault.client === reader))
+  const reaches = (client: string) =>
+    !own.some((fault) => "node" in fault && (!("client" in fault) || fault.client === client))
   return (
     age > rollCallTakes + skew + Math.max(...plans.map(({ nearCache }) => nearCache?.ttl ?? 0)) &&
     plans.every(({ failover }) => failover !== "none") &&
     own.every((fault) => "node" in fault || fault._tag === "wall clock") &&
     nodes.some(({ address }) => own.every((fault) => !("node" in fault) || fault.node !== address)) &&
-    ((isMarked(key) && !isPut) || !readsCopies)
+    // A written value on a fallback node ends only if the writer reaches that node.
+    (isLoaded(history, old) || reaches(reader) || reaches(writer))
   )
 }
 
 /** Whether an old value is within the bounds of the guarantee, which `examples/guide/specification.md` lists. */
 const isExcused = (history: History, old: Old) => {
   const [{ age }, [, , , readAt, reader], [, , , writtenAt, writer]] = [old, old.read, old.write]
-  const { clients, faults, worksAt } = history.scenario
+  const { clients, worksAt } = history.scenario
   const plan = clients.find(({ name }) => name === reader)
   const late = plan?.nearCache?.ttl ?? 0
   const [from, until] = [readAt - late, readAt + (plan?.deadline ?? 0)]
-  if (age <= late || faults.some(({ _tag, at }) => _tag === "nodes file" && at <= until)) return true
+  if (age <= late || isMoved(history, old, until)) return true
   if (isTold(history, old)) return false
   return (
     divisionsOf(history, reader).some((one) => one.from <= until && from <= one.until) ||

@@ -277,6 +277,22 @@ export const anAddDoesNotDenyItsOwnValue: Invariant = (history) =>
     })
     .map(line)
 
+/** The members of a raft group get a flush from their leader, and a client need not flush a node that it does not list. */
+export const aFlushThatAnswersFlushedHasReachedEveryNode: Invariant = ({ entries, executions, scenario }) => {
+  const { faults, nodes } = scenario
+  if (nodes.some(({ dialect }) => dialect === "raft") || faults.some(({ _tag }) => _tag.endsWith("nodes file")))
+    return []
+  const flushes = executions.filter(({ command }) => command === "flush")
+  const hasReached = ({ began, ended = began, operation }: Entry, address: string) =>
+    flushes.some(
+      ({ node, process, time }) => node === address && process === operation.client && began <= time && time <= ended
+    )
+  return entries
+    .filter(({ outcome }) => outcome?._tag === "ok" && outcome.answer === "FLUSHED")
+    .filter((entry) => !nodes.every(({ address }) => hasReached(entry, address)))
+    .map(line)
+}
+
 /** A raft member's answers to a `delete` that it does not carry out: in the v1 dialect, or while it does not lead. */
 const refusals: ReadonlySet<string | undefined> = new Set([
   'the request body has no "Gobj" object',
