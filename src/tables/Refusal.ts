@@ -3,7 +3,7 @@
 /** Each sentence follows "because". Its argument is the table, function or error that the refusal is about. */
 const sentences = {
   unseen: () =>
-    "it waits for something that the cache cannot see; wrap its pool in PgCache.driver, keep streams, cursors, resolvers and other work outside the query, or name all its rows in the option reads",
+    "it waits for something that the cache cannot see; wrap its pool in PgCache.driver, keep streams, cursors and other work outside the query, or name all its rows in the option reads",
   no_statement: () => "it has read no table",
   transaction: () =>
     "it runs inside a transaction that is not tracked, where a hit hides the transaction's own writes; begin that with Transactions.drizzle, Transactions.kysely, Transactions.prisma or Transactions.fromCallback",

@@ -1,7 +1,6 @@
 /** With `audit: true`, each mistake is a defect of its read, and again of the layer's end. */
-import { AsyncLocalStorage } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
-import { type Context, Effect, Fiber, Schema } from "effect"
+import { Effect, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.ts"
 import { listBy, ofUser, on, onEffectSql, posts, select, type Verdict } from "./audited.ts"
@@ -54,14 +53,15 @@ const mistakes: Record<string, Mistake> = {
       })
     }
   ],
-  "a user from an AsyncLocalStorage in a query with reads": [
+  "a user from a variable in a query with reads": [
     /"own" has served a value that differs from a fresh load/,
     (db) => {
-      const user = new AsyncLocalStorage<number>()
-      const own = PgCache.query("own", () => select(db, ofUser)(user.getStore() ?? 0), { reads: () => [users.all] })
-      return Effect.contextWith((context: Context.Context<PgCache.PgCache>) =>
-        Effect.forEach([1, 2], (id) => Fiber.join(user.run(id, () => Effect.runForkWith(context)(own()))))
-      )
+      let user = 0
+      const own = PgCache.query("own", () => select(db, ofUser)(user), { reads: () => [users.all] })
+      return Effect.forEach([1, 2], (id) => {
+        user = id
+        return own()
+      })
     }
   ],
   "Date.now() in a query without a ttl": [

@@ -84,7 +84,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       }
       const inner = bare(() => Effect.suspend(() => trace.getStore() && findName(user.getStore()?.id ?? 3)))
       const ids = [undefined, 1, 2, 1, undefined]
-      for (const query of [inner, bare(() => inner())]) {
+      const withReads = PgCache.query("with reads", () => Effect.suspend(() => findName(user.getStore()?.id ?? 3)), {
+        reads: () => [users.all]
+      })
+      for (const query of [inner, bare(() => inner()), withReads]) {
         assert.deepStrictEqual(yield* Effect.forEach(ids, (id) => call(id, query())), ["Cy", "Ada", "Bob", "Ada", "Cy"])
         for (const id of ids) assert.isTrue(yield* call(id, isHit(query())))
       }

@@ -1,8 +1,8 @@
 /** A query without options is stored if its statements are all that it depends on, and otherwise neither stored nor shared. */
 // @ts-nocheck: These tests call several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
-import { Clock, DateTime, Effect, Fiber, Latch, Option, Random, Schema } from "effect"
-import { SqlResolver } from "effect/sql"
+import { Clock, DateTime, Effect, Fiber, Latch, Option, Random, Schema, Stream } from "effect"
+import { SqlSchema } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.ts"
 import { until } from "../support/until.ts"
@@ -37,6 +37,16 @@ const stored = {
   "a batch": withSql((sql) =>
     Effect.map(sql.batch([sql`select name from users where id = ${1}`]), ([[row]]) => row.name)
   ),
+  "each form of a statement": withSql((sql) => {
+    const one = sql`select name from users where id = ${1}`
+    return Effect.map(Effect.all([one.values, one.raw, one.unprepared, one.withoutTransform]), ([[[name]]]) => name)
+  }),
+  SqlSchema: withSql((sql) => {
+    const execute = (id) => sql`select name from users where id = ${id}`
+    const options = { Request: Schema.Number, Result: Schema.Struct({ name: Schema.String }), execute }
+    const all = [SqlSchema.findOne, SqlSchema.findOneOption, SqlSchema.findAll].map((find) => find(options)(1))
+    return Effect.map(Effect.all(all), ([{ name }]) => name)
+  }),
   "another query": bare(findName)(1),
   "another query in its own transaction": withSql((sql) => sql.withTransaction(bare(findName)(1))),
   "another query that returns early": Effect.andThen(bare(() => Effect.succeed(1))(), ada),
@@ -60,20 +70,8 @@ const refused = {
     "unseen"
   ],
   queryTextValues: [withSql((sql) => sql.queryTextValues("select name from users")), "unseen"],
-  "a resolver": [
-    withSql((sql) =>
-      SqlResolver.request(
-        2,
-        SqlResolver.findById({
-          Id: Schema.Number,
-          Result: Schema.Struct({ id: Schema.Number }),
-          ResultId: ({ id }) => id,
-          execute: (ids) => sql`select id from users where id in ${sql.in(ids)}`
-        })
-      )
-    ),
-    "unseen"
-  ],
+  "a stream": [withSql((sql) => Stream.runCollect(sql`select name from users`.stream)), "unseen"],
+  "a stored text as a time": [withSql((sql) => sql`select team::date from users where id = 9`), "time"],
   "a failed statement": [Effect.ignore(withSql((sql) => sql`select 1 / 0`)), "failed_statement"],
   "a write": [withSql((sql) => sql`update users set team = team where id = 3`), "writes"],
   "a lock": [withSql((sql) => sql`select from users where id = 3 for update`), "locks"],
@@ -110,6 +108,13 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const { hits, notStored, query } = yield* lastStats
         assert.deepStrictEqual([hits, notStored, logged(`${query}\\"`).length], [0, { [reason]: 3 }, 1], way)
       }
+    })
+
+    test("is not stored with random numbers, also with reads, or inside a query that has those", function* () {
+      const options = { ttl: "1 hour", reads: () => [users.where({ id: 1 })] }
+      const inner = PgCache.query("drawn", () => Effect.andThen(ada, Random.next), options)
+      for (const query of [inner, PgCache.query("around", inner, options)])
+        assert.notStrictEqual(yield* query(), yield* query())
     })
 
     test("is not stored without a statement, and does not warn of that", function* (logged) {
@@ -264,6 +269,25 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         wholeTables: ["users"],
         endedBy: "users"
       })
+    })
+
+    test("has no hits once a reserved connection goes back to its pool with a setting", function* (logged) {
+      const read = bare(findName)(1)
+      const after = (...texts) =>
+        withSql((sql) =>
+          Effect.flatMap(sql.reserve, (one) => Effect.forEach(texts, (text) => one.executeUnprepared(text, [])))
+        ).pipe(Effect.scoped, Effect.andThen(read), Effect.andThen(isHit(read)))
+      yield* read
+      assert.isTrue(yield* after("set lock_timeout = 1000", "begin", "set local search_path = public", "commit"))
+      assert.isTrue(yield* after("set datestyle = german", "reset datestyle"))
+      assert.isFalse(yield* after("set datestyle = german"))
+      assert.lengthOf(logged("changed its state (datestyle)"), 1)
+    })
+
+    test("has no hits if the layer's client has changed a setting before the first load", function* () {
+      const read = bare(findName)(1)
+      yield* withSql((sql) => sql`set time zone 'Asia/Tokyo'`)
+      assert.isFalse(yield* Effect.andThen(read, isHit(read)))
     })
 
     test("has no hits once its client has changed a setting that matters, even outside loads", function* (logged) {

@@ -12,6 +12,7 @@ import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Random from "effect/Random"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Probes from "../../core/runtime/Probes.ts"
@@ -118,7 +119,7 @@ class Window extends Map<string, unknown> implements Fibers.Lister {
   }
 }
 
-export class Spy {
+export class Spy implements Waits.Reader {
   /** The services that the load has read, each with its text at that time. */
   readonly read = new Map<string, string>()
   readsRandom = false
@@ -132,6 +133,7 @@ export class Spy {
   constructor(caller: Context.Context<never>, waits: Waits.Waits) {
     this.#caller = caller
     this.#waits = waits
+    waits.reader = this
   }
 
   /** The same services, whose reads are noted. */
@@ -191,9 +193,35 @@ export class Spy {
     return undefined
   }
 
+  join(other: Waits.Reader | undefined, theirs: Context.Context<never>, own: Context.Context<never>): boolean {
+    if (!(other instanceof Spy) || !other.#sees(theirs)) return false
+    // A transaction may have settings of its own, and an old snapshot.
+    if ((EffectInternals.transactionKey(theirs) ?? EffectInternals.transactionKey(own)) !== undefined) return false
+    const provided = [...other.#providedIn(theirs), ...this.#providedIn(own)].map(Services.keyOf)
+    const isSame = (key: Context.Key<never, unknown>) => Services.printOf(theirs, key) === Services.printOf(own, key)
+    if (!quietly(() => provided.every(isSame) && other.differenceTo(this.#caller) === undefined)) return false
+    // Nothing shows whether the batch has read these, and this load may have them from its caller.
+    for (const key of provided) Context.getOrUndefined(own, key)
+    for (const name of other.read.keys()) if (!this.read.has(name)) this.#note(Services.keyOf(name))
+    this.readsRandom ||= other.readsRandom
+    return true
+  }
+
+  /** The names of the services that the load has put in place of its caller's. */
+  #providedIn(context: Context.Context<never>): ReadonlyArray<string> {
+    const [all, given] = [Fibers.mapOf(context), Fibers.mapOf(this.#caller)]
+    const names = new Set([...all.keys(), ...given.keys()])
+    return [...names].filter((name) => !Object.is(all.get(name), given.get(name)) && !Services.isPlumbing(name))
+  }
+
   #note(key: Context.Key<never, unknown>): void {
     this.read.set(key.key, Services.printOf(this.#caller, key))
     this.onRead?.(key.key)
+  }
+
+  #sees(context: Context.Context<never>): boolean {
+    const window = Context.getOrUndefined(context, Fibers.Lister)
+    return window instanceof Window && window.spy === this
   }
 
   #isCopying(): boolean {
@@ -204,8 +232,7 @@ export class Spy {
   #follow(fiber: AnyFiber): void {
     const { setContext } = fiber
     fiber.setContext = (context) => {
-      const window = Context.getOrUndefined(context, Fibers.Lister)
-      const isSeen = !this.#waits.recording.isOpen || (window instanceof Window && window.spy === this)
+      const isSeen = !this.#waits.recording.isOpen || this.#sees(context)
       if (!isSeen && this.#isCopying()) this.#copy = undefined
       setContext.call(fiber, isSeen ? context : Observe.instrumented(this.around(context)))
     }

@@ -12,6 +12,7 @@ import * as Exit from "effect/Exit"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import { shown } from "../../core/model/shown.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
+import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Derived } from "../../tables/derive/Derive.ts"
 import * as Callers from "../../tables/observe/Callers.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
@@ -19,6 +20,7 @@ import { Recording } from "../../tables/observe/Recording.ts"
 import * as Waits from "../../tables/observe/Waits.ts"
 import * as Refusal from "../../tables/Refusal.ts"
 import * as WriteDetection from "../../tables/text/WriteDetection.ts"
+import { tagsOf } from "../log/Log.ts"
 import type { Call } from "./Call.ts"
 import type { Load } from "./Load.ts"
 import * as Spies from "./Spy.ts"
@@ -39,7 +41,7 @@ const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording:
     for (const table of load.tables) other.tables.add(table)
     other.recording.clockReads += recording.clockReads
     other.recording.hasUnseenWait ||= recording.hasUnseenWait && !query.hasReads
-    if (other.spy !== undefined) other.spy.readsRandom ||= load.spy?.readsRandom === true && !query.hasReads
+    if (other.spy !== undefined) other.spy.readsRandom ||= load.spy?.readsRandom === true
   }
 }
 
@@ -50,8 +52,8 @@ const doubtOf = <A, E, R>(
   recording: Recording
 ): Refusal.Refusal | undefined => {
   if (recording.readsClock && !query.hasTtl) return Refusal.make("time", "Effect's clock")
-  if (query.hasReads) return undefined
-  return recording.hasUnseenWait ? Refusal.make("unseen") : spy?.readsRandom ? Refusal.make("random") : undefined
+  if (recording.hasUnseenWait && !query.hasReads) return Refusal.make("unseen")
+  return spy?.readsRandom ? Refusal.make("random") : undefined
 }
 
 /** Takes on the rows that the statements have read. */
@@ -64,10 +66,14 @@ const adopt = <A, E, R>(
   const [{ cache, query }, { definitions, ignored, probes, readsSettings, refusal, rows }] = [call, derived]
   const time = derived.time ?? (ignored && `the ignored column ${ignored}`)
   cache.auditor?.onDerived(load, derived)
-  // Where the tables are declared, the rows of a batch's other callers would only cost hits.
-  const declared = new Set(query.hasReads && recording.hasBatch ? load.tables : [])
-  for (const some of rows) if (!declared.has(some.table)) load.follow(some)
-  for (const probe of probes) if (!probe.whole.every(({ table }) => declared.has(table))) load.join(probe)
+  // Where its own rows of a batch are declared, those of the other callers would only cost hits.
+  const isDeclared = (some: Rows) =>
+    cache.log &&
+    load.tables.has(some.table) &&
+    tagsOf(cache.log, some)?.some((tag) => tag.includes("=") && load.tags.has(tag))
+  for (const some of query.hasReads && recording.hasBatch ? rows.filter((some) => !isDeclared(some)) : rows)
+    load.follow(some)
+  for (const probe of probes) load.join(probe)
   for (const tag of definitions) load.tags.add(tag)
   for (const { since, source, text } of recording.statements) {
     const change = source.changeFor(text, since, readsSettings)
@@ -127,8 +133,7 @@ export const observed = <A, E, R>(
       query.services.learn([name], context)
       load.onRead?.()
     }
-    // With `reads`, a query keeps its hits beside a logger or an agent that reads a store for each statement.
-    if (!query.hasReads) spy.watchStores()
+    spy.watchStores()
     if (!Spies.works()) spy.readAll()
     return Observe.instrumented(Spies.works() ? spy.around(context) : context)
   })

@@ -7,6 +7,7 @@ import type { Plain } from "../declare/ColumnKinds.ts"
 import type { Rows, Table } from "../declare/DeclaredTable.ts"
 import * as Narrowing from "../plan/Narrowing.ts"
 import { type Node, pathsOf, type Scan } from "../plan/Nodes.ts"
+import * as TimeCasts from "../plan/TimeCasts.ts"
 import * as UsedColumns from "../plan/UsedColumns.ts"
 import * as Refusal from "../Refusal.ts"
 import { keyOf } from "../text/Words.ts"
@@ -125,13 +126,18 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, ro
       isSecured: ({ relation }) => secured.includes(relation.oid)
     })
 
+  const textColumns = [...scans.keys()].flatMap(({ relation }) =>
+    Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))
+  )
+  const storedTime = TimeCasts.hasOne(root, new Set(textColumns)) ? "a stored text as a time, such as 'now'" : undefined
+
   return {
     narrowings: [Scans.of(scans, narrow(root.Output ?? []), listed), Scans.of(scans, narrow([]), listed)],
     columns: root.Output?.length ?? 0,
     hidden: [...new Set(hidden)],
     unlisted: [...unlisted],
     definitions: [...reach.definitions],
-    time: reach.time,
+    time: reach.time ?? storedTime,
     readsSettings: reach.words.has("current_setting"),
     ignored,
     refusal

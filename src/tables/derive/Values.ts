@@ -12,7 +12,7 @@ const givenBy = (
 ): ReadonlyArray<unknown> | undefined => {
   switch (value._tag) {
     case "Constant":
-      return [value.text]
+      return value.ifNull === undefined || parameters[slots[value.ifNull]?.[0] ?? -1] === null ? [value.text] : []
     case "Setting":
       return [settings.findLast(([name]) => name.toLowerCase() === value.name)?.[1]]
     case "Output":

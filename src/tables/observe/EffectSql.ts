@@ -20,6 +20,7 @@ import * as Steps from "../text/Steps.ts"
 import * as Callers from "./Callers.ts"
 import * as Outputs from "./Outputs.ts"
 import { type Recording, record, Transaction } from "./Recording.ts"
+import * as Reserved from "./Reserved.ts"
 import { openTransaction, Source } from "./Source.ts"
 import * as Waits from "./Waits.ts"
 
@@ -35,16 +36,23 @@ const { compilers, instruments, sources } = perProcess("Observe/1/effect", () =>
   instruments: new WeakMap<object, object | undefined>()
 }))
 
+const sourceOf = (sql: SqlClient.SqlClient): Source =>
+  sources.getOrInsertComputed(
+    sql.transactionService,
+    () => new Source(Pool.ofClient(sql), "poolStats" in sql ? ParameterTypes.ofEffectSql : () => 0, false)
+  )
+
 /**
  * Follows the state of a client's connections from now on, and says whether that works. A transformer would see only
  * the statements of loads, and one for the whole program could displace the user's. So its compiler gets a hook. The
  * client does not tell which connection a statement gets.
  */
-const watch = (statement: object, source: Source): boolean => {
+const watch = (statement: object, sql: SqlClient.SqlClient, source: Source): boolean => {
   const compiler = EffectInternals.compilerOf(statement)
   if (compiler === undefined || compilers.has(compiler)) return compiler !== undefined
   const { compile } = compiler
   compilers.add(compiler)
+  Reflect.set(sql, "reserve", Reserved.followed(sql.reserve, source))
   compiler.compile = function (this: unknown, ...parts) {
     const compiled: Compiled = Reflect.apply(compile, this, parts)
     const steps = Steps.of(compiled[0])
@@ -57,6 +65,15 @@ const watch = (statement: object, source: Source): boolean => {
   }
   return true
 }
+
+/**
+ * Follows the state of a pool's connections before any load has used it. A single connection needs none of that, since
+ * its plans have the same state as its statements.
+ */
+export const follow = (sql: SqlClient.SqlClient): Effect.Effect<void> =>
+  Effect.map(Pool.hasOneConnection(sql), (isOnly) => {
+    if ("poolStats" in sql && !isOnly) watch(sql.unsafe(""), sql, sourceOf(sql))
+  })
 
 /** The transactions by their connections, each with the client's service for its outermost level, once seen. */
 const transactions = new WeakMap<object, { level: object | undefined; readonly transaction: Transaction }>()
@@ -128,11 +145,8 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
     for (const recording of recordings) recording.refuse("elsewhere")
     return Effect.succeed(statement)
   }
-  const source = sources.getOrInsertComputed(
-    sql.transactionService,
-    () => new Source(Pool.ofClient(sql), "poolStats" in sql ? ParameterTypes.ofEffectSql : () => 0, false)
-  )
-  if (!watch(statement, source)) for (const recording of recordings) recording.onUnseen()
+  const source = sourceOf(sql)
+  if (!watch(statement, sql, source)) for (const recording of recordings) recording.onUnseen()
   const compile = (withoutTransform?: boolean) => {
     const compiled = statement.compile(withoutTransform)
     onCompiled(compiled, sql, source, fiber, span, recordings)

@@ -4,6 +4,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Callers from "./Callers.ts"
 import * as EffectSql from "./EffectSql.ts"
@@ -15,10 +16,18 @@ import * as Waits from "./Waits.ts"
 export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> =>
   Waits.supervised(Time.instrumented(EffectSql.instrumented(context)))
 
+const microtask = Effect.callback<void>((resume) => EventLoop.inMicrotask(() => resume(Effect.void)))
+
+/** A batch answers its requests in one step, and its first load may end within that. The others need its recording. */
 const close = (load: EnclosingLoads.Load, recording: Recording) =>
-  Effect.sync(() => {
-    recording.close()
-    Callers.unregister(load)
+  Effect.suspend(() => {
+    const closeNow = () => {
+      recording.close()
+      Callers.unregister(load)
+      return Effect.void
+    }
+    recording.end()
+    return recording.hasBegunBatch ? Effect.flatMap(microtask, closeNow) : closeNow()
   })
 
 /**

@@ -47,6 +47,14 @@ export class Transaction {
   }
 }
 
+/** A resolver's batch that a load has begun, with what the load's recording had by then. */
+export interface Batch {
+  readonly statements: number
+  readonly clockReads: number
+  /** The tick at which it has first asked for something. */
+  beganAt: number | undefined
+}
+
 /** A parameter as it is now. A load may go on to change a list or a date. */
 const copyOf = (value: unknown): unknown => {
   if (value instanceof Date) return new Date(value)
@@ -74,6 +82,8 @@ export class Recording {
   clockReads = 0
   /** Whether one of its statements may have served other callers too, whose rows it has then read as well. */
   hasBatch = false
+  /** Whether it has begun a resolver's batch, which may serve other loads too. */
+  hasBegunBatch = false
   /** True if it has run in a transaction of an outer load, whose settings are not those of its other callers. */
   isInOuterTransaction = false
 
@@ -83,6 +93,25 @@ export class Recording {
 
   get readsClock(): boolean {
     return this.clockReads > 0
+  }
+
+  /** Whether it has seen all that its load has done so far, and that holds for any caller. */
+  get isFaultless(): boolean {
+    return this.isOpen && this.refusal === undefined && !this.hasUnseenWait && !this.isInOuterTransaction
+  }
+
+  beginBatch(): Batch {
+    this.hasBegunBatch = true
+    return { statements: this.statements.length, clockReads: this.clockReads, beganAt: undefined }
+  }
+
+  /** Takes on what another load has done since it began a batch that has served this one. */
+  join(other: Recording, batch: Batch): void {
+    if (!this.isOpen) return
+    for (const sent of other.statements.slice(batch.statements))
+      if (!this.statements.includes(sent)) this.statements.push(sent)
+    this.clockReads += Math.max(other.clockReads - batch.clockReads, 0)
+    this.hasBatch = true
   }
 
   refuse(reason: Refusal.Reason, subject?: string): void {
@@ -107,8 +136,12 @@ export class Recording {
     this.hasUnseenPromise ||= this.isOpen && isPromise
   }
 
-  close(): void {
+  /** Says that its load has its result. */
+  end(): void {
     if (this.unanswered > 0) this.refuse("failed_statement")
+  }
+
+  close(): void {
     this.isOpen = false
     this.context = undefined
   }

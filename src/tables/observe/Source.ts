@@ -113,6 +113,12 @@ export class Source {
     if (names.size === 0) this.#changes.delete(connection)
   }
 
+  /** Says that a connection goes back to a pool in which it cannot be told from the others. */
+  onReleased(connection: object): void {
+    for (const name of this.#changes.get(connection) ?? []) this.change(this, name)
+    this.onClosed(connection)
+  }
+
   onClosed(connection: object): void {
     for (const name of this.#changes.get(connection) ?? []) this.undo(connection, name)
   }

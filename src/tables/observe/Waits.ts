@@ -5,6 +5,7 @@
  * - Another of its fibers.
  * - Something that is **excused**: a statement of Effect's SQL client, another query, or a sleep.
  * - A promise that has had a statement on a wrapped driver under way all the time, apart from ticks and microtasks.
+ * - A request that a resolver's batch answers, if a load has begun that batch, and has seen all that it has done.
  *
  * Suppose that one promise asks a wrapped pool, and then a bare one. After the first answer, the ticks run out while no
  * statement is under way and the promise still waits, which gives it away. Only a faster one beside a seen one escapes.
@@ -13,16 +14,25 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Supervisor from "effect/Supervisor"
+import * as Watched from "../../cache/context/Watched.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import { perProcess } from "../../core/model/perProcess.ts"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Callers from "./Callers.ts"
-import type { Recording } from "./Recording.ts"
+import type { Batch, Recording } from "./Recording.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 /** How often a library may go from its microtasks to a tick and back before it sends its next statement. */
 const mostTicks = 8
+
+/** What notes the services that a load reads. */
+export interface Reader {
+  /** Takes on the reads of another load, whose batch has the context `theirs`, unless they would differ in `own`. */
+  join(other: Reader | undefined, theirs: Context.Context<never>, own: Context.Context<never>): boolean
+}
 
 /** The waits of one load. */
 export class Waits {
@@ -30,6 +40,7 @@ export class Waits {
   readonly fibers = new Set<AnyFiber>()
   /** Is told of each fiber that starts. */
   onFiber: ((fiber: AnyFiber) => void) | undefined
+  reader: Reader | undefined
   /** How often a statement or the like has begun or ended. */
   events = 0
   /** Whether the last of those was in the present turn of the event loop. */
@@ -67,7 +78,11 @@ export class Waits {
     }
     this.#ticksLeft = 0
     this.isActive = false
-    if (this.#promises > 0 && this.#pending === 0) this.recording.onUnseen(true)
+    if (this.#promises === 0 || this.#pending > 0) return
+    for (const fiber of this.fibers) {
+      const runner = runners.get(fiber)
+      if (runner?.awaitsPromise === true && !isRequesting(runner, fiber)) this.recording.onUnseen(true)
+    }
   }
 }
 
@@ -79,6 +94,11 @@ interface Runner {
   /** The load's `events` when it last woke. */
   events: number
   awaitsPromise: boolean
+  /** The tick at which that wait began, and whether it is known to be for a request. */
+  blockedAt: number
+  awaitsRequest: boolean
+  /** The batch for which it works. */
+  readonly batch: Batch | undefined
 }
 
 const runners = perProcess("Observe/1/runners", () => new WeakMap<object, Runner>())
@@ -95,6 +115,26 @@ const areOwn = (awaited: object, waits: Waits): boolean =>
     (fiber) => runners.get(fiber)?.waits === waits || (Fiber.isFiber(fiber) && fiber.pollUnsafe() !== undefined)
   )
 
+const isRequesting = (runner: Runner, fiber: AnyFiber): boolean => {
+  runner.awaitsRequest ||= EffectInternals.showsRequests() && EffectInternals.awaitsRequest(fiber)
+  return runner.awaitsRequest
+}
+
+/**
+ * Whether a request's answer comes from what its load has seen. `server` is the fiber that gives it. The batch of another
+ * load must have begun its work after the request, since a resolver may also hand on the answer to an earlier one.
+ */
+const isServed = ({ blockedAt, waits }: Runner, fiber: AnyFiber, server: AnyFiber | undefined): boolean => {
+  const runner = server && runners.get(server)
+  if (server === undefined || runner?.batch === undefined) return false
+  const { batch, waits: other } = runner
+  if (other === waits) return true
+  if (!other.recording.isFaultless || (batch.beganAt ?? Infinity) < blockedAt) return false
+  if (waits.reader?.join(other.reader, server.context, fiber.context) !== true) return false
+  waits.recording.join(other.recording, batch)
+  return true
+}
+
 const supervisor: Supervisor.Supervisor = {
   onStart: (fiber, parent) => {
     const starter = runners.get(parent ?? Fiber.getCurrent() ?? fiber)
@@ -102,7 +142,10 @@ const supervisor: Supervisor.Supervisor = {
     const waits = recording === undefined ? starter?.waits : recording.waits
     if (!(waits instanceof Waits) || !waits.recording.isOpen) return
     const excuses = starter?.waits === waits ? starter.excuses : 0
-    runners.set(fiber, { waits, excuses, events: waits.events, awaitsPromise: false })
+    const beginsBatch = parent === undefined && starter?.excuses === 0 && fiber.getRef(Watched.InBatch)
+    const batch = beginsBatch ? waits.recording.beginBatch() : starter?.waits === waits ? starter.batch : undefined
+    const { events } = waits
+    runners.set(fiber, { waits, excuses, events, awaitsPromise: false, blockedAt: 0, awaitsRequest: false, batch })
     waits.fibers.add(fiber)
     waits.onFiber?.(fiber)
   },
@@ -115,6 +158,9 @@ const supervisor: Supervisor.Supervisor = {
     if (runner === undefined || runner.excuses > 0 || !runner.waits.recording.isOpen) return
     if (awaited === undefined) {
       runner.awaitsPromise = true
+      runner.awaitsRequest = false
+      runner.blockedAt = ReadGroups.tick()
+      if (runner.batch !== undefined) runner.batch.beganAt ??= runner.blockedAt
       runner.waits.onPromise(1)
     } else if (!areOwn(awaited, runner.waits)) runner.waits.recording.onUnseen()
   },
@@ -126,7 +172,11 @@ const supervisor: Supervisor.Supervisor = {
     runner.events = waits.events
     if (!awaitsPromise) return
     waits.onPromise(-1)
-    if (events === waits.events || !waits.isActive) waits.recording.onUnseen(true)
+    // No fiber is running when a promise ends.
+    const server = Fiber.getCurrent()
+    if (server === undefined ? runner.awaitsRequest : isRequesting(runner, fiber)) {
+      if (!isServed(runner, fiber, server)) waits.recording.onUnseen()
+    } else if (events === waits.events || !waits.isActive) waits.recording.onUnseen(true)
   }
 }
 
@@ -147,6 +197,7 @@ export const recordingOf = (fiber: AnyFiber | undefined): Recording | undefined 
 /** Excuses a fiber's waits until the result is called. A sleep `isIdle`, since it explains no promise around it. */
 export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
   const runner = runners.get(fiber)
+  if (runner?.batch !== undefined && !isIdle) runner.batch.beganAt ??= ReadGroups.tick()
   let isOver = false
   const count = (by: 1 | -1) => {
     if (runner === undefined) return

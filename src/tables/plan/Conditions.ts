@@ -6,9 +6,10 @@ import type { Plain } from "../declare/ColumnKinds.ts"
 import { firstPlaceholder } from "../text/Shape.ts"
 import type { Column, Scan } from "./Nodes.ts"
 
-/** A value that is known without the tables. Only `IS NULL` gives a constant that is null. */
+/** A value that is known without the tables. Only `IS NULL` and `IS NOT DISTINCT FROM` give a constant that is null. */
 export type Given =
-  | { readonly _tag: "Constant"; readonly text: string | null }
+  /** With `ifNull`, it counts only if the parameter in that slot is null. */
+  | { readonly _tag: "Constant"; readonly text: string | null; readonly ifNull?: number }
   | { readonly _tag: "Parameter"; readonly slot: number; readonly isArray: boolean }
   | { readonly _tag: "Setting"; readonly name: string }
 
@@ -29,10 +30,13 @@ export interface Scope {
 const always: Condition = { _tag: "And", parts: [] }
 
 /** Splits a text at each `separator` outside all quotes and brackets. */
-const split = (text: string, separator: " AND " | " OR " | " = " | ", "): ReadonlyArray<string> => {
+const split = (
+  text: string,
+  separator: " AND " | " OR " | " = " | " IS DISTINCT FROM " | ", "
+): ReadonlyArray<string> => {
   const parts: Array<string> = []
   let [depth, from] = [0, 0]
-  for (const { 0: token, index } of text.matchAll(/'[^']*'|"[^"]*"|[()[\]]| AND | OR | = |, /g)) {
+  for (const { 0: token, index } of text.matchAll(/'[^']*'|"[^"]*"|[()[\]]| AND | OR | = | IS DISTINCT FROM |, /g)) {
     if (token === "(" || token === "[") depth++
     else if (token === ")" || token === "]") depth--
     // The parentheses that the caller has taken off were no pair.
@@ -116,6 +120,14 @@ const equality = (left: string, right: string, scope: Scope): Condition => {
   return operands.every((operand) => operand !== undefined) ? { _tag: "Equals", column, operands } : always
 }
 
+/** `IS NOT DISTINCT FROM` is an equality that also holds for two nulls. */
+const sameness = (left: string, right: string, scope: Scope): Condition => {
+  const [column, operand] = [columnOf(left, scope), operandOf(right, scope)]
+  if (column === undefined || operand === undefined) return always
+  const none: Given = { _tag: "Constant", text: null, ...(operand._tag === "Parameter" && { ifNull: operand.slot }) }
+  return { _tag: "Equals", column, operands: operand._tag === "Constant" ? [operand] : [operand, none] }
+}
+
 /** Longer conditions are not read, since they may hold a string of any size. */
 const maxLength = 50_000
 
@@ -127,6 +139,8 @@ export const parse = (text: string | undefined, scope: Scope): Condition => {
   if (any.length > 1) return { _tag: "Or", parts: any.map((part) => parse(part, scope)) }
   const [left = "", right] = split(inner, " = ")
   if (right !== undefined) return { _tag: "And", parts: [equality(left, right, scope), equality(right, left, scope)] }
+  const [one = "", other] = split(/^NOT \((.*)\)$/s.exec(inner)?.[1] ?? "", " IS DISTINCT FROM ")
+  if (other !== undefined) return { _tag: "And", parts: [sameness(one, other, scope), sameness(other, one, scope)] }
   const column = inner.endsWith(" IS NULL") ? columnOf(inner.slice(0, -" IS NULL".length), scope) : undefined
   return column === undefined ? always : { _tag: "Equals", column, operands: [{ _tag: "Constant", text: null }] }
 }

@@ -51,7 +51,8 @@ const costOf = (terms: ReadonlyArray<Term>) => {
   for (const { column, values } of terms) {
     const distinct = column.isUnique ? Math.max(column.distinct, 100_000) : Math.max(column.distinct, 1)
     const share = (column.isIndexed ? 1 : 4) / distinct
-    for (const value of values) cost += Conditions.isNull(value) ? 1 : counts[value._tag] * share
+    for (const value of values)
+      cost += Conditions.isNull(value) && !("ifNull" in value) ? 1 : counts[value._tag] * share
   }
   return cost
 }

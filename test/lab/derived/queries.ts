@@ -28,6 +28,7 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
       () => `${column(scope)} = ${parameter()}`,
       () => `${column(scope)} = ${parameter()}`,
       () => `${column(scope)} = ${upTo(range)}`,
+      () => `${column(scope)} is not distinct from ${parameter(chance(0.5) ? null : upTo(range))}`,
       () => `${column(scope)} in (${Array.from({ length: upTo(3) }, () => (chance(0.8) ? parameter() : upTo(range)))})`,
       () => `${column(scope)} = any (${parameter([upTo(range), upTo(range)])})`,
       () =>

@@ -25,6 +25,7 @@ export const slips = {
     /union.*\) t0 \w* join \w u on/s
   ],
   "one branch of an OR is enough": ["plan/Conditions.ts", '{ _tag: "Or", parts: any', '{ _tag: "And", parts: any'],
+  "a null is distinct from a null": ["plan/Conditions.ts", "[operand, none]", "[operand]", /is not distinct from \$/],
   "a list's first member is enough": ["derive/Values.ts", "slice(slot[0], slot[1] + 1)", "slice(slot[0], slot[0] + 1)"],
   "renamed columns narrow": ["derive/Plan.ts", "isRenamed(scan.node) ? undefined : scan", "scan", /renamed_/],
   "functions read nothing": ["derive/Derive.ts", "of plan.hidden)", "of [])"],

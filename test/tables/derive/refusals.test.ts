@@ -18,7 +18,7 @@ suite("refusals", (test) => {
       `create table plain (v int); create materialized view m as select * from users; create sequence s;
       create extension file_fdw; create server here foreign data wrapper file_fdw;
       create foreign table f (v text) server here options (filename '/dev/null');
-      create extension tablefunc; create view activity as select pid from pg_stat_activity;
+      create extension tablefunc; create extension pgcrypto; create view activity as select pid from pg_stat_activity;
       create function plain_sum() returns int8 language plpgsql stable as 'begin return (select sum(v) from plain); end';
       create schema aside; create table aside.users (id int);
       create function aside_count() returns int8 language sql stable set search_path = aside as 'select count(*) from users';
@@ -42,6 +42,7 @@ suite("refusals", (test) => {
       ["untracked", "select id from users tablesample bernoulli (50)", /sample/],
       ["untracked", "select ctid, xmax from users", /ctid/],
       ["effect", "select nextval('s') from users", /nextval/],
+      ["effect", "select crypt(name, gen_salt('md5')) from users", /gen_salt/],
       ["effect", "select random() from users", /random/],
       ["effect", "select pg_advisory_xact_lock(1) from users", /pg_advisory_xact_lock/],
       ["effect", "select pg_notify('c', title) from todos", /pg_notify/],
@@ -86,11 +87,22 @@ suite("refusals", (test) => {
       ["select '[2020-01-01,now)'::tstzrange from users"],
       ["select $1::timestamptz from users", "now"],
       ["select $1::tstzrange from users", "[now,)"],
-      ["select since($1) from users", "now"]
+      ["select since($1) from users", "now"],
+      ["select title::timestamptz from todos where id = 9"],
+      ["select id from todos where id = 9 and coalesce(btrim(title), '')::date > '2020-01-01'"],
+      ["select (to_json(id) ->> 'at')::time from users"],
+      ["with t as materialized (select title from todos where id = 9) select title::tstzrange from t"]
     ] as const) {
       const { refusal, time } = yield* t.read(text, values)
       assert.deepStrictEqual([refusal, typeof time], [undefined, "string"], text)
     }
+    for (const time of [
+      "to_timestamp(id) at time zone name",
+      "date_trunc(name, to_timestamp(id))",
+      "to_timestamp(id) + name::interval",
+      "case when name = 'Ann' then to_timestamp(id) end"
+    ])
+      assert.isUndefined((yield* t.read(`select (${time})::date from users where id = 9`)).time, time)
     const timeOf = (value: (now: Date) => unknown) =>
       Effect.suspend(() => {
         const [finish, text] = [t.log.deriver.begin(), "select $1::text from users"]

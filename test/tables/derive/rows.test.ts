@@ -21,6 +21,9 @@ suite("derived rows", (test) => {
       ["id in ($2, $1)", 1, 9],
       ["id = $1 or id = $2", 9, 1],
       ["id = $1 or id is null", 1],
+      ["id is not distinct from $1", 1],
+      ["$1 is not distinct from id", 1],
+      ["id is not distinct from 1"],
       ["id::text = $1", 1],
       ["id = any($1)", [1, null]],
       ["id = $1 and name <> ') OR (' -- $2", 1]
@@ -36,7 +39,8 @@ suite("derived rows", (test) => {
       ["id = any($1)", Array.from({ length: 1001 }, (_, at) => at)],
       ["id = $1 or name like 'A%'", 9],
       ["id not in ($1, $2)", 2, 3],
-      ["id is not distinct from $1", 1],
+      ["id is distinct from $1", 2],
+      ["not (id is not distinct from $1)", 2],
       ["id + 0 = $1", 1]
     ]
     for (const [where, ...values] of whole) {
@@ -46,8 +50,20 @@ suite("derived rows", (test) => {
     yield* t.check(
       "select id from todos where org is not distinct from $1",
       [null],
-      undefined,
+      "insert into todos values (6, 1)",
       "insert into todos values (9)"
+    )
+    yield* t.check(
+      "select id from todos where org is not distinct from $1",
+      [3],
+      "insert into todos values (10)",
+      "insert into todos values (11, 3)"
+    )
+    yield* t.check(
+      "select a.id, (select count(*) from todos b where b.org is not distinct from a.org) from todos a where id = $1",
+      [9],
+      "insert into todos values (12, 3)",
+      "insert into todos values (13)"
     )
     yield* t.check(
       "select id from todos where org is null",

@@ -1,0 +1,35 @@
+/** Follows the state of the connections that a program takes by `sql.reserve`, whose statements pass no compiler. */
+import * as Effect from "effect/Effect"
+import type * as SqlConnection from "effect/sql/SqlConnection"
+import { markerComment } from "../connection/Pool.ts"
+import * as Steps from "../text/Steps.ts"
+import type { Source } from "./Source.ts"
+
+const following = (connection: SqlConnection.Connection, source: Source): SqlConnection.Connection => {
+  const follow = ([text, parameters]: ReadonlyArray<unknown>) => {
+    if (typeof text === "string" && !text.endsWith(markerComment))
+      source.follow(Steps.of(text), Array.isArray(parameters) ? parameters : [], connection)
+  }
+  return new Proxy(connection, {
+    get: (_, name) => {
+      const member: unknown = Reflect.get(connection, name)
+      if (typeof member !== "function" || !String(name).startsWith("execute")) return member
+      return (...parts: ReadonlyArray<unknown>) => {
+        const followAll = () => (Array.isArray(parts[0]) ? parts[0] : [parts]).forEach(follow)
+        const result: unknown = Reflect.apply(member, connection, parts)
+        if (Effect.isEffect(result)) return Effect.andThen(Effect.sync(followAll), result)
+        followAll()
+        return result
+      }
+    }
+  })
+}
+
+/** A setting that is reset before the connection's release costs hits only until then. */
+export const followed = (reserve: SqlConnection.Acquirer, source: Source): SqlConnection.Acquirer =>
+  Effect.flatMap(reserve, (connection) =>
+    Effect.as(
+      Effect.addFinalizer(() => Effect.sync(() => source.onReleased(connection))),
+      following(connection, source)
+    )
+  )
