@@ -37,6 +37,7 @@ export interface Report {
 }
 
 interface Case extends Queries.Query {
+  readonly defers?: boolean
   readonly settings: Derive.Settings
   readonly hasOutput: boolean
 }
@@ -149,7 +150,11 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
         Array.from({ length: round % 2 }, () => `${Schemas.writeOf(dice)}; select pg_sleep(0.00${dice.upTo(9)})`)
       )
     )
-    const loads = Effect.forEach(batch, (one) => Effect.map(load({ ...one, defers: round % 4 < 3 }), (read) => ({ one, read })), { concurrency: 3 })
+    const loads = Effect.forEach(
+      batch,
+      (one) => Effect.map(load({ ...one, defers: round % 4 < 3 }), (read) => ({ one, read })),
+      { concurrency: 3 }
+    )
     const [loaded] = yield* Effect.all([loads, Effect.all(racing, { concurrency: 2 })], { concurrency: 2 })
     for (const writer of [...writers, ...writers]) {
       yield* write(writer, [Schemas.writeOf(dice)])

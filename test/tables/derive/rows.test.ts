@@ -1,6 +1,5 @@
 /** Which rows a statement depends on: each case outlasts a write of other rows, if it can, and ends with one of its own. */
 import { assert } from "@effect/vitest"
-import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { open, rename, suite } from "./support.ts"
 
