@@ -35,6 +35,8 @@ const marked = (batch: AnyFiber) =>
   )
 
 const haveSameServices = (first: Context.Context<never>, second: Context.Context<never>) => {
+  // That tells an observed load from its starter, without a copy of either context.
+  if (Context.get(first, Supervisor.Supervisor) !== Context.get(second, Supervisor.Supervisor)) return false
   const [one, other] = [Fibers.mapOf(first), Fibers.mapOf(second)]
   return one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
 }
