@@ -13,6 +13,9 @@ const readers = new WeakSet<object>()
 /** Matches a frame of a library, of the runtime, or of this package's sources. */
 const foreign = /node_modules|\bnode:|\/src\/(?:core|cache|near|tables|pgcache|outbox)\//
 
+/** Matches a frame with a line and a column. Bun drops a frame that ends with a call, which may leave one of WebAssembly. */
+const ofFile = /[\\/].*:\d+:\d+/
+
 /** In a bundle not even this file's frame matches, so a library's call would pass for the program's. */
 const isBundled = (): boolean => !foreign.test(String(new Error().stack).split("\n")[1] ?? "")
 
@@ -22,8 +25,8 @@ const onRead = (patch: (...parts: never) => unknown): void => {
   if (loads.length === 0) return
   const holder = { stack: "" }
   Object(Error).captureStackTrace?.(holder, patch)
-  const caller = String(holder.stack).split("\n")[1]
-  if (caller === undefined || foreign.test(caller) || isBundled()) return
+  const caller = String(holder.stack).split("\n")[1] ?? ""
+  if (!ofFile.test(caller) || foreign.test(caller) || isBundled()) return
   for (const load of loads) readers.add(load)
 }
 
