@@ -48,7 +48,7 @@ const finds = (title: string, expected: ReadonlyArray<string>, body: Effect.Effe
 
 const own = todos.where({ org_id: 7 })
 
-finds("a wrong value is found", ["wrong: todos"], load("wrong", todos.where({ org_id: 8 }), ofTodos))
+finds("a missing table is found", ["wrong: todos"], load("wrong", users.all, ofTodos))
 
 finds(
   "each query belongs to its own load, among other loads and fibers of none",
