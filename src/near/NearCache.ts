@@ -23,6 +23,7 @@ import { Hit, Miss } from "../core/model/Answer.ts"
 import * as JsonValue from "../core/model/JsonValue.ts"
 import { type ShortText, Ttl } from "../core/model/Ttl.ts"
 import { evictedPrefix } from "../core/model/Wire.ts"
+import * as KeyVersion from "../core/ring/KeyVersion.ts"
 import * as BackgroundWrites from "../core/runtime/BackgroundWrites.ts"
 import * as Fibers from "../core/runtime/Fibers.ts"
 import * as ClientMetrics from "../core/telemetry/ClientMetrics.ts"
@@ -221,9 +222,16 @@ const makeTier = (
     entries.drop(key)
     local?.written(String(key), isOwnWrite)
   }
+  /** A write removes its key's version too, of which the writer and a channel among processes say nothing. */
+  const dropVersion = (key: string) => {
+    const version = KeyVersion.of(key)
+    requests.write(version)
+    entries.drop(version)
+  }
   /** Takes a key that the channel has reported. */
   const reported = (key: string) => {
     drop(key)
+    if (!settings.consistent) dropVersion(key)
     // A channel of untyped code may report a key that is no string.
     if (!String(key).startsWith(evictedPrefix)) return
     const tagKey = key.slice(evictedPrefix.length)
@@ -282,6 +290,7 @@ const makeTier = (
      */
     written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
       drop(key, true)
+      dropVersion(key)
       if (result === undefined) entries.distrust(key, 2 * deadline)
       // A write that was not stored leaves the existing entry and its expiry unchanged.
       else if (["STORED", "REMOVED", "NOT_FOUND"].includes(result)) entries.willLive(key, millisOf(ttl))

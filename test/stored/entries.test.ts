@@ -1,9 +1,11 @@
 /** The entries that releases have stored are read, on nodes and on Redis. */
+
 import { globSync } from "node:fs"
 import { basename, dirname } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Record } from "effect"
 import { GhostDB } from "effect-ghostdb"
+import * as KeyVersion from "../../src/core/ring/KeyVersion.ts"
 import { isInstalled } from "../redis/programs.ts"
 import { inProcess } from "../support/clusters.ts"
 import { kinds } from "./kinds.ts"
@@ -31,9 +33,13 @@ const countedNow = (entry: Entry): Entry => {
   return { ...entry, value: entry.value.replace(/(?<=[:,])\d{13}\b/g, (time) => `${Number(time) + passed}`) }
 }
 
+/** The write of a key removes its version, so the versions of keys come last. */
+const inOrder = (entries: ReadonlyArray<Entry>) =>
+  entries.toSorted((one, other) => Number(KeyVersion.is(one.key)) - Number(KeyVersion.is(other.key)))
+
 /** Stores the entries of a kind, and reads them in a new process. */
 const read = (place: Place, name: string, entries: ReadonlyArray<Entry>) =>
-  Effect.forEach(entries, place.write).pipe(
+  Effect.forEach(inOrder(entries), place.write).pipe(
     Effect.andThen(place.join),
     Effect.flatMap((db) => Effect.exit(inProcess(db)(kinds[name]!.read()))),
     Effect.scoped

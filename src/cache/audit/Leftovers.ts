@@ -2,6 +2,7 @@
  * Checks the entries that a test leaves behind on an audited client. Most tests of a write do not read again, so no hit
  * would show that its invalidation is missing.
  */
+
 import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
@@ -10,6 +11,7 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Clocks from "../../core/runtime/Clocks.ts"
 import * as Later from "../../core/runtime/Later.ts"
@@ -76,7 +78,8 @@ const isLeftToTables = <A, E, R>(
   { entries, settings }: Round.Subject<A, E, R>,
   { found }: Suspect
 ): boolean => {
-  const tags = Owners.given(found.compared?.entry?.tagKeys.map((key) => ReservedKeys.tagOf(key) ?? key) ?? [])
+  const tagKeys = found.compared?.entry?.tagKeys.filter((key) => !KeyVersion.is(key)) ?? []
+  const tags = Owners.given(tagKeys.map((key) => ReservedKeys.tagOf(key) ?? key))
   return (
     tags.length > 0 &&
     tags.every((tag) => tag.startsWith(TableTagPrefix.prefix)) &&

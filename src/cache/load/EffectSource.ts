@@ -1,7 +1,9 @@
 /** The argument of `getOrElse` as a source: an effect, or a function that makes one from the previous value. */
+
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as misuse from "../../core/model/misuse.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as ValueCodec from "../codec/ValueCodec.ts"
 import * as Entries from "../entry/Entries.ts"
 import type { Settings } from "../options/Settings.ts"
@@ -60,8 +62,10 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
         const kept = one.compared?.entry?.tagKeys.filter((key) => !ofOptions.has(key)) ?? []
         // A load that has gained tags of its own, and kept nothing of the previous value, has made a wholly new value.
-        for (const { gained } of loads.filter(EnclosingLoads.isOfStore)) {
-          if (gained.size === 0 || hasPartOf(previous.value, value)) for (const key of kept) gained.add(key)
+        for (const { gained, tagCount } of loads.filter(EnclosingLoads.isOfStore)) {
+          const [hasTags, hasKeys] = [tagCount > 0, gained.size > tagCount]
+          const hasPart = gained.size > 0 && hasPartOf(previous.value, value)
+          for (const key of kept) if (hasPart || !(KeyVersion.is(key) ? hasKeys : hasTags)) gained.add(key)
         }
         return value
       })

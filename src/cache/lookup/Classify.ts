@@ -6,6 +6,7 @@ import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import type { CommandError } from "../../core/backend/Backend.ts"
 import { originOf } from "../../core/backend/Origins.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
 import * as Frozen from "../codec/Frozen.ts"
 import * as RoundTrip from "../codec/RoundTrip.ts"
@@ -118,7 +119,7 @@ const isChanging = <A, E, R>(call: Call<A, E, R>, { changes, side }: Changing, f
   if (Result.isFailure(entry) || !(format.isExact ? entry.success.isLoaded || areCopies === true : origins.areLoaded))
     return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  return keys.some((one) => Changes.include(changes, one, side))
+  return keys.some((one) => Changes.include(changes, KeyVersion.ownerOf(one), side))
 }
 
 /** Whether a loaded entry may have missed a write in a partial partition. */

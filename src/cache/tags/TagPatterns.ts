@@ -3,6 +3,7 @@
  * gaps for parts of the entry's key, as `user:7` becomes `user:${id}`. Entries that have the pattern's tag raise its
  * score.
  */
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as KeyParts from "./KeyParts.ts"
 
 interface Pattern {
@@ -35,6 +36,7 @@ export class TagPatterns {
   /** The patterns that fitted the last entry come first, in the order of its tags. */
   #all: ReadonlyArray<Pattern> = []
   #isNew = true
+  #hasTags = false
   #rightLoads = loadsToRecover
 
   /** Whether the store's loads have lately needed the versions that were guessed for them. */
@@ -78,8 +80,11 @@ export class TagPatterns {
         if (pattern.score > 0) others.push(pattern)
       }
     }
-    // A store's first entry is all that is known of the store, so that entry's patterns are used at once.
-    const score = this.#isNew ? scores.trusted : 1
+    // A store's first entry is all that is known of the store, so that entry's patterns are used at once. So are
+    // those of the first entry that has tags besides its inner keys.
+    const [isNew, hadTags] = [this.#isNew, this.#hasTags]
+    const scoreOf = (key: string) => (isNew || !(hadTags || KeyVersion.is(key)) ? scores.trusted : 1)
+    this.#hasTags ||= !tagKeys.every(KeyVersion.is)
     this.isIrregular ||= !this.#isNew && byKey.size !== Math.max(recorded.size, guessed)
     this.#isNew = false
     let room = most.patterns - byKey.size - others.length
@@ -90,7 +95,7 @@ export class TagPatterns {
       if (known !== undefined) fitting.push(known)
       else if (key.length <= most.tagLength && room-- > 0) {
         texts ??= KeyParts.of(subject, tagKeys.some(hasHash))
-        fitting.push({ parts: partsOf(key, texts), score })
+        fitting.push({ parts: partsOf(key, texts), score: scoreOf(key) })
       }
     }
     // If there is no room for the new patterns, the old patterns that did not fit this entry are dropped.

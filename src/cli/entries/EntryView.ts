@@ -34,8 +34,13 @@ const states = {
 }
 
 const causeOf = (cause: InspectEntry.EndedBy, now: number, hint: string | undefined): Line => {
-  const who = "tag" in cause ? `the tag ${toJson(cause.tag)}` : `the store ${toJson(cause.prefix)}`
-  const done = "tag" in cause || cause.keepsStale ? "expired" : "cleared"
+  const [who, verb] =
+    "tag" in cause
+      ? [`the tag ${toJson(cause.tag)}`, "expired"]
+      : "key" in cause
+        ? [`the inner key ${toJson(cause.key)}`, "written"]
+        : [`the store ${toJson(cause.prefix)}`, "cleared"]
+  const done = cause.keepsStale ? "expired" : verb
   const when =
     cause.at === null ? `which may have been ${done}: its version is gone` : `${done} ${span(now - cause.at)} ago`
   const doubt = "prefix" in cause && hint !== undefined ? ` (if the entry is of another store, ${hint})` : ""

@@ -19,9 +19,10 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Service from "../../core/backend/Service.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import type { Json } from "../../core/model/Json.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 
-/** A tag whose expiry, or a store whose clearing, has ended an entry or made it stale. */
-export type EndedBy = ({ readonly tag: string } | { readonly prefix: string }) & {
+/** A tag whose expiry, a store whose clearing, or an inner key whose write has ended an entry or made it stale. */
+export type EndedBy = ({ readonly tag: string } | { readonly prefix: string } | { readonly key: string }) & {
   /**
    * When the tag was expired or the store was cleared, in epoch milliseconds. It is null if a server may have lost the
    * version that it keeps for the tag or store, which counts as an expiry too.
@@ -91,7 +92,12 @@ const stateOf = Effect.fnUntraced(function* (
       record: entry.seen[at]
     })),
     ...prefixes.map((prefix, at) => ofStore(prefix, entry.seen[entry.tags.length + at])),
-    ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record))
+    ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record)),
+    ...Object.entries(entry.inner ?? {}).map(([key, record]) => ({
+      of: { key: ReservedKeys.outOfNamespace(key).text },
+      key: KeyVersion.of(key),
+      record
+    }))
   ]
   // The first item of `records` checks all the entry's tag versions together. Each further item checks one of them, to
   // find out which tag or store has invalidated the entry.

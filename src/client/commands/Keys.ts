@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
-import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../../core/backend/Backend.ts"
+import type { Backend, Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as Guesses from "../../core/backend/Guesses.ts"
 import type { Written } from "../../core/model/Answer.ts"
@@ -39,7 +39,7 @@ export const commands = (
   env: Environment,
   withReadTimeout: (millis: number) => Environment,
   forkWrite: ForkWrite
-): Omit<Commands, "count"> => {
+): Omit<Commands, "count"> & Pick<Backend, "leavesVersion"> => {
   const recorders = {
     get: Telemetry.recorder("get", env.registry),
     put: Telemetry.recorder("put", env.registry),
@@ -90,7 +90,8 @@ export const commands = (
         toRequest: (protocol, index) => {
           // Every index belongs to an entry.
           const entry = entries[index] as Entry
-          const fence = options?.fill === "replace" ? entry.fence && Fence.forWrite(entry.fence) : entry.fence
+          const own = options?.keepsVersions === true ? entry.fence && Fence.keepingVersion(entry.fence) : entry.fence
+          const fence = options?.fill === "replace" ? own && Fence.forWrite(own) : own
           return protocol[operation](entry.key, () => text(entry), lifetimes[index] ?? Ttl.forever, fence)
         }
       }
@@ -158,7 +159,11 @@ export const commands = (
           )
       )
   }
-  return all
+  const leavesVersion = (key: string) => {
+    const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
+    return typeof to === "string" || to.fences !== true
+  }
+  return { ...all, leavesVersion }
 }
 
 /**

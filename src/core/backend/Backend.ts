@@ -103,6 +103,8 @@ export interface Backend extends Commands {
    * changes that order, the write's `onReordered` is called.
    */
   readonly keepsOrder?: (() => boolean) | undefined
+  /** Whether a write of the key may leave the key's version, which Redis and this package's nodes remove themselves. */
+  readonly leavesVersion?: ((key: string) => boolean) | undefined
   /**
    * If a store has added middleware of its own, such as a read timeout, this is the back end without that middleware.
    */
@@ -216,6 +218,8 @@ export interface WriteOptions extends Options {
    * loads in flight as other writes do.
    */
   readonly fill?: FillKind | undefined
+  /** The fill leaves the versions of its keys, which its caller goes on to make stale. */
+  readonly keepsVersions?: boolean | undefined
   /** The time of the monotonic clock from which the deadline counts. It is set if the caller has already waited. */
   readonly startedAt?: number | undefined
   /**

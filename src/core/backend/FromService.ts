@@ -31,7 +31,7 @@ import type {
 } from "./Backend.ts"
 import * as ClientContext from "./ClientContext.ts"
 import * as Interception from "./Interception.ts"
-import { announce, announcingWrites } from "./Middleware.ts"
+import { announce, announcingWrites, hooksOf } from "./Middleware.ts"
 import { isElsewhere, originOf, withOrigin } from "./Origins.ts"
 import { isOutage } from "./Outage.ts"
 import * as ReadGroups from "./ReadGroups.ts"
@@ -57,6 +57,8 @@ interface Adapted {
   hasClient: boolean
   /** True once the service has passed on another value than it has got. */
   rewritesValues: boolean
+  /** True once a write has reached no client under a name that ends with its key, beside which the version would be. */
+  leavesVersions: boolean
 }
 
 const concurrency = 128
@@ -70,7 +72,14 @@ const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect
  */
 export const make = (service: GhostDBService, spreads: Backend | undefined): Backend => {
   const context = spreads?.context ?? ClientContext.standalone()
-  const adapted: Adapted = { service, context, spreads, hasClient: spreads !== undefined, rewritesValues: false }
+  const adapted: Adapted = {
+    service,
+    context,
+    spreads,
+    hasClient: spreads !== undefined,
+    rewritesValues: false,
+    leavesVersions: false
+  }
   const get = (key: string, options?: ReadOptions) => read(adapted, key, options)
   const backend: Backend = {
     context,
@@ -79,6 +88,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
     isNear: spreads?.isNear ?? false,
     sharesValues: spreads?.sharesValues,
     rewritesValues: () => adapted.rewritesValues || spreads?.rewritesValues?.() === true,
+    leavesVersion: () => adapted.leavesVersions,
     wrapper: { spreads },
     locate: spreads?.locate,
     connect: spreads?.connect,
@@ -89,7 +99,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
     delete: (keys, options) =>
       each(keys, (key) =>
         writing(
-          context,
+          adapted,
           key,
           options,
           (send) => ({
@@ -133,15 +143,19 @@ type Send = <A>(backend: Backend, to: string, write: (via: Backend) => Results<A
  * flights of the key are told.
  */
 const writing = <A, E>(
-  context: ClientContext.ClientContext,
+  adapted: Adapted,
   key: string,
   options: WriteOptions | undefined,
   interceptor: (send: Send) => Partial<Interception.Interceptor>,
   command: () => Effect.Effect<A, E>
 ): Effect.Effect<A, E> =>
   Effect.suspend(() => {
+    const { context } = adapted
     let isAnnounced = options?.fill !== undefined
+    let hasKeptName = false
     const send: Send = (backend, to, write) => {
+      hasKeptName ||= String(to).endsWith(key)
+      hooksOf(backend.context).afterWrite ??= hooksOf(context).afterWrite
       const sent = () => write(beneath(options, backend))
       if (options?.fill !== undefined) return sent()
       isAnnounced = true
@@ -154,7 +168,11 @@ const writing = <A, E>(
     const toAll = Effect.suspend(() =>
       isAnnounced ? Effect.void : announce(context, [key], options, () => Effect.void)
     )
-    return Effect.ensuring(call(context, interceptor(send), command), toAll)
+    const written = Effect.map(call(context, interceptor(send), command), (answer) => {
+      adapted.leavesVersions ||= !hasKeptName
+      return answer
+    })
+    return Effect.ensuring(written, toAll)
   })
 
 const releaseAt = (places: NonNullable<Fences["places"]>): Effect.Effect<void> =>
@@ -358,7 +376,7 @@ const store = Effect.fnUntraced(function* (
     }
   // The caller has checked that the value is JSON. No service takes a TTL of 0, so the interceptor restores that.
   const answer = yield* writing(
-    context,
+    adapted,
     key,
     options,
     (send) => ({ store: intercept(send) }),

@@ -2,10 +2,12 @@
  * Middleware turns one back end into another. This file has the helpers that several kinds of middleware share, and
  * `announcingWrites`, which every client has.
  */
+
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import { perOwner } from "../model/perProcess.ts"
 import * as Fibers from "../runtime/Fibers.ts"
-import type { Backend, Commands, Results, WriteOptions } from "./Backend.ts"
+import type { Backend, Commands, KeyResult, Results, WriteOptions } from "./Backend.ts"
 import type { ClientContext, Spares, Target } from "./ClientContext.ts"
 import * as LaterPuts from "./LaterPuts.ts"
 import * as ReadGroups from "./ReadGroups.ts"
@@ -41,21 +43,40 @@ export const aroundWrites = (backend: Backend, around: AroundWrite): Pick<Comman
     )
 })
 
+/** Follows each write that ends the versions of its keys. It gives the results that the write's caller gets. */
+export type AfterWrite = <A extends string>(
+  backend: Backend,
+  keys: ReadonlyArray<string>,
+  options: WriteOptions | undefined,
+  results: ReadonlyArray<KeyResult<A>>
+) => Results<A>
+
+/** A client gets `afterWrite` from its first store that writes, so that plain programs lack its code. */
+export const hooksOf: (context: ClientContext) => { afterWrite?: AfterWrite | undefined } = perOwner(
+  "Middleware/1/hooks",
+  () => ({})
+)
+
 /** Tells the write listeners of each write and flush. Every client has this middleware, beneath all others. */
 export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
   withMiddleware(backend, {
     get: backend.get,
     getMany: backend.getMany,
     ...aroundWrites(backend, (targets, options, send, command) => {
-      const write: typeof send = (own) => {
+      const { afterWrite } = hooksOf(backend.context)
+      const noted: typeof send = (own) => {
         if (command !== "add" && own?.fill !== "load" && backend.wrapper === undefined)
           for (const listener of backend.context.writeListeners)
             listener.beforeReplace?.(targets, own?.fill === "replace")
         return LaterPuts.noting(backend.context, targets, own?.fill !== undefined, send(own))
       }
-      if (options?.fill === "load") return write(options)
-      if (options?.fill === "replace") return Effect.withFiber((fiber) => ReadGroups.writing(fiber, write(options)))
+      if (options?.fill === "load") return noted(options)
       const keys = targets.map(({ key }) => key)
+      const write: typeof send =
+        afterWrite === undefined || options?.keepsVersions === true
+          ? noted
+          : (own) => Effect.flatMap(noted(own), (results) => afterWrite(backend, keys, own, results))
+      if (options?.fill === "replace") return Effect.withFiber((fiber) => ReadGroups.writing(fiber, write(options)))
       return announce(backend.context, keys, options, write, spares)
     }),
     fences: backend.fences,

@@ -20,6 +20,11 @@ export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 
 export const isForWrite = (text: string): boolean => text.startsWith("w")
 
+/** Marks a fence as belonging to a write that leaves the key's version, as `keepStale` does. */
+export const keepingVersion = ({ text }: Fence): Fence => ({ text: `k${text}` })
+
+export const keepsVersion = (text: string): boolean => /^w*k/.test(text)
+
 /** Marks a node's fence as a watch, which only a `put` or an `add` without a fence voids. */
 export const asWatch = (text: string): string => `l${text}`
 

@@ -11,6 +11,7 @@
 import * as Function from "effect/Function"
 import * as Option from "effect/Option"
 import * as Pipeable from "effect/Pipeable"
+import * as KeyVersion from "./KeyVersion.ts"
 import { allocating } from "./RingTooLarge.ts"
 
 /**
@@ -132,9 +133,9 @@ const sorted = (unsorted: Float64Array, replicas: number): readonly [points: Flo
   return [both.map((one) => Math.floor(one / packable)), owners.map((_, i) => both[i]! % packable)]
 }
 
-/** The index of the point a key belongs to, 0 in an empty ring. */
+/** The index of the point a key belongs to, 0 in an empty ring. A key's version lies beside the key. */
 const locate = (points: Float64Array, key: string): number => {
-  const hash = orderKey(crc32(key))
+  const hash = orderKey(crc32(KeyVersion.ownerOf(key)))
   let low = 0
   let high = points.length
   while (low < high) {

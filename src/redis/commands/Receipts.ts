@@ -17,11 +17,14 @@ import type { Route, Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
 import * as WriteTimes from "./WriteTimes.ts"
 
+/** This is added to an outcome, which is 0 or 1, if the script cannot reach the key's version, as in a moving slot. */
+const versionLeft = 2
+
 /**
- * The script of a write, with two further arguments: the key of its receipt, and its stamp and kind. It replies with
- * the write's first outcome, or refuses it by a list that has the server's time. A write that applies although it is
- * late or early gets that time too, before its outcome, since its sender's clock may be wrong. A flush refuses no
- * removal, because it may not get as far as the key.
+ * The script of a write, with three further arguments: the key's version if the write ends it, the key of its receipt,
+ * and its stamp and kind. It replies with the write's first outcome, or refuses it by a list that has the server's
+ * time. A write that applies although it is late or early gets that time too, before its outcome, since its sender's
+ * clock may be wrong. A flush refuses no removal, because it may not get as far as the key.
  *
  * In a Cluster, a key of receipts is not created while its slot moves, since the same key on both servers would stop
  * the migration. Only then does `MGET` fail for two missing keys.
@@ -31,6 +34,7 @@ export const stamped = (write: Script): Script =>
 local lane, serial, sentAt, within, kind = string.match(table.remove(ARGV), ' (%d+) (%d+) (%S+) (%S+) (%a+)$')
 sentAt, within = tonumber(sentAt), tonumber(within)
 local receipts = table.remove(ARGV)
+local version = table.remove(ARGV)
 local stem, hashTag = string.match(receipts, '^(.*${receiptsInfix})({?%d*}?)')
 local isCluster = string.sub(hashTag, 1, 1) == '{'
 local record = stem .. (isCluster and hashTag or '') .. '${WriteTimes.recordName}'
@@ -45,11 +49,13 @@ if last and tonumber(last) > tonumber(serial) then return { now } end${WriteTime
 if now > sentAt + within and (writtenAt() > sentAt or kind ~= 'removal' and flushedAt() > sentAt) then return { now } end
 outcome = (function() ${write.text}
 end)()
+local isWritten = kind == 'removal' or outcome ~= 0
+if isWritten and version ~= '' and type(redis.pcall('UNLINK', version)) == 'table' then outcome = outcome + ${versionLeft} end
 if isKept then
   local others = from and string.sub(kept, 1, from - 1) .. string.sub(kept, to + 1) or kept
   redis.pcall('SET', receipts, others .. '\\n' .. lane .. ' ' .. serial .. ' ' .. outcome, 'PX', '${Stamp.keptFor}')
 end
-if kind == 'removal' or kind == 'write' and outcome ~= 0 then remember(math.min(sentAt, now)) end
+if isWritten and kind ~= 'load' then remember(math.min(sentAt, now)) end
 return math.abs(now - sentAt) > within and { now, outcome } or outcome`)
 
 /** So many lanes share a key, which each of their writes reads and replaces. */
@@ -84,6 +90,15 @@ export type Once = (
   plainly?: (onReply: OnReply) => void
 ) => void
 
+/** One attempt of a write. `version` is the name of the key's version, or empty if the write leaves that. */
+interface Attempt {
+  readonly write: StampedWrite
+  readonly kind: WriteTimes.WriteKind
+  readonly route: Route
+  readonly key: string
+  readonly version: string
+}
+
 export class Receipts {
   readonly #env: ReceiptsEnvironment
   readonly #scripts = new Map<Script, { readonly once: Script; readonly sentOn: WeakSet<Connection> }>()
@@ -95,23 +110,30 @@ export class Receipts {
   }
 
   /** Sends one attempt of a write. */
-  once(
-    write: StampedWrite,
-    kind: WriteTimes.WriteKind,
-    route: Route,
-    key: string,
-    ...[script, args, onReply, plainly]: Parameters<Once>
-  ): void {
-    const { claims, now } = this.#env
+  once(attempt: Attempt, ...[script, args, onReply, plainly]: Parameters<Once>): void {
+    const { claims, now, servers } = this.#env
+    const { key, kind, route, version } = attempt
+    /** Removes the version by a command of its own, where no script has surely done that. */
+    const removingVersion: OnReply = (fault, reply) => {
+      const isWritten = fault === undefined && (kind === "removal" || (reply !== 0 && reply !== null))
+      if (!isWritten || version === "") return onReply(fault, reply)
+      // A user who may remove nothing can still put values.
+      const onRemoved: OnReply = (fault) => onReply(fault && (lacksCommand(fault) ? undefined : fault), reply)
+      servers.route(version).send("unlink", [version], onRemoved)
+    }
     if (plainly !== undefined && (now() < this.#pausedUntil || claims.isPaused(now()))) {
-      plainly(onReply)
+      plainly(removingVersion)
       return
     }
-    this.#run(write, kind, route, key, script, args, (fault, reply) => {
+    this.#run(attempt, script, args, (fault, reply) => {
+      if (version !== "" && typeof reply === "number" && reply >= versionLeft)
+        return removingVersion(fault, reply - versionLeft)
+      // A server that imports the slot cannot see a version that has yet to move.
+      if (fault === undefined && route.server !== servers.of(key)) return removingVersion(fault, reply)
       if (plainly === undefined || fault === undefined || !mayRefuseScripts(fault)) return onReply(fault, reply)
       plainly((fault, reply) => {
         if (fault === undefined) this.#pausedUntil = now() + pause
-        onReply(fault, reply)
+        removingVersion(fault, reply)
       })
     })
   }
@@ -125,10 +147,7 @@ export class Receipts {
   }
 
   #run(
-    write: StampedWrite,
-    kind: WriteTimes.WriteKind,
-    route: Route,
-    key: string,
+    { key, kind, route, version, write }: Attempt,
     script: Script,
     args: ReadonlyArray<string | Buffer>,
     onReply: OnReply
@@ -147,7 +166,7 @@ export class Receipts {
     once[isNew ? "runInFull" : "run"](
       route,
       key,
-      [...args, receipts, `${Stamp.encode(stamp)} ${kind}`],
+      [...args, version, receipts, `${Stamp.encode(stamp)} ${kind}`],
       (fault, reply) => {
         if (!Array.isArray(reply)) return onReply(fault, reply)
         const [time, outcome] = reply

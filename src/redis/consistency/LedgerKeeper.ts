@@ -5,6 +5,7 @@
  *
  * A master's copy is read ahead of all other commands on a connection, so no read has to wait for it.
  */
+
 import type * as Clock from "effect/Clock"
 import { Distrust, type Keeper } from "../../core/backend/Distrust.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
@@ -13,6 +14,7 @@ import * as Ledger from "../../core/model/Ledger.ts"
 import type { Connection, OnReply } from "../connection/Connection.ts"
 import { isForbidden } from "../connection/Faults.ts"
 import { mget } from "../connection/Gets.ts"
+import * as KeyNames from "../connection/KeyNames.ts"
 import { type Address, nameOf } from "../discovery/MasterSource.ts"
 import { slotOf } from "../servers/ClusterRoute.ts"
 import { type History, inherits } from "../servers/Info.ts"
@@ -73,7 +75,7 @@ export class LedgerKeeper implements Keeper {
 
   covers(scope: string, key: string): boolean {
     if (!scope.startsWith(slotsPrefix)) return true
-    const slot = slotOf(`${this.#prefix}${key}`)
+    const slot = slotOf(KeyNames.of(this.#prefix, key))
     return scope
       .slice(slotsPrefix.length)
       .split(",")

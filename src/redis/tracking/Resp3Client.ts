@@ -1,5 +1,7 @@
 /** Speaks RESP3 on the tracking connection: it sends commands, and tells their replies from the reports of writes. */
+
 import type { Socket } from "node:net"
+import * as KeyNames from "../connection/KeyNames.ts"
 import { type Reply, reader } from "./Resp3.ts"
 
 export interface Resp3Client {
@@ -29,7 +31,7 @@ export const make = (
     const [kind, keys] = isPushed && Array.isArray(reply) ? reply : []
     // After a `FLUSHALL`, the message has no list of keys.
     if (kind === "invalidate")
-      onKeys(Array.isArray(keys) ? keys.map((key) => String(key).slice(prefix.length)) : undefined)
+      onKeys(Array.isArray(keys) ? keys.map((key) => KeyNames.keyOf(prefix, String(key))) : undefined)
     // Only `SUBSCRIBE` is answered by a pushed message. Others, such as what somebody publishes, answer nothing.
     else if (!isPushed || kind === "subscribe") waiting.shift()?.(reply)
   })

@@ -3,10 +3,12 @@
  * It stores these entries under prefixed keys, apart from its own (`Terms`), and notes which keys are written, as hints
  * for their owners (`HintStore`).
  */
+
 import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/Fallback.ts"
 import { busy, type Hints } from "../../core/model/HandoffMessages.ts"
 import type { Fences } from "../node/Fences.ts"
 import type { Keyspace } from "../node/Keyspace.ts"
+import type { KeyVersions } from "../node/KeyVersions.ts"
 import type { RecentWrites } from "../node/RecentWrites.ts"
 import { isTagVersion } from "../node/TagVersions.ts"
 import { HintStore } from "./HintStore.ts"
@@ -19,16 +21,21 @@ import { fallbackPrefix, type Place, Terms } from "./Terms.ts"
  */
 const maxAnnounced = 50
 
+/** What a fallback node needs of its node. */
+interface Parts {
+  readonly entries: Keyspace
+  readonly fences: Fences
+  readonly versions: KeyVersions
+  readonly writes: RecentWrites
+}
+
 export class Fallback {
-  private readonly node: { readonly entries: Keyspace; readonly fences: Fences; readonly writes: RecentWrites }
+  private readonly node: Parts
   readonly #terms = new Terms(() => this.#endedServing())
   readonly #hints = new HintStore()
   readonly #hintsSince: number
 
-  constructor(
-    node: { readonly entries: Keyspace; readonly fences: Fences; readonly writes: RecentWrites },
-    { hints = [], hintsSince }: Past
-  ) {
+  constructor(node: Parts, { hints = [], hintsSince }: Past) {
     this.node = node
     this.#hintsSince = hintsSince
     this.#hints.restore(hints, hintsSince)
@@ -135,9 +142,11 @@ export class Fallback {
 
   /** Deletes a key that is held for others at `place`, and says whether it had an entry. */
   #drop(key: string, place: string, now: number): boolean {
-    const { entries, fences } = this.node
+    const { entries, fences, versions } = this.node
+    const remove = (key: string) => entries.apply({ _tag: "Delete", key }, now)
     fences.written(place)
-    const isDropped = entries.apply({ _tag: "Delete", key: place }, now)
+    versions.end(key, place, now, remove)
+    const isDropped = remove(place)
     if (isDropped && isTagVersion(key)) fences.tagLosses.lost(place, now)
     return isDropped
   }

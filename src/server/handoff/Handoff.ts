@@ -3,14 +3,17 @@
  * outage and must learn which of its keys were written elsewhere. It answers the messages of `/handover`, and carries
  * out what `HandoffState` decides. `Fallback` is the node's other role.
  */
+
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { maxAddressLength, type Redirect } from "../../core/model/Fallback.ts"
 import * as Messages from "../../core/model/HandoffMessages.ts"
 import { jsonText, stringOf } from "../../core/model/JsonCodec.ts"
 import { serverSlack } from "../../core/model/Ttl.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import type { OnDrop, Reason } from "../node/DroppedEntries.ts"
 import type { Fences } from "../node/Fences.ts"
 import type { Keyspace, Write } from "../node/Keyspace.ts"
+import type { KeyVersions } from "../node/KeyVersions.ts"
 import type { RecentWrites } from "../node/RecentWrites.ts"
 import { isGeneration, isTagVersion, nextVersion } from "../node/TagVersions.ts"
 import { Fallback } from "./Fallback.ts"
@@ -26,6 +29,7 @@ export interface HandoffNode {
   readonly dialect: Dialect
   readonly entries: Keyspace
   readonly fences: Fences
+  readonly versions: KeyVersions
   readonly writes: RecentWrites
   readonly onDrop: OnDrop
 }
@@ -234,7 +238,7 @@ export class Handoff {
    * whether an entry was dropped.
    */
   #invalidate(key: string, renewsVersions: boolean, now: number): boolean {
-    const { dialect, entries, fences, writes } = this.node
+    const { dialect, entries, fences, versions, writes } = this.node
     if (key === fallbackPrefix) {
       this.fallback.dropAll(now)
       return false
@@ -251,6 +255,7 @@ export class Handoff {
     const isDone = entries.apply(write, now)
     this.quarantine?.verify(key)
     writes.written(key, now)
+    versions.end(key, key, now, (key) => entries.apply({ _tag: "Delete", key }, now))
     return isDone && write._tag === "Delete"
   }
 
@@ -265,7 +270,7 @@ export class Handoff {
     writes.allWritten()
     this.#filters++
     entries.removeWhere(
-      (key) => fitsFilter(key) && filter.mayHave(key),
+      (key) => fitsFilter(key) && (filter.mayHave(key) || filter.mayHave(KeyVersion.ownerOf(key))),
       (removed) => {
         this.#filters--
         onDrop("written_while_away", removed)

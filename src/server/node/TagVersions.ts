@@ -1,8 +1,10 @@
 /** Recognizes and reads the tag versions among a node's entries, and makes those that the node writes itself. */
+
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.ts"
 import { serverSlack } from "../../core/model/Ttl.ts"
 import type { JsonText } from "../../core/model/Wire.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import type { Keyspace, Write } from "./Keyspace.ts"
 
 /** Matches the keys of tag versions, which `core/backend/ReservedKeys.ts` makes. */
@@ -39,10 +41,10 @@ export const expiredAt = (key: string, json: JsonText): number | undefined => {
 }
 
 /**
- * Whether the key holds the version of a user's tag, and not the version by which a store or an adapter is cleared. The
+ * Whether the key holds the version of a user's tag or key, and not the version by which a store or an adapter is cleared. The
  * former can be numerous: there may be a tag for each database row.
  */
-export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:")
+export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:") || KeyVersion.is(key)
 
 /**
  * Whether a tag version has the flag `put`, by which a client asks that a full node not evict it early (on probation).

@@ -1050,7 +1050,9 @@ describe("audits", () => {
           Effect.sync(() => loads++),
           read("new")
         )
-        yield* Effect.all([page(fill("old")), pass(1000), store.put(key, "new")])
+        // A page that inherits would end with the put.
+        const pages = GhostDB.store("page", Schema.String, { ttl: "1 day", inheritTags: false })
+        yield* Effect.all([pages.getOrElse("1", fill("old")), pass(1000), store.put(key, "new")])
         yield* Effect.all([pages.getOrElse("1", load, { audit: 1 }), pass(minute)])
         return { loads, page: Option.getOrNull(yield* pages.get("1")) }
       })

@@ -106,12 +106,11 @@ describe("inheritTags", () => {
     }).pipe(Effect.provide(cluster))
   )
 
-  it.effect("inherits neither a delete nor a TTL, and nothing without the option", () =>
+  it.effect("inherits no TTL, and nothing without the option", () =>
     Effect.gen(function* () {
       const plain = GhostDB.forSchema(Schema.String, { ...exact, prefix: "plain:" })
       const name = names.getOrElse("7", ann, { ttl: 1 })
       yield* Effect.all([pages.getOrElse("home", name), plain.getOrElse("home", name)])
-      yield* names.delete("7")
       yield* settle
       yield* TestClock.adjust("23 hours")
       expect(yield* isCached()).toBe(true)

@@ -111,7 +111,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     })
   )
 
-  it.effect("keeps tenants apart, and ends one's values by its expiry or its clear of an inner store", () =>
+  it.effect("keeps tenants apart, and ends one's values by its expiry, or its clear or delete in an inner store", () =>
     Effect.gen(function* () {
       const { near, source, writer } = yield* setUp
       const inner = GhostDB.store("inner", Schema.Number, { ttl: "1 hour", clearable: true })
@@ -125,6 +125,8 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
       expect(yield* forBoth(query(1))).toEqual([3, 2])
       yield* writer(GhostDB.withNamespace(inner.clear, "b"))
       expect(yield* forBoth(query(1))).toEqual([3, 4])
+      yield* writer(GhostDB.withNamespace(inner.delete("one"), "a"))
+      expect(yield* forBoth(query(1))).toEqual([5, 4])
     })
   )
 

@@ -19,6 +19,14 @@ const repairWindow = 30_000
 /** A value, and all that it is made of. */
 export const within = (value: Value): Array<Value> => [value, ...value.reads.flatMap(({ got }) => got.flatMap(within))]
 
+/** R5: whether a value ends with the keys that its load has read. */
+export const followsKeys = ({ entry: { options } }: Value): boolean =>
+  options.inheritTags === true && options.transactional !== false
+
+/** R5: the entries whose writes may end a value. */
+export const innerEntries = (value: Value): ReadonlyArray<Entry> =>
+  followsKeys(value) ? within(value).flatMap(({ reads }) => reads.map(({ entry }) => entry)) : []
+
 /**
  * R2: whether a common value is made of an entry of its caller's namespace. A read cannot tell which absence it has
  * got, so `ofGot` says whether `"every"` one must be private, or `"some"`.

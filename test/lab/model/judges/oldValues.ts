@@ -2,7 +2,7 @@
 import type { Caller, Change, Read, Value } from "../History.ts"
 import { tagOfStore } from "../Program.ts"
 import { type Finding, shown } from "./Finding.ts"
-import { asOutside, crossesTo, isPrivate, latenessOf, names, type Timeline, within } from "./Timeline.ts"
+import { asOutside, crossesTo, followsKeys, isPrivate, latenessOf, names, type Timeline, within } from "./Timeline.ts"
 
 /** The version that an `expireTags` writes lasts at least so long (V10). */
 const versionLife = 600_000
@@ -112,8 +112,13 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   const { by, entry, reads } = value
   const parts = reads.flatMap(({ got }) => (got.length === 1 ? got : []))
 
-  // R5: a tag ends what has inherited it, also from a read that got no value.
-  if (change.tag !== undefined && entry.options.inheritTags) {
+  // R5: a tag ends what has inherited it, and a key what has read it, also by a read that got no value. The previous
+  // release knows no versions of keys.
+  const isOfKey =
+    change.entry !== undefined &&
+    followsKeys(value) &&
+    !time.history.program.clients.some(({ isReleased }) => isReleased)
+  if (isOfKey || (change.tag !== undefined && entry.options.inheritTags)) {
     if (parts.some((part) => ends(time, change, part))) return true
     const wasAsked = ({ ended, entry, fixedTags: tags, got }: Read) =>
       got.every(({ kind }) => kind === "absence") && ended < change.began && names(change, { entry, tags })
@@ -127,8 +132,8 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
   const madeAt = isOver ? value.madeAt : time.lastsUntil(by, value, value.askedAt, value.madeAt)
   if (Math.max(madeAt, value.declaredAt ?? 0) < change.began) return true
 
-  // R4: it ends an outer value if the same tag, or an earlier call of the same fiber, has ended the inner one. V4: the
-  // keys of one call have no order.
+  // R4: it ends an outer value if the same tag, or an earlier call of the same fiber, has ended the inner one. V4: without
+  // `inheritTags`, that takes an order, which the keys of one call lack.
   if (!isOrderly(time, change, by)) return false
   const earlier = change.after.filter((one) => !one.keepsStale && isOrderly(time, one, by))
   return [...earlier, ...(change.tag === undefined ? [] : [change])].some((one) =>

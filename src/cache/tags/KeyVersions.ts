@@ -1,0 +1,48 @@
+/** The writer's part in the versions of keys (`core/ring/KeyVersion.ts`), where the server does not do it. */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { Backend, CommandError } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { type AfterWrite, hooksOf } from "../../core/backend/Middleware.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
+import * as TagVersions from "./TagVersions.ts"
+
+/**
+ * Removes the versions that a server has left. That must follow the write: a load in between would make a new version,
+ * and read the old entry. A key whose version stays has failed, so that its removal is retried.
+ */
+const removeLeft: AfterWrite = (backend, keys, options, results) => {
+  const isLeft = (key: string, at: number) => {
+    const answer = results[at] && Result.getOrUndefined(results[at])
+    const isWritten = answer === "STORED" || answer === "REMOVED" || answer === "NOT_FOUND"
+    return isWritten && ReservedKeys.mayHaveVersion(key) && backend.leavesVersion?.(key) === true
+  }
+  const left = keys.filter(isLeft)
+  if (left.length === 0) return Effect.succeed(results)
+  const { beneathWrapper, onDropped, startedAt, strict } = options ?? {}
+  const removal = backend.delete(left.map(KeyVersion.of), { beneathWrapper, onDropped, startedAt, strict })
+  return Effect.map(removal, (all) => {
+    const removed = Batch.zip(left, all)
+    return results.map((result, at) => {
+      const own = removed.get(keys[at] ?? "")
+      return own?._tag === "Failure" ? Result.fail(own.failure) : result
+    })
+  })
+}
+
+/** Has a client's writes do that from now on. A program with only plain commands sends nothing more. */
+export const use = (context: ClientContext): void => {
+  hooksOf(context).afterWrite ??= removeLeft
+}
+
+/** Makes the entries stale that are made of a key's value, after that value has been made stale itself. */
+export const makeStale = Effect.fnUntraced(function* (
+  backend: Backend,
+  key: string
+): Effect.fn.Return<void, CommandError> {
+  const version = KeyVersion.of(key)
+  const states = yield* TagVersions.read(backend, [version], true)
+  if (states.get(version)?._tag !== "Missing") yield* TagVersions.expire(backend, [version], true)
+})

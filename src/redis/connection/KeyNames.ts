@@ -1,0 +1,18 @@
+/**
+ * The names of keys on Redis. A key's version gets the key as its hash tag, so that both have one slot, and one script
+ * can write the key and remove the version. A key with braces of its own passes its hash tag on, if it has one.
+ */
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
+
+/** The name of the version of the key with this name. */
+export const ofVersion = (name: string): string => KeyVersion.of(name) + (/[{}]/.test(name) ? "" : `{${name}}`)
+
+export const of = (prefix: string, key: string): string =>
+  KeyVersion.is(key) ? ofVersion(`${prefix}${KeyVersion.ownerOf(key)}`) : `${prefix}${key}`
+
+/** The key that has this name. */
+export const keyOf = (prefix: string, name: string): string => {
+  const end = name.lastIndexOf(KeyVersion.suffix)
+  const isVersion = end >= 0 && ofVersion(name.slice(0, end)) === name
+  return name.slice(prefix.length, isVersion ? end + KeyVersion.suffix.length : undefined)
+}

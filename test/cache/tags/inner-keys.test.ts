@@ -1,0 +1,106 @@
+/** The versions of keys on nodes. `test/redis/inner-keys.test.ts` has them on Redis. */
+import { createHash } from "node:crypto"
+import { describe, expect, it } from "@effect/vitest"
+import { Context, Effect, Layer, Logger, Option, Schema } from "effect"
+import { GhostDB, type GhostDBService, NearCache, Ring, TestCluster } from "effect-ghostdb"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { ofTenant } from "../../support/wrappers.ts"
+import { innerKeysContract } from "./inner-keys.contract.ts"
+
+const processesOn = Effect.fnUntraced(function* (options: Parameters<typeof TestCluster.layer>[0]) {
+  const cluster = Context.get(yield* Layer.build(TestCluster.layer({ nodes: 3, ...options })), TestCluster)
+  return { reader: yield* cluster.client(), writer: yield* cluster.client() }
+})
+
+const wrapped = (wrap: (db: GhostDBService) => GhostDBService) =>
+  Effect.map(processesOn({}), ({ reader, writer }) => ({ reader: wrap(reader), writer: wrap(writer) }))
+
+const hashing = (db: GhostDBService): GhostDBService => {
+  const hash = (key: string) => createHash("sha256").update(key).digest("hex")
+  return {
+    ...db,
+    get: (key) => db.get(hash(key)),
+    put: (key, value, ttl) => db.put(hash(key), value, ttl),
+    add: (key, value, ttl) => db.add(hash(key), value, ttl),
+    delete: (key) => db.delete(hash(key))
+  }
+}
+
+const near = (db: GhostDBService, layer: ReturnType<typeof NearCache.layer>) =>
+  Effect.map(inProcess(db)(Layer.build(layer)), Context.get(GhostDB))
+
+describe("on nodes", () => innerKeysContract(processesOn({})))
+describe("on Go servers", () => innerKeysContract(processesOn({ emulateQuirks: true })))
+describe("behind a wrapper with a prefix", () => innerKeysContract(wrapped((db) => ofTenant(db, "a"))))
+describe("behind a wrapper that hashes keys", () => innerKeysContract(wrapped(hashing), "a plain delete"))
+describe("in a consistent near cache", () =>
+  innerKeysContract(
+    Effect.flatMap(processesOn({}), ({ reader, writer }) =>
+      Effect.all({ reader: near(reader, NearCache.layer({ capacity: 1000 })), writer: Effect.succeed(writer) })
+    )
+  ))
+describe("in the writer's own near cache without a channel", () =>
+  innerKeysContract(
+    Effect.flatMap(processesOn({}), ({ reader }) =>
+      Effect.map(near(reader, NearCache.layer({ capacity: 1000, ttl: "1 hour", consistent: false })), (db) => ({
+        reader: db,
+        writer: db
+      }))
+    )
+  ))
+
+describe("an outer entry", () => {
+  const names = GhostDB.store("name", Schema.String, { ttl: "1 minute" })
+  const pages = GhostDB.store("page", Schema.String, { ttl: "1 day" })
+  const name = names.getOrElse("7", Effect.succeed("Ann"))
+  const isCached = Effect.map(pages.get("7"), Option.isSome)
+  const test = (title: string, body: () => Generator<Effect.Effect<unknown, unknown, GhostDB | TestCluster>>) =>
+    it.effect(title, () => Effect.provide(Effect.gen(body), [TestCluster.layer({ nodes: 3 }), Logger.layer([])]))
+  const owner = Effect.map(GhostDB.ring, (ring) => Ring.owner(ring, "name:7") ?? "")
+
+  test("outlasts the TTL and the reload of its inner one, and still ends with that key", function* () {
+    yield* pages.getOrElse("7", name)
+    yield* TestClock.adjust("23 hours")
+    yield* name
+    expect(yield* isCached).toBe(true)
+    yield* TestClock.adjust("5 minutes")
+    yield* names.delete("7")
+    expect(yield* isCached).toBe(false)
+  })
+
+  test("ends with a removal that the inner key's node has missed", function* () {
+    const [cluster, node] = [yield* TestCluster, yield* owner]
+    yield* pages.getOrElse("7", name)
+    yield* cluster.stop(node)
+    yield* names.delete("7")
+    yield* cluster.start(node, { keep: true })
+    yield* TestClock.adjust("1 minute")
+    expect((yield* pages.lookup("7", name)).outcome).toBe("miss")
+  })
+
+  test("stays if its store inherits nothing, or lives only in the cache", function* () {
+    const stores = [
+      GhostDB.store("report", Schema.String, { ttl: "1 day", inheritTags: false }),
+      GhostDB.store("session", Schema.String, { ttl: "1 day", transactional: false })
+    ]
+    for (const store of stores) yield* store.getOrElse("7", name)
+    yield* names.delete("7")
+    for (const store of stores) expect(yield* store.get("7")).toEqual(Option.some("Ann"))
+  })
+
+  test("stays after the refresh that has read its own key", function* () {
+    yield* pages.refresh("7", Effect.as(pages.get("7"), "page"))
+    expect(yield* isCached).toBe(true)
+  })
+
+  test("costs a write no further request", function* () {
+    const cluster = yield* TestCluster
+    const deletes = Effect.forEach(cluster.nodes, (node) =>
+      Effect.flatMap(cluster.node(node), ({ commandCounts }) => Effect.map(commandCounts, (counts) => counts.delete))
+    )
+    yield* pages.getOrElse("7", name)
+    yield* names.delete("7")
+    expect((yield* deletes).reduce((sum, count) => sum + count)).toBe(1)
+  })
+})
