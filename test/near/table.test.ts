@@ -96,6 +96,9 @@ const rules = (setup: Setup, usual: Ways, more: { held?: Ways; inFlight?: Ways; 
       })
   )
 
+  /** An entry and its tag's version, and without fences its key's version. */
+  const entryReads = setup.node?.emulateQuirks === true ? 3 : 2
+
   rule(
     "other entries stay held, and the next read of this one is held again",
     {
@@ -103,7 +106,11 @@ const rules = (setup: Setup, usual: Ways, more: { held?: Ways; inFlight?: Ways; 
       gives: [0, 0],
       except: [
         { ways: ["plain flush"], gives: [1, 0], because: "it ends all entries" },
-        { ways: ["expireTags", "clear"], gives: [0, 2], because: "the node is asked before versions end an entry" }
+        {
+          ways: ["expireTags", "clear"],
+          gives: [0, entryReads],
+          because: "the node is asked before versions end an entry"
+        }
       ]
     },
     (way) =>

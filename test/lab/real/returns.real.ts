@@ -1,6 +1,6 @@
-/** A server misses invalidations, because it is away, or because one client does not reach it. */
+/** A server misses invalidations, because it is away, or because one client does not reach it. It has no fences either. */
 import { assert } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Option } from "effect"
 import { Client, GhostDB, Ring } from "effect-ghostdb"
 import { backendOf } from "../../../src/core/backend/Service.ts"
 import * as FakeTransport from "../../support/FakeTransport.ts"
@@ -15,10 +15,10 @@ const on = (db: GhostDB["Service"]) => Effect.provideService(GhostDB, db)
 const clusterOf = Effect.fnUntraced(function* (server: RealCluster.Server) {
   const nodes = yield* RealCluster.make(server, 3)
   // These servers can crash if they hold fewer than five entries.
-  for (const node of nodes)
-    yield* Effect.flatMap(clientOf([node]), (db) => Effect.forEach([..."abcde"], (key) => db.put(key, 0)))
+  for (const group of server === "raft" ? [nodes] : nodes.map((node) => [node]))
+    yield* Effect.flatMap(clientOf(group), (db) => Effect.forEach([..."abcde"], (key) => db.put(key, 0)))
   const db = yield* clientOf(nodes)
-  const owner = Ring.owner(yield* db.ring, "price:0")
+  const owner = Ring.owner(yield* on(db)(GhostDB.ring), "price:0")
   return { away: nodes.find(({ address }) => address === owner)!, db, nodes }
 })
 
@@ -61,6 +61,19 @@ for (const { server } of RealCluster.servers.filter(({ server }) => server === "
         yield* figure(`ms until both see the write of the ${name} client`, end - start)
       }
       assert.strictEqual(yield* cutOff.flush, "ERR_FLUSH")
+    })
+  )
+}
+
+for (const server of RealCluster.versions) {
+  scenario(`a slow load undoes no removal on ${server}`, () =>
+    Effect.gen(function* () {
+      const { db, nodes } = yield* clusterOf(server)
+      const [{ prices }, writer] = [shop(), yield* clientOf(nodes)]
+      yield* on(db)(prices.getOrElse("0", Effect.as(Effect.orDie(on(writer)(prices.delete("0"))), 1)))
+      assert.deepStrictEqual(yield* on(db)(prices.get("0")), Option.none())
+      yield* on(db)(prices.getOrElse("0", Effect.succeed(2)))
+      assert.deepStrictEqual(yield* on(writer)(prices.get("0")), Option.some(2))
     })
   )
 }
