@@ -149,7 +149,7 @@ describe("the module of the service", () => {
     const bundled = await bundledBy(programWith(`GhostDB.get("key")`))
     assert.include(bundled, "GhostDB.js")
     assert.deepStrictEqual(policiesIn(bundled), [])
-    assert.isNotEmpty(policiesIn(await bundledBy(programWith(`GhostDB.forSchema(schema).get("key")`))))
+    assert.isNotEmpty(policiesIn(await bundledBy(programWith(`GhostDB.forSchema(schema, { prefix: "" }).get("key")`))))
     assert.deepStrictEqual(
       bundled.filter((name) => /^(server|adapters|cli)\/|HttpClientTransport|FetchTransport|GhostDBTest/.test(name)),
       []

@@ -75,7 +75,7 @@ describe("a schema that does not encode JSON itself", () => {
   for (const [name, [schema, one, other]] of Object.entries(cases)) {
     it.effect(`${name}: stores values as Effect's own codec does, and reads them back`, () =>
       Effect.gen(function* () {
-        const store = GhostDB.forSchema(schema)
+        const store = GhostDB.forSchema(schema, { prefix: "" })
         for (const value of [one, other]) {
           yield* store.put("a", value)
           expect(Schema.toEquivalence(schema)(Option.getOrThrow(yield* store.get("a")), value)).toBe(true)
@@ -86,7 +86,7 @@ describe("a schema that does not encode JSON itself", () => {
 
     it.effect(`${name}: makes keys and arguments that keep values apart`, () =>
       Effect.gen(function* () {
-        const store = GhostDB.forSchema(Schema.Number, { key: schema })
+        const store = GhostDB.forSchema(Schema.Number, { prefix: "", key: schema })
         yield* store.put(one, 1)
         yield* store.put(other, 2)
         expect([yield* store.get(one), yield* store.get(other)]).toEqual([Option.some(1), Option.some(2)])
@@ -104,7 +104,7 @@ describe("a schema that does not encode JSON itself", () => {
   it.effect("has the type of a Model.Class, as a value, a key and a result", () =>
     Effect.gen(function* () {
       const order = new Order({ id: 1, at })
-      const store = GhostDB.forSchema(Order, { key: Order })
+      const store = GhostDB.forSchema(Order, { prefix: "", key: Order })
       const stored: Order = yield* store.getOrElse(order, Effect.succeed(order))
       const cached: Order = yield* GhostDB.cached("order", { schema: Order })(Effect.succeed(order))
       const [key] = (yield* store.getSomes([order])).keys()
@@ -114,7 +114,7 @@ describe("a schema that does not encode JSON itself", () => {
 
   it.effect("gives equal Sets one key, whatever their order", () =>
     Effect.gen(function* () {
-      const store = GhostDB.forSchema(Schema.Number, { key: Schema.ReadonlySet(Schema.BigInt) })
+      const store = GhostDB.forSchema(Schema.Number, { prefix: "", key: Schema.ReadonlySet(Schema.BigInt) })
       yield* store.put(new Set([2n, 1n]), 7)
       expect(yield* store.delete(new Set([1n, 2n]))).toBe("REMOVED")
     }).pipe(Effect.provide(GhostDBTest))
@@ -124,7 +124,7 @@ describe("a schema that does not encode JSON itself", () => {
     Effect.gen(function* () {
       let runs = 0
       const run = Effect.sync(() => void runs++)
-      const store = GhostDB.forSchema(Schema.Void, { expiry: "exact", failure: { schema: Gone, ttl: 60 } })
+      const store = GhostDB.forSchema(Schema.Void, { prefix: "", expiry: "exact", failure: { schema: Gone, ttl: 60 } })
       for (const _ of [1, 2]) {
         yield* store.getOrElse("done", run)
         const failure = yield* Effect.flip(store.getOrElse("gone", Effect.andThen(run, new Gone({ since: at }))))
@@ -136,7 +136,7 @@ describe("a schema that does not encode JSON itself", () => {
 
   it.effect("refuses a value that has no JSON form, and names the place", () =>
     Effect.gen(function* () {
-      const store = GhostDB.forSchema(Schema.Struct({ at: Schema.instanceOf(Date) }))
+      const store = GhostDB.forSchema(Schema.Struct({ at: Schema.instanceOf(Date) }), { prefix: "" })
       expect(String(yield* Effect.exit(store.put("a", { at })))).toContain("$.at")
       expect(yield* stored).toEqual({})
     }).pipe(Effect.provide(oneNode))
@@ -149,11 +149,13 @@ describe("what a schema encodes as JSON itself", () => {
   it.effect("is stored without the changes of Schema.toCodecJson, also beside a date", () =>
     Effect.gen(function* () {
       const row = { n: 1, note: undefined, at }
-      yield* GhostDB.forSchema(Row, { key: Row }).put({ ...row, n: Number.NaN }, row)
-      yield* GhostDB.forSchema(Schema.Tuple([Row, Schema.Date])).put("pair", [row, at])
+      yield* GhostDB.forSchema(Row, { prefix: "", key: Row }).put({ ...row, n: Number.NaN }, row)
+      yield* GhostDB.forSchema(Schema.Tuple([Row, Schema.Date]), { prefix: "" }).put("pair", [row, at])
       const json = { n: 1, at: at.toISOString() }
       expect(yield* stored).toStrictEqual({ [`{"at":"${json.at}","n":NaN}`]: json, pair: [json, json.at] })
-      expect(Exit.isFailure(yield* Effect.exit(GhostDB.forSchema(Schema.Number).put("a", Number.NaN)))).toBe(true)
+      expect(
+        Exit.isFailure(yield* Effect.exit(GhostDB.forSchema(Schema.Number, { prefix: "" }).put("a", Number.NaN)))
+      ).toBe(true)
     }).pipe(Effect.provide(oneNode))
   )
 })
@@ -163,7 +165,10 @@ describe("a duration in one of Effect's forms", () => {
   for (const [at, ttl] of forms.entries()) {
     it.effect(`is a TTL of stores, writes and commands: form ${at + 1}`, () =>
       Effect.gen(function* () {
-        const [store, lasting] = [GhostDB.forSchema(Schema.Number, { ttl }), GhostDB.forSchema(Schema.Number)]
+        const [store, lasting] = [
+          GhostDB.forSchema(Schema.Number, { prefix: "", ttl }),
+          GhostDB.forSchema(Schema.Number, { prefix: "" })
+        ]
         yield* store.put("a", 1)
         yield* lasting.put("b", 1, ttl)
         yield* lasting.put("c", 1, { ttl })
@@ -180,14 +185,14 @@ describe("a duration in one of Effect's forms", () => {
 
   it.effect("of no length stores nothing", () =>
     Effect.gen(function* () {
-      yield* GhostDB.forSchema(Schema.Number, { ttl: { minutes: 0 } }).getOrElse("a", Effect.succeed(1))
+      yield* GhostDB.forSchema(Schema.Number, { prefix: "", ttl: { minutes: 0 } }).getOrElse("a", Effect.succeed(1))
       expect(yield* stored).toEqual({})
     }).pipe(Effect.provide(oneNode))
   )
 
   it("is refused with a unit that Effect would ignore", () => {
     for (const ttl of [{}, { minute: 5 }, { hours: 1, mins: 5 }, { minutes: "5" }, { minutes: Number.NaN }, [1], -1n]) {
-      expect(() => GhostDB.forSchema(Schema.Number, { ttl: ttl as Duration.Input })).toThrow(/a TTL is/)
+      expect(() => GhostDB.forSchema(Schema.Number, { prefix: "", ttl: ttl as Duration.Input })).toThrow(/a TTL is/)
     }
   })
 })

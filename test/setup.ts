@@ -3,6 +3,7 @@ import { setImmediate } from "node:timers/promises"
 import { afterEach, chai } from "@effect/vitest"
 import { Option } from "effect"
 import * as FastCheck from "fast-check"
+import * as KnownTenants from "../src/cache/entry/KnownTenants.ts"
 import * as StorePrefixes from "../src/core/backend/StorePrefixes.ts"
 import * as Patience from "../src/pgcache/log/Patience.ts"
 import { registry } from "../src/pgcache/read/Namesakes.ts"
@@ -16,8 +17,10 @@ import * as Planner from "../src/tables/derive/Planner.ts"
 Patience.limits.silence = Infinity
 // And any plan for late.
 Planner.limits.wait = 3_600_000
+// And a write could read the list of tenants again, among the requests that a test counts.
+KnownTenants.limits.maxAge = 600_000
 
-// Files share their process, and a store without a prefix would refuse the keys of the stores of earlier files.
+// Files share their process, and a store would refuse the keys under the longer prefixes of earlier files.
 StorePrefixes.all.clear()
 
 // Properties try the same values in every run: one that fails, fails again. Remove it to try others.

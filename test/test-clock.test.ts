@@ -28,10 +28,10 @@ const load = (value: string) => Effect.delay(Effect.succeed(value), "1 second")
 
 describe("on Effect's own test clock", () => {
   const stores = {
-    plain: GhostDB.forSchema(Schema.String, { ttl: "1 hour" }),
-    "with tags": GhostDB.forSchema(Schema.String, { ttl: "1 hour", expiry: "exact", tags: ["a", "b"] }),
-    "with a lock": GhostDB.forSchema(Schema.String, { ttl: "1 hour", lock: true }),
-    "with a version": GhostDB.forSchema(Schema.String, { ttl: "1 hour", expiry: "exact", version: 2 })
+    plain: GhostDB.forSchema(Schema.String, { prefix: "", ttl: "1 hour" }),
+    "with tags": GhostDB.forSchema(Schema.String, { prefix: "", ttl: "1 hour", expiry: "exact", tags: ["a", "b"] }),
+    "with a lock": GhostDB.forSchema(Schema.String, { prefix: "", ttl: "1 hour", lock: true }),
+    "with a version": GhostDB.forSchema(Schema.String, { prefix: "", ttl: "1 hour", expiry: "exact", version: 2 })
   }
   for (const [name, store] of Object.entries(stores)) {
     for (const duration of ["1 seconds", "10 seconds"] as const) {
@@ -66,7 +66,7 @@ describe("on Effect's own test clock", () => {
   test(
     "a load ends at its hard timeout",
     Effect.gen(function* () {
-      const store = GhostDB.forSchema(Schema.String, { timeout: { hard: "2 seconds" } })
+      const store = GhostDB.forSchema(Schema.String, { prefix: "", timeout: { hard: "2 seconds" } })
       const error = yield* within("2 seconds", Effect.flip(store.getOrElse("7", Effect.never)))
       expect(error._tag).toBe("LoadTimeout")
     }),
@@ -76,7 +76,7 @@ describe("on Effect's own test clock", () => {
   test(
     "a stale value is reloaded in the background",
     Effect.gen(function* () {
-      const store = GhostDB.forSchema(Schema.String, { expiry: "exact", ttl: 60, staleFor: "1 hour" })
+      const store = GhostDB.forSchema(Schema.String, { prefix: "", expiry: "exact", ttl: 60, staleFor: "1 hour" })
       yield* store.put("7", "Ann")
       yield* TestClock.adjust("61 seconds")
       expect(yield* store.getOrElse("7", load("Bob"))).toBe("Ann")

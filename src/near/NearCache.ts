@@ -323,7 +323,7 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     sharesValues: settings.shareValues,
     // `spreads` is cleared, so that nobody takes the client beneath the wrapper for this back end: the near cache may
     // answer differently.
-    wrapper: backend.wrapper && { spreads: undefined }
+    wrapper: backend.wrapper && { spreads: undefined, beneath: backend.wrapper.spreads ?? backend.wrapper.beneath }
   })
   const [{ local }, memory] = [tier, near.memory]
   if (local !== undefined && memory !== undefined) {

@@ -62,7 +62,7 @@ describe("Resolver.cached", () => {
       const own = yield* Layer.build(Layer.fresh(inMemory()))
       const { batches, resolver } = database()
       for (const version of [1, 2, 1, 2]) {
-        const unbound = GhostDB.forSchema(Schema.Number, { key: Schema.Number, expiry: "exact", version })
+        const unbound = GhostDB.forSchema(Schema.Number, { prefix: "", key: Schema.Number, expiry: "exact", version })
         const store = yield* Effect.provide(unbound.bound, own)
         const cached = Resolver.cached(resolver, { store, key: ({ of }) => of })
         expect(yield* Effect.request(new Double({ of: 4 }), cached)).toBe(8)

@@ -26,7 +26,7 @@ for (const [name, tags, expected] of [
 ] as const) {
   it.effect(`a store sends ${name}`, () =>
     Effect.gen(function* () {
-      const store = GhostDB.forSchema(Schema.Number, { ttl: 60, expiry: "exact", tags })
+      const store = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60, expiry: "exact", tags })
       const lookup = requestsOf(store.getOrElse("a", Effect.succeed(1)))
       yield* GhostDB.get("after the first ping")
       const [put, remove] = [requestsOf(store.put("a", 2)), requestsOf(store.delete("a"))]

@@ -9,6 +9,7 @@ import * as TestClock from "../support/TestClock.ts"
 type Service = Effect.Success<typeof GhostDB>
 
 const numbers = GhostDB.forSchema(Schema.Number, {
+  prefix: "",
   expiry: "exact",
   ttl: "1 minute",
   staleFor: "1 hour",

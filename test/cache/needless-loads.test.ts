@@ -135,7 +135,13 @@ for (const [name, reloadBackoff, expected] of [
 ] as const) {
   it.effect(`a failed reload is followed by ${name}`, () =>
     Effect.gen(function* () {
-      const prices = GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 1, staleFor: "1 hour", reloadBackoff })
+      const prices = GhostDB.forSchema(Schema.Number, {
+        prefix: "",
+        expiry: "exact",
+        ttl: 1,
+        staleFor: "1 hour",
+        reloadBackoff
+      })
       yield* prices.put("tea", 1)
       yield* TestClock.adjust("1 second")
       const tries: Array<number> = []
@@ -157,7 +163,7 @@ for (const [name, reloadBackoff, expected] of [
 
 it.effect("callers wait for a reload that outlives the stale value, but not for one that hangs", () =>
   Effect.gen(function* () {
-    const store = GhostDB.forSchema(Schema.String, { expiry: "exact", ttl: 10, staleFor: "10 seconds" })
+    const store = GhostDB.forSchema(Schema.String, { prefix: "", expiry: "exact", ttl: 10, staleFor: "10 seconds" })
     for (const [reload, expected] of [
       [Effect.delay(Effect.succeed("reloaded"), "3 seconds"), "reloaded"],
       [Effect.never, "own"]

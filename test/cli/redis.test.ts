@@ -45,6 +45,8 @@ describe.skipIf(!isInstalled)("on Redis", () => {
           )
           expect(yield* run(`flush ${here}`)).toEqual(saying(2, /under the prefix/))
           expect([yield* output("flush --yes"), yield* output("get k")]).toEqual(["FLUSHED\n", ""])
+          yield* run(`put k 1 --store ${url} --prefix ${prefix}staging:`)
+          expect((yield* run(`flush --yes ${here}`)).stderr).toMatch(/the entries under ".*staging:" stay/)
         }).pipe(Effect.provide(Redis.layer({ url, prefix, cluster: kind === "cluster", deadline: "1 minute" })))
       })
     )

@@ -156,6 +156,7 @@ describe("get --explain", () => {
       const failure = { schema: Schema.String, ttl: "1m" } as const
       const store = GhostDB.forSchema(Schema.Number, {
         ...exact,
+        prefix: "",
         ttl: "1m",
         staleFor: "1h",
         failure,
@@ -167,7 +168,10 @@ describe("get --explain", () => {
         yield* Effect.flip(store.getOrElse("failure", Effect.fail("no")))
         yield* store.getOrElseMany(["absent"], () => Effect.succeed([]))
         for (const version of [1, 2]) {
-          yield* GhostDB.forSchema(Schema.Number, { ...exact, version }).getOrElse("two", Effect.succeed(version))
+          yield* GhostDB.forSchema(Schema.Number, { ...exact, prefix: "", version }).getOrElse(
+            "two",
+            Effect.succeed(version)
+          )
         }
       }).pipe(Effect.provide(scene.client))
       const writes = Effect.map(

@@ -63,7 +63,7 @@ describe("the commands", () => {
   it("take a TTL as a number of seconds, a Duration or its text", () => {
     GhostDB.put("k", 1, 60)
     GhostDB.put("k", 1, "5m")
-    GhostDB.forSchema(Schema.Number, { ttl: "90s", timeout: { hard: "300ms" } }).put("k", 1, "1h")
+    GhostDB.forSchema(Schema.Number, { prefix: "", ttl: "90s", timeout: { hard: "300ms" } }).put("k", 1, "1h")
     GhostDB.add("k", 1, Duration.minutes(1))
     GhostDB.add("k", 1, "1 minute")
     // @ts-expect-error people and Duration would read this string differently

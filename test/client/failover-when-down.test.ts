@@ -61,7 +61,11 @@ describe(`failover: "whenDown"`, () => {
         failures: [{ node: "a", reason: "ConnectTimeout" }]
       })
       const load = (value: string) =>
-        Effect.provideService(GhostDB.forSchema(Schema.String).getOrElse(key, Effect.succeed(value)), GhostDB, one.db)
+        Effect.provideService(
+          GhostDB.forSchema(Schema.String, { prefix: "" }).getOrElse(key, Effect.succeed(value)),
+          GhostDB,
+          one.db
+        )
       expect([yield* load("first"), yield* load("second")]).toEqual(["first", "second"])
       expect(Result.isFailure(yield* Effect.result(one.db.add(key, "new")))).toBe(true)
       expect(yield* nodes.b.size).toBe(0)
@@ -163,8 +167,8 @@ describe(`failover: "whenDown"`, () => {
   }
 
   const tags = ["0", "1", "2", "3", "4", "5", "6", "7"].filter((tag) => Ring.owner(ring, ReservedKeys.tag(tag)) === "a")
-  const plain = GhostDB.forSchema(Schema.Number, { expiry: "exact" })
-  const tagged = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags })
+  const plain = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact" })
+  const tagged = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact", tags })
   type Step = (load: Effect.Effect<number>) => Effect.Effect<unknown, unknown, GhostDB>
   const ways: ReadonlyArray<readonly [name: string, store: typeof plain, write: Step]> = [
     ["a put", plain, (load) => Effect.flatMap(load, (value) => plain.put(key, value))],

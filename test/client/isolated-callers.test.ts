@@ -61,7 +61,7 @@ describe("isolated callers", () => {
 
   it.effect("a caller waits for a value that another loads, but no longer than a command takes", () =>
     Effect.gen(function* () {
-      const store = GhostDB.forSchema(Schema.Number, { ttl: 60 })
+      const store = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 })
       const loaded = yield* Deferred.make<number>()
       yield* Effect.forkChild(store.getOrElse("gone", Effect.never))
       const first = yield* Effect.forkChild(store.getOrElse("slow", Deferred.await(loaded)))

@@ -94,7 +94,7 @@ describe("misuse", () => {
     )
   }
 
-  const store = GhostDB.forSchema(Schema.Number)
+  const store = GhostDB.forSchema(Schema.Number, { prefix: "" })
   for (const [what, many] of [
     ["getMany", GhostDB.getMany],
     ["getSomes", GhostDB.getSomes],
@@ -139,7 +139,10 @@ describe("misuse", () => {
     [[Schema.Number, { perfix: "n:", ttl: 60 }], "a store has no such option: perfix"]
   ] as const) {
     it(`a store with invalid arguments: ${problem}`, () => {
-      assert.throws(() => Reflect.apply(GhostDB.forSchema, undefined, args), problem)
+      assert.throws(
+        () => Reflect.apply(GhostDB.forSchema, undefined, [args[0], { prefix: "", ...args.at(1) }]),
+        problem
+      )
     })
   }
 
@@ -177,7 +180,10 @@ describe("misuse", () => {
     [{ expiry: "exact", failure: { ttl: 5 } }, "failure is { schema, ttl }: its schema is undefined"]
   ] as const) {
     it.effect(`an option of a kind that would be ignored is refused: ${problem}`, () => {
-      assert.throws(() => Reflect.apply(GhostDB.forSchema, undefined, [Schema.Number, options]), problem)
+      assert.throws(
+        () => Reflect.apply(GhostDB.forSchema, undefined, [Schema.Number, { prefix: "", ...options }]),
+        problem
+      )
       const call = Reflect.apply(later.getOrElse, later, ["a", Effect.succeed(1), { ...options, expiry: undefined }])
       return Effect.map(defectOf(Effect.provide(call, GhostDBTest)), (defect) => assert.include(defect, problem))
     })
@@ -225,7 +231,7 @@ describe("misuse", () => {
     "a function of tags that returns none: the value is returned, and a warning says why it is not stored",
     () => {
       const { layer, lines } = recorder()
-      const options = { expiry: "exact", tags: () => "user" }
+      const options = { prefix: "", expiry: "exact", tags: () => "user" }
       const store: typeof later = Reflect.apply(GhostDB.forSchema, undefined, [Schema.Number, options])
       return Effect.gen(function* () {
         assert.strictEqual(yield* store.getOrElse("a", program), 1)
@@ -273,8 +279,8 @@ describe("misuse", () => {
       })
       const bundled: typeof import("effect-ghostdb/GhostDB") = await import(pathToFileURL(file).href)
       assert.throws(
-        () => bundled.GhostDB.forSchema(Schema.Number, { ttl: -7 }),
-        /^GhostDB\.forSchema at .+misuse.test.*: a TTL is/
+        () => bundled.GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: -7 }),
+        /^GhostDB\.forSchema of "n:" at .+misuse.test.*: a TTL is/
       )
     } finally {
       rmSync(folder, { recursive: true })
@@ -294,7 +300,7 @@ describe("misuse", () => {
   })
 
   it("undefined options of a store are ignored silently", () => {
-    const options = { staleFor: undefined, tags: undefined, prefix: undefined, expiry: undefined, other: undefined }
+    const options = { staleFor: undefined, tags: undefined, prefix: "", expiry: undefined, other: undefined }
     assert.isDefined(Reflect.apply(GhostDB.forSchema, undefined, [Schema.Number, options]))
   })
 

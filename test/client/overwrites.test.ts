@@ -215,7 +215,7 @@ describe.concurrent("a put on a node of this package", () => {
 it.live("no delete goes before a value with a fence, which it would break", () =>
   Effect.gen(function* () {
     const node = yield* NodeServer.make({ host })
-    const store = GhostDB.forSchema(Schema.Number, { ttl: 60 })
+    const store = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 })
     const read = Effect.gen(function* () {
       yield* store.getOrElse("one", Effect.succeed(1))
       yield* store.getOrElseMany(keys, (ids) => Effect.succeed(ids.map((id) => [id, 1] as const)))

@@ -222,7 +222,7 @@ describe("a later get sends a request of its own", () => {
 })
 
 describe("a client that is closed", () => {
-  const numbers = GhostDB.forSchema(Schema.Number, { ttl: 60 })
+  const numbers = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 })
   const commands: ReadonlyArray<readonly [string, Effect.Effect<unknown, unknown, GhostDB>]> = [
     ["get", GhostDB.get("key")],
     ["getMany", GhostDB.getMany(["a", "b"])],

@@ -47,7 +47,7 @@ describe("a near cache", () => {
   it.effect("holds a value that has a member expiresAt of its own", () =>
     Effect.gen(function* () {
       yield* TestClock.adjust("1 hour")
-      const tokens = GhostDB.forSchema(Schema.Struct({ expiresAt: Schema.Number }), { ttl: 600 })
+      const tokens = GhostDB.forSchema(Schema.Struct({ expiresAt: Schema.Number }), { prefix: "", ttl: 600 })
       yield* Effect.all([tokens.put("a", { expiresAt: 7200 }), GhostDB.put("b", { absentUntil: 1 })])
       for (const _ of [1, 2]) yield* Effect.all([tokens.get("a"), GhostDB.get("b")])
       expect(yield* hits).toBe(2)

@@ -281,7 +281,9 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         expect(yield* missing(storeOf({ audit: false }).getOrElse("1", ofUsers))).toBe("")
         expect(yield* missing(load(query("select * from colours")))).toBe("")
         expect(yield* missing(ruled.getOrElse("1", ofUsers))).toBe("")
-        expect(yield* missing(GhostDB.forSchema(Schema.String, { ttl: 60 }).getOrElse("1", ofUsers))).toBe("")
+        expect(yield* missing(GhostDB.forSchema(Schema.String, { prefix: "", ttl: 60 }).getOrElse("1", ofUsers))).toBe(
+          ""
+        )
       })
     )
 

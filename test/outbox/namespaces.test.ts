@@ -31,5 +31,25 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }).pipe(isolated())
       )
     }
+
+    it.effect.each([
+      ["outside any namespace too", { namespace: () => "a" }],
+      ["for the tenants, if its rule names none", {}]
+    ] as const)("what was loaded %s, in a store without the option", ([, more]) =>
+      Effect.gen(function* () {
+        const store = GhostDB.store("plain name", Schema.String, { ttl: "1 hour", readTimeout: "1 minute" })
+        const both = (row: string) => {
+          const load = store.getOrElse("1", Effect.succeed(row))
+          return Effect.all([load, GhostDB.withNamespace(load, "a")])
+        }
+        yield* run("insert into users values (1, 'old', 'a')")
+        yield* Effect.all([
+          start([Outbox.rule({ ...rule, ...more, store, keys: ({ id }) => [id] })]),
+          Outbox.awaitApplied
+        ])
+        yield* Effect.all([both("old"), run("update users set team = 'b'"), Outbox.awaitApplied])
+        assert.deepStrictEqual(yield* both("new"), ["new", "new"])
+      }).pipe(isolated())
+    )
   })
 )

@@ -190,7 +190,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(withSingleWrites, isolated())
     )
 
-    it.effect("warns of a store that drops the tables of its inner values, unless that was chosen", () =>
+    it.effect("warns of a store that cannot hold the tables of its inner values, unless that was chosen", () =>
       Effect.gen(function* () {
         yield* prepared
         const options = { schema: Schema.Number, ttl: 60, expiry: "exact" } as const
@@ -202,10 +202,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             .getOrElse("own tag", Effect.succeed(1), { tags: ["table:todos"] })
             .pipe(GhostDB.cached("by hand", options))
         ])
-        assert.notInclude(yield* logOf(silent), "does not inherit")
+        assert.notInclude(yield* logOf(silent), "cannot hold tags")
         for (const [name, inner] of Object.entries({ hit: usual.one!, miss: usual.two! })) {
           const outer = inner.pipe(GhostDB.cached(name, { schema: Schema.Number, ttl: 60, name }))
-          assert.include(yield* logOf(outer), `the store "${name}" does not inherit`)
+          assert.include(yield* logOf(outer), `the store "${name}" cannot hold tags`)
         }
       }).pipe(withSingleWrites, isolated())
     )

@@ -61,7 +61,7 @@ describe.skipIf(!isInstalled)("behind a proxy that splits MGET", () => {
       const [loading, other] = [yield* Redis.make(options), yield* Redis.make(options)]
       yield* other.put("b", 1)
       const seen = Effect.map(together(other, "a", "b"), (values) => JSON.stringify(values))
-      const load = GhostDB.forSchema(Schema.String, { ttl: 60 }).getOrElse("a", seen)
+      const load = GhostDB.forSchema(Schema.String, { prefix: "", ttl: 60 }).getOrElse("a", seen)
       expect(yield* Effect.provideService(load, GhostDB, loading)).toBe("[null,1]")
     })
   )
@@ -116,7 +116,7 @@ it.live.skipIf(!isInstalled)("whatever is no JSON text is a miss, which one load
     for (const spoil of spoilers) {
       yield* Effect.promise<unknown>(() => client.del("ghostdb:k").then<unknown>(spoil))
       let loads = 0
-      const read = GhostDB.forSchema(Schema.Number, { ttl: 60 }).getOrElse(
+      const read = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 }).getOrElse(
         "k",
         Effect.sync(() => ++loads)
       )

@@ -2,6 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger, Option, Schema } from "effect"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
+import { knownTenantsContract } from "../cache/context/known-tenants.contract.ts"
 import { loadsOnlyContract } from "../cache/removals/loads-only.contract.ts"
 import { inProcess } from "../support/clusters.ts"
 import { patient } from "../support/patient.ts"
@@ -17,6 +18,11 @@ const twoProcesses = Effect.gen(function* () {
 
 describe.skipIf(!isInstalled)("on Redis", () => {
   loadsOnlyContract(Effect.map(twoProcesses, ({ clients }) => clients))
+
+  describe("a write outside any namespace", () =>
+    knownTenantsContract(
+      Effect.map(Effect.flatMap(freePort, start), (server) => Redis.make({ url: urlOf(server), ...patient }))
+    ))
 
   it.live("an untracked removal of plain JSON leaves its key free for other programs, also after a rollback", () =>
     Effect.gen(function* () {

@@ -373,7 +373,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
         Layer.unwrap,
         Layer.provide(Redis.layer(servers))
       )
-      const prices = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags: ["prices"] })
+      const prices = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact", tags: ["prices"] })
       yield* Effect.gen(function* () {
         const reads = (value: Option.Option<unknown>) => poll(GhostDB.get("k"), (found) => Equal.equals(found, value))
         yield* Effect.promise(() => client.set("p:k", "1"))

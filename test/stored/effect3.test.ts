@@ -168,7 +168,7 @@ describe("a value is read whole", () => {
   it.effect.each(Object.entries(values))("%s", ([name, [schema, value]]) =>
     Effect.gen(function* () {
       yield* GhostDB.put("old", stored.values[name] ?? null)
-      const read = Option.getOrThrow(yield* GhostDB.forSchema(schema).get("old"))
+      const read = Option.getOrThrow(yield* GhostDB.forSchema(schema, { prefix: "" }).get("old"))
       // The encoded forms show the insides of secrets and of Effect's collections, but not `undefined` beside `null`.
       const encode = Schema.encodeUnknownSync(Schema.toCodecJson(schema))
       if (name.startsWith("undefined") || name === "a class") assert.deepStrictEqual(read, value)
@@ -179,7 +179,7 @@ describe("a value is read whole", () => {
   it.effect("and one that fits neither Effect gives the error of today's schema", () =>
     Effect.gen(function* () {
       yield* GhostDB.put("old", { trial: { _tag: "Millis", millis: "soon" } })
-      assert.include((yield* Effect.flip(GhostDB.forSchema(Plan).get("old"))).message, "trial")
+      assert.include((yield* Effect.flip(GhostDB.forSchema(Plan, { prefix: "" }).get("old"))).message, "trial")
     }).pipe(Effect.provide(GhostDBTest))
   )
 })
@@ -310,7 +310,7 @@ it.effect.each(Object.entries(stored.keys))("Effect 3's spelling of a key is nev
   Effect.gen(function* () {
     const [key, id] = keys[name]!
     yield* GhostDB.put(text, "old")
-    assert.deepStrictEqual(yield* GhostDB.forSchema(Text, { key }).get(id), Option.none())
+    assert.deepStrictEqual(yield* GhostDB.forSchema(Text, { prefix: "", key }).get(id), Option.none())
   }).pipe(Effect.provide(GhostDBTest))
 )
 
@@ -332,7 +332,7 @@ describe("the upgrade step keeps", () => {
       const [texts, Trial] = [yield* GhostDBKeyValueStore.make({ prefix: "plans" }), Struct({ trial: Time })]
       const plans = KeyValueStore.toSchemaStore(texts, Trial)
       const json = JSON.parse((yield* texts.get("pro")) ?? "")
-      const decoded = Effect.andThen(GhostDB.put("old", json), GhostDB.forSchema(Trial).get("old"))
+      const decoded = Effect.andThen(GhostDB.put("old", json), GhostDB.forSchema(Trial, { prefix: "" }).get("old"))
       yield* plans.set("pro", Option.getOrThrow(yield* Effect.provide(decoded, GhostDBMemory())))
       assert.deepStrictEqual(yield* plans.get("pro"), Option.some({ trial: time }))
     })

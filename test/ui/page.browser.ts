@@ -99,7 +99,7 @@ const lookUp = Effect.fnUntraced(function* (
     Layer.provide(SocketTransport.layer)
   )
   const context = yield* Layer.build(client)
-  const store = GhostDB.forSchema(Schema.Number, { name, expiry: "exact", ttl: "1h" })
+  const store = GhostDB.forSchema(Schema.Number, { prefix: "", name, expiry: "exact", ttl: "1h" })
   const key = crypto.randomUUID()
   yield* Effect.gen(function* () {
     for (let round = 0; round <= 60; round++) {
@@ -116,7 +116,7 @@ describe("the page", () => {
       const { address } = yield* NodeServer.make({ port: 0 })
       const client = Client.layer({ nodes: [address], attemptTimeout: "1m", deadline: "1m" })
       const context = yield* Layer.build(Layer.provide(client, SocketTransport.layer))
-      const store = GhostDB.forSchema(Schema.Number, { name: "user" })
+      const store = GhostDB.forSchema(Schema.Number, { prefix: "", name: "user" })
       const reads = Effect.forEach([1, 1, 2], (row) => store.getOrElse("1", Effect.succeed(row)))
       yield* Effect.provide(Effect.exit(GhostDB.auditAll(reads)), context)
       yield* Effect.provide(report, context)

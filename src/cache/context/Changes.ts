@@ -23,9 +23,8 @@ export class Changes {
   add({ keys, kind }: Changed): void {
     for (const key of keys) {
       this.keys.add(key)
-      const start = kind === "tags" ? key.indexOf(":") + 1 : 0
-      const { name, text } = ReservedKeys.outOfNamespace(String(key).slice(start))
-      if (name !== undefined) this.outside.add(key.slice(0, start) + text)
+      const outside = ReservedKeys.outside(String(key))
+      if (outside !== undefined) this.outside.add(outside)
     }
     this.hasTags ||= kind === "tags" && keys.length > 0
   }

@@ -1,5 +1,5 @@
 /**
- * A store without a prefix can spell any key, and one with a prefix those of a longer prefix. Whoever chooses its keys
+ * `GhostDB.cached` can spell any key, and a store with a prefix those of a longer prefix. Whoever chooses its keys
  * could read or overwrite another store's entries, so they are checked against the prefixes of this process's stores.
  */
 import * as Cause from "effect/Cause"
@@ -9,11 +9,6 @@ import type { Fixed } from "./StoreKeys.ts"
 
 /** The refusal of a key that belongs to another store. A read then goes without the cache. */
 export class ForeignKey extends Cause.IllegalArgumentError {}
-
-export const foreignKey = (owner: string): ForeignKey =>
-  new ForeignKey(
-    `a store without a prefix has got a key of ${owner}: give it a prefix of its own, or prefix: "" if it is meant to reach that store's entries`
-  )
 
 /** Only such a prefix claims its keys. With `v1` and `v10`, either store may have put `v105` there. */
 const endsWithSeparator = /[^\p{L}\p{N}]$/u
@@ -50,6 +45,8 @@ export const guarded = <K>(prefix: string | undefined, fix: (id: K) => Fixed<K>)
     const fixed = fix(id)
     const taken = typeof fixed.key === "string" ? StorePrefixes.of(fixed.key) : undefined
     if (taken === undefined) return fixed
-    throw foreignKey(`the store with the prefix ${shown(taken)}`)
+    throw new ForeignKey(
+      `GhostDB.cached has got a key of the store with the prefix ${shown(taken)}: give it a prefix of its own, or prefix: "" if it is meant to reach that store's entries`
+    )
   }
 }

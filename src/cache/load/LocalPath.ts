@@ -38,7 +38,7 @@ export interface LocalPath {
    * Starts the watch of a load. `known` has the keys of the tags that it has so far, and may grow. If this process
    * writes one of them, no further caller joins the flight.
    */
-  watch(known: ReadonlySet<string>, flight: Flight): TagWatch
+  watch<A, R>(use: Use<A, R>, known: ReadonlySet<string>, flight: Flight): TagWatch
   /** Keeps an entry, which nobody else may refer to, or says why not. A watch must just have vouched for its tags. */
   keep<A, R>(use: Use<A, R>, prepared: Prepared): NotStoredReason | undefined
   remove<A, R>(use: Use<A, R>, key: string): void

@@ -21,9 +21,14 @@ export const ofNamedStore = (name: unknown, options: object | undefined): object
     prefix: prefixOfName(name),
     expiry: "exact",
     version: "auto",
-    inheritTags: true,
     onDecodeError: "miss",
     readTimeout: "500 millis",
     ...given
   }
+}
+
+/** Gives the options of `forSchema`. Without a prefix, its keys could be those of any other store, in any process. */
+export const withPrefix = (options: { readonly prefix?: unknown } | undefined): object => {
+  if (options?.prefix !== undefined) return options
+  throw illegal('prefix is required, as { prefix: "user:" }; prefix: "" takes whole keys, also those of other stores')
 }

@@ -3,8 +3,8 @@
  * if it is read before its tenant is known, and it must not survive the logout. A written entry there is somebody's own
  * data, and stays.
  *
- * The other way round, a write outside namespaces ends the loaded entries of the tenants that this process knows. No
- * server lists the others, and a version that all tenants shared would cost each of their hits a further key.
+ * The other way round, a write outside namespaces ends the loaded entries of the tenants that `KnownTenants.ts` lists. A
+ * version that all tenants shared would cost each of their hits a further key.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -14,6 +14,7 @@ import * as FailOpen from "../../core/backend/FailOpen.ts"
 import { withMiddleware } from "../../core/backend/Middleware.ts"
 import * as Outage from "../../core/backend/Outage.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
 import * as Owners from "../context/Owners.ts"
 import { envelopes, nothing } from "../entry/EntryFormat.ts"
@@ -60,27 +61,32 @@ const endPlain: End = (backend, keys) =>
     endLoaded(backend, keys, (key) => ({ ...envelopes, writtenIn: (json) => (isLoaded(key, json) ? undefined : json) }))
   )
 
-/** Gives the keys on the other side of the border whose loaded entries a key's write ends. */
-type Across = (key: string, context: Backend["context"]) => ReadonlyArray<string>
+/** Finds the function that gives the keys on the other side of the border whose loaded entries a key's write ends. */
+type Across = (backend: Backend) => Effect.Effect<(key: string) => ReadonlyArray<string>>
+
+const noOutages: ReadonlyMap<string, NoMoreServers> = new Map()
 
 const crossing = (backend: Backend, end: End, across: Across): Backend => {
   const strict = FailOpen.strict(backend)
-  /** Runs a write beside the end of its keys' other entries, and gives the outages of that, by the write's keys. */
-  const beside = <A>(keys: ReadonlyArray<string>, write: Effect.Effect<A>) => {
-    const own = new Map(keys.filter((key) => typeof key === "string").map((key) => [key, across(key, backend.context)]))
+  /** Ends the keys' other entries, and gives the outages of that, by the write's keys. */
+  const endOthers = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
+    const othersOf = yield* across(backend)
+    const own = new Map(keys.map((key) => [key, othersOf(key)]))
     // A retry may have the same key of several tenants.
     const others = [...new Set([...own.values()].flat())]
-    const ended = others.length === 0 ? Effect.succeed([]) : end(strict, others)
-    const outages = Effect.map(ended, (results) => {
-      const answers = new Map(Batch.zip(others, results))
-      return new Map(
-        [...own].flatMap(([key, theirs]) => {
-          const outage = theirs.flatMap((one) => answers.get(one) ?? []).find(Outage.isOutageResult)
-          return outage === undefined ? [] : [[key, outage.failure] as const]
-        })
-      )
-    })
-    return Effect.zip(write, outages, { concurrent: others.length > 0 })
+    const answers = new Map(Batch.zip(others, others.length === 0 ? [] : yield* end(strict, others)))
+    return new Map(
+      [...own].flatMap(([key, theirs]) => {
+        const outage = theirs.flatMap((one) => answers.get(one) ?? []).find(Outage.isOutageResult)
+        return outage === undefined ? [] : [[key, outage.failure] as const]
+      })
+    )
+  })
+  const beside = <A>(keys: ReadonlyArray<string>, write: Effect.Effect<A>) => {
+    const ofEntries = keys.filter((key) => typeof key === "string" && !ReservedKeys.isTagVersion(key))
+    return ofEntries.length === 0
+      ? Effect.map(write, (results) => [results, noOutages] as const)
+      : Effect.zip(write, endOthers(ofEntries), { concurrent: true })
   }
   // A write that reported a failure would be retried as a removal, although its value is stored.
   const storing =
@@ -141,27 +147,32 @@ const middleware = (end: End, across: Across) => {
   return (backend: Backend): Backend => made.getOrInsertComputed(backend, () => crossing(backend, end, across))
 }
 
-const toOutside: Across = (key) => {
-  const { name, text } = ReservedKeys.outOfNamespace(key)
-  return name === undefined ? [] : [text]
-}
+const toOutside: Across = () =>
+  Effect.succeed((key) => {
+    const outside = ReservedKeys.outside(key)
+    return outside === undefined ? [] : [outside]
+  })
 
 /** The back end for a tenant's writes to a store whose entries say whether they were loaded. */
 export const endingLoaded = middleware(endMarked, toOutside)
 
-/** The back end for a tenant's writes to a store that only loads. */
+/** The back end for a tenant's writes to a store whose values can all be loaded again. */
 export const endingAll = middleware(deleteAll, toOutside)
 
 interface Tenants {
-  readonly tenants: (context: Backend["context"]) => ReadonlyArray<Owners.Owner>
+  readonly tenants: (backend: Backend) => Effect.Effect<ReadonlyArray<Owners.Owner>>
 }
 
 const ofStores = new WeakMap<Tenants, (backend: Backend) => Backend>()
 
 const ends = { all: deleteAll, marked: endMarked, plain: endPlain }
 
+/** Which entries of a store can be loaded again: all, those with the mark, or the plain JSON of this client's loads. */
+export type Loaded = keyof typeof ends
+
 /** The back end for the writes of a caller who is outside any namespace, and has not said that it means to be. */
-export const endingTenants = (backend: Backend, views: Tenants, entries: keyof typeof ends): Backend => {
-  const toTenants: Across = (key, context) => views.tenants(context).map((tenant) => Owners.keyOf(tenant, key))
+export const endingTenants = (backend: Backend, views: Tenants, entries: Loaded): Backend => {
+  const toTenants: Across = (backend) =>
+    Effect.map(views.tenants(backend), (tenants) => (key) => tenants.map((tenant) => Owners.keyOf(tenant, key)))
   return ofStores.getOrInsertComputed(views, () => middleware(ends[entries], toTenants))(backend)
 }

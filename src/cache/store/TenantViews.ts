@@ -1,13 +1,15 @@
 /**
  * The views of a store. A view is the store with one owner's keys and tags. No code beneath it knows of namespaces.
  */
+import * as Effect from "effect/Effect"
+import type { Backend } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { illegal, shown } from "../../core/model/shown.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import * as KnownTenants from "../context/KnownTenants.ts"
 import * as Owners from "../context/Owners.ts"
 import * as Entries from "../entry/Entries.ts"
+import * as KnownTenants from "../entry/KnownTenants.ts"
 import type { Fixed } from "../keys/StoreKeys.ts"
 import * as Settings from "../options/Settings.ts"
 import type { NamespaceRule } from "../options/StoreOptions.ts"
@@ -21,16 +23,12 @@ export interface Keyed<A, R, K> {
 export interface View<A, R, K> extends Keyed<A, R, K> {
   /** The key of the tag version that `clear` replaces. It is undefined if the store cannot be cleared. */
   readonly clearKey: string | undefined
-  /** The client that `KnownTenants` was last told of. */
-  notedFor: ClientContext | undefined
 }
 
 interface Options {
   readonly rule: NamespaceRule | undefined
   /** The store's prefix if the store can be cleared, or else empty. See `Entries.make`. */
   readonly clearable: ReadonlyArray<string>
-  /** This is equal for all objects of one store. A store without a prefix has none. */
-  readonly family?: string | undefined
 }
 
 /** A store keeps the views of this many tenants. Making one again takes microseconds. */
@@ -55,26 +53,18 @@ export class Views<A, R, K> {
 
   /** Whether tenants have used the store, and the user has not said that callers outside any namespace do so too. */
   expectsNamespace(context: ClientContext): boolean {
-    return this.rule === undefined && (this.#ofTenants ?? this.#knownTo(context)) !== undefined
+    const { family } = this.entries
+    return family !== undefined && (this.#ofTenants !== undefined || KnownTenants.of(context, family).hasAny)
   }
 
-  /** The tenants that have lately used this object, or have read another one for the same store through this client. */
-  tenants(context: ClientContext): ReadonlyArray<Owners.Owner> {
-    const all = [...(this.#ofTenants ?? []), ...(this.#knownTo(context) ?? [])].map(([owner]) => owner)
-    return [...new Set(all)].filter(Owners.isTenant)
-  }
-
-  /** Notes that a tenant's view may load entries through a client. */
-  noteLoads(view: View<A, R, K>, context: ClientContext): void {
-    if (view.notedFor === context) return
-    view.notedFor = context
-    const { family } = this.options
-    if (family !== undefined && this.rule === undefined) KnownTenants.add(context, family, view.entries.owner)
-  }
-
-  #knownTo(context: ClientContext) {
-    const { family } = this.options
-    return family === undefined ? undefined : KnownTenants.of(context, family)
+  /** The tenants that have lately used this object, or have loaded entries of the store in any process. */
+  tenants(backend: Backend): Effect.Effect<ReadonlyArray<Owners.Owner>> {
+    const { family } = this.entries
+    if (family === undefined) return Effect.succeed([])
+    return Effect.map(KnownTenants.of(backend.context, family).names(backend), (names) => {
+      const own = Array.from(this.#ofTenants ?? [], ([owner]) => owner).filter(Owners.isTenant)
+      return [...new Set([...own, ...names])]
+    })
   }
 
   /** The view of a caller who works for this owner. It throws if the store demands a namespace, and there is none. */
@@ -115,6 +105,6 @@ export class Views<A, R, K> {
       return { key: Owners.keyOf(owner, key), id }
     }
     const [clearKey] = clearable.map((prefix) => ReservedKeys.prefix(Owners.keyOf(owner, prefix)))
-    return { entries, fix: isTenant ? fixOfTenant : this.fix, clearKey, notedFor: undefined }
+    return { entries, fix: isTenant ? fixOfTenant : this.fix, clearKey }
   }
 }

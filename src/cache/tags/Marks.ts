@@ -44,9 +44,8 @@ export const haveEnded = (seen: string, marks: Marks): boolean =>
 export const outsideOf = (keys: Iterable<string>): ReadonlySet<string> => {
   const outside = new Set<string>()
   for (const key of keys) {
-    const start = key.indexOf(":") + 1
-    const { name, text } = ReservedKeys.outOfNamespace(key.slice(start))
-    if (name !== undefined) outside.add(key.slice(0, start) + text)
+    const one = ReservedKeys.outside(key)
+    if (one !== undefined) outside.add(one)
   }
   return outside
 }

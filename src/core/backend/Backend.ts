@@ -85,9 +85,10 @@ export interface Backend extends Commands {
   readonly rewritesValues?: (() => boolean) | undefined
   /**
    * This is set if the commands go through a service that a user has written. If the service was made as
-   * `{ ...client, get }`, `spreads` is the back end of that client.
+   * `{ ...client, get }`, `spreads` is the back end of that client. A near cache above the wrapper has it as
+   * `beneath`, since its commands must not go there.
    */
-  readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
+  readonly wrapper?: { readonly spreads: Backend | undefined; readonly beneath?: Backend | undefined } | undefined
   /**
    * Whether a load currently needs a separate round trip to get its fence, and the server is known to give one. This is
    * the case on Redis, where a fence is called a claim.

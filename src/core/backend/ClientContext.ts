@@ -33,6 +33,8 @@ export interface ClientContext {
   readonly isolatesCallers: boolean
   /** True if the servers are in this process, as in a test, so that no other process reads their entries. */
   readonly isInProcess?: boolean | undefined
+  /** An object that all clients of a `TestCluster` have in common. */
+  readonly cluster?: object | undefined
   /** True if its entries are those of a `GhostDBMemory`, which may serve a running service, unlike a test's. */
   readonly isMemory?: boolean | undefined
   /** The servers' addresses and the keys' prefix, without any secret. */
@@ -79,7 +81,7 @@ export interface WriteListener {
 /** A key that a command writes. A `delete` has no `ttl`. */
 export interface Target {
   readonly key: string
-  readonly ttl?: Ttl
+  readonly ttl?: Ttl | undefined
 }
 
 /**

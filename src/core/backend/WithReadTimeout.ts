@@ -22,7 +22,10 @@ const make = (backend: Backend, readTimeout: number): Backend => {
   const { wrapper } = backend
   return withMiddleware(backend, {
     base: backend.base ?? backend,
-    wrapper: wrapper && { spreads: wrapper.spreads && within(wrapper.spreads, readTimeout) },
+    wrapper: wrapper && {
+      spreads: wrapper.spreads && within(wrapper.spreads, readTimeout),
+      beneath: wrapper.beneath && within(wrapper.beneath, readTimeout)
+    },
     get: (key, options) => backend.get(key, timed(options)),
     getMany: (keys, options) => backend.getMany(keys, timed(options)),
     ...aroundWrites(backend, (_, options, write) => write(timed(options))),

@@ -4,11 +4,13 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import * as Owners from "../../cache/context/Owners.ts"
 import type { Found } from "../../cache/entry/EntryFormat.ts"
 import * as PendingRemovals from "../../cache/flight/PendingRemovals.ts"
 import * as SingleFlight from "../../cache/flight/SingleFlight.ts"
 import type { LocalPath, Use } from "../../cache/load/LocalPath.ts"
 import { noStates } from "../../cache/tags/Prefetched.ts"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import * as TagState from "../../cache/tags/TagState.ts"
 import type { Memory } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
@@ -62,8 +64,16 @@ const placeOf = <A, R>({ entries }: Use<A, R>, key: string) =>
 export const make = (host: Host): LocalValues => {
   const { context } = host
   const hidden = PendingRemovals.of(context)
-  const index = new TagIndex()
-  const watches = new TagWatches((tagKeys) => hidden.among(tagKeys) !== undefined)
+  const sideWith = (inDoubt: PendingRemovals.PendingRemovals["among"]) => ({
+    inDoubt,
+    index: new TagIndex(),
+    watches: new TagWatches((tagKeys) => inDoubt(tagKeys) !== undefined)
+  })
+  // A tenant's expiry ends the values outside namespaces too, but not those of other tenants, which have the same tag.
+  const inside = sideWith((tagKeys) => hidden.among(tagKeys))
+  const outside = sideWith((tagKeys) => hidden.among(tagKeys) ?? hidden.amongOfTenants(tagKeys))
+  const sides = [inside, outside]
+  const sideOf = <A, R>({ entries }: Use<A, R>) => (entries.owner === Owners.nobody ? outside : inside)
   // Only a client of Redis has a channel of its own. A node reports a flush as such.
   const marker = context.channel && new Marker(host.now)
 
@@ -71,15 +81,24 @@ export const make = (host: Host): LocalValues => {
   const allWritten = () => {
     resets++
     marker?.reported()
-    index.allWritten()
-    watches.allWritten()
+    for (const { index, watches } of sides) {
+      index.allWritten()
+      watches.allWritten()
+    }
   }
   const written = (key: string, isOwn = false) => {
     // Many callers may try to make the marker at once, and the channel reports the one write that succeeds.
     if (key === ReservedKeys.localMarker && !isOwn) return allWritten()
     if (!ReservedKeys.isTagVersion(key)) return
-    index.written(key)
-    watches.written(key, isOwn)
+    for (const { index, watches } of sides) {
+      index.written(key)
+      watches.written(key, isOwn)
+    }
+    // The versions of tables are written by tenants' loads, and expired outside namespaces.
+    const crossed = ReservedKeys.outside(key)
+    if (crossed === undefined || TableTagPrefix.isKey(crossed)) return
+    outside.index.written(crossed)
+    outside.watches.written(crossed, isOwn)
   }
 
   /** The report of a flush ends all waits. They ask once more, since a value that they shared would be loaded twice. */
@@ -104,7 +123,7 @@ export const make = (host: Host): LocalValues => {
     find: (use, key) => {
       const held = memory.find(placeOf(use, key), memory.now())
       const local = held?._tag === "Hit" && held.kept instanceof Local ? held.kept : undefined
-      const inDoubt = local && hidden.among(local.tags.keys)
+      const inDoubt = local && sideOf(use).inDoubt(local.tags.keys)
       if (local !== undefined && inDoubt === undefined && !local.tags.isWritten()) {
         memory.served(1)
         return local.found
@@ -116,11 +135,13 @@ export const make = (host: Host): LocalValues => {
       return { ...local.found, isInvalidated: true, compared: { ...local.found.compared, states } }
     },
 
-    watch: (known, flight) =>
-      watches.start(known, host.hearsAll() && marker?.isThere !== false, () => SingleFlight.of(context).retire(flight)),
+    watch: (use, known, flight) =>
+      sideOf(use).watches.start(known, host.hearsAll() && marker?.isThere !== false, () =>
+        SingleFlight.of(context).retire(flight)
+      ),
 
     keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
-      const [place, tags] = [placeOf(use, key), index.add(tagKeys)]
+      const [place, tags] = [placeOf(use, key), sideOf(use).index.add(tagKeys)]
       JsonValue.freeze(json)
       const entry = Result.map(use.entries.format.read(value), ({ _tag, era, expiresAt, isKept, took }) => ({
         _tag,

@@ -5,6 +5,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
 import * as Owners from "../../cache/context/Owners.ts"
+import * as Border from "../../cache/store/Border.ts"
 import * as Internals from "../../cache/store/Internals.ts"
 import { unknownOptions } from "../../core/model/GhostDBConfig.ts"
 import { refuseOldSchema } from "../../core/model/oldSchema.ts"
@@ -151,6 +152,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     store: keys && internals?.entries.name.text,
     entriesOf: (note) => Result.try({ try: () => entriesOf(note), catch: String }),
     lacksNamespace: (context) => unnamed?.expectsNamespace(context) === true,
+    crossing: internals && ((backend, clock) => Border.ofRule(internals, namespace !== undefined, backend, clock)),
     warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)
   }
 }

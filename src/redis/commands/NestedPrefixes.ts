@@ -5,6 +5,8 @@
  * such as `shop:staging:` within `shop:`, whose keys look like those of a store named `staging`. So a client whose
  * prefix has a separator inside keeps a marker on each master, and a scan reads the markers before the other keys.
  */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 import * as StorePrefixes from "../../core/backend/StorePrefixes.ts"
 import type { Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
@@ -33,6 +35,11 @@ export const prefixMarkedBy = (key: string): string | undefined => {
 
 /** Whether a prefix ends without a separator, so that any other program's keys may begin with it. */
 export const isOpenEnded = (prefix: string): boolean => prefix !== "" && !separator.test(prefix.slice(-1))
+
+/** Hears of each nested prefix whose entries a flush has left. The command knows no stores, so it tells its user. */
+export const OnSpared = Context.Reference<(prefix: string) => Effect.Effect<void>>("effect-ghostdb/Redis/OnSpared", {
+  defaultValue: () => () => Effect.void
+})
 
 /** The markers of one client. Only a client that stores something makes any, so a look at a prefix leaves no trace. */
 export class Markers {

@@ -301,7 +301,7 @@ describe("an audit does no harm", () => {
 })
 
 describe("auditAll", () => {
-  const plain = GhostDB.forSchema(Schema.Number, { ttl: 3600 })
+  const plain = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 3600 })
 
   test("counts a load that fails where the entry has a value", () =>
     Effect.gen(function* () {

@@ -50,7 +50,7 @@ test("a transformation runs once for a hit, also beside a type that Effect 3 enc
   Effect.gen(function* () {
     let decodes = 0
     const counting = SchemaTransformation.transform({ decode: (n: number) => n + 0 * decodes++, encode: (n) => n })
-    const store = GhostDB.forSchema(Schema.Tuple([Schema.Number.pipe(Schema.decode(counting)), Bytes]))
+    const store = GhostDB.forSchema(Schema.Tuple([Schema.Number.pipe(Schema.decode(counting)), Bytes]), { prefix: "" })
     yield* store.put("k", [1, Uint8Array.of(1)])
     decodes = 0
     yield* store.get("k")
@@ -76,7 +76,7 @@ describe("is stored", () => {
   for (const [name, [schema, value, json]] of Object.entries(stored)) {
     test(name, () =>
       Effect.gen(function* () {
-        const store = GhostDB.forSchema(schema)
+        const store = GhostDB.forSchema(schema, { prefix: "" })
         yield* store.put("k", value)
         expect([yield* GhostDB.get("k"), yield* store.get("k")]).toStrictEqual([Option.some(json), Option.some(value)])
       })

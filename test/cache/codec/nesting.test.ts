@@ -16,7 +16,7 @@ const Nested: Schema.Codec<Nested> = Schema.Array(Schema.suspend(() => Nested))
 it.effect.each([
   ["a store of any value", GhostDB.store("any", Schema.Any, { ttl: "1 hour" })],
   ["a store with a recursive schema", GhostDB.store("nested", Nested, { ttl: "1 hour" })],
-  ["a store without an envelope", GhostDB.forSchema(Schema.Any)]
+  ["a store without an envelope", GhostDB.forSchema(Schema.Any, { prefix: "" })]
 ] as const)("%s stores and reads 512 levels, and refuses 513", ([, store]) =>
   Effect.gen(function* () {
     expect(yield* store.put("key", nested(512))).toBe("STORED")

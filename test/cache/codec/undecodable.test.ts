@@ -12,19 +12,21 @@ type Options = { readonly onDecodeError?: "fail" | "miss" }
 type Read = (options: Options) => Effect.Effect<unknown, unknown, GhostDB>
 
 const reads: Readonly<Record<string, readonly [key: string, read: Read]>> = {
-  getOrElse: ["k", (options) => GhostDB.forSchema(schema, options).getOrElse("k", load)],
+  getOrElse: ["k", (options) => GhostDB.forSchema(schema, { ...options, prefix: "" }).getOrElse("k", load)],
   "getOrElse with a lock": [
     "k",
-    (options) => GhostDB.forSchema(schema, { ...options, lock: true }).getOrElse("k", load)
+    (options) => GhostDB.forSchema(schema, { ...options, prefix: "", lock: true }).getOrElse("k", load)
   ],
   "getOrElse with exact expiry": [
     "k",
-    (options) => GhostDB.forSchema(schema, { ...options, expiry: "exact" }).getOrElse("k", load)
+    (options) => GhostDB.forSchema(schema, { ...options, prefix: "", expiry: "exact" }).getOrElse("k", load)
   ],
   getOrElseMany: [
     "k",
     (options) =>
-      Effect.map(GhostDB.forSchema(schema, options).getOrElseMany(["k", "other"], loader), (all) => all.get("k"))
+      Effect.map(GhostDB.forSchema(schema, { ...options, prefix: "" }).getOrElseMany(["k", "other"], loader), (all) =>
+        all.get("k")
+      )
   ],
   cached: ["k", (options) => GhostDB.cached("k", { ...options, schema })(load)],
   cachedFunction: [
@@ -55,5 +57,7 @@ describe.each(Object.entries(reads))("%s", (_, [key, read]) => {
 test("a get fails, since it has no load", () =>
   Effect.gen(function* () {
     yield* GhostDB.put("k", "another program's")
-    expect(yield* Effect.flip(GhostDB.forSchema(schema).get("k"))).toMatchObject({ _tag: "SchemaError" })
+    expect(yield* Effect.flip(GhostDB.forSchema(schema, { prefix: "" }).get("k"))).toMatchObject({
+      _tag: "SchemaError"
+    })
   }))

@@ -32,7 +32,7 @@ const Chain: AnySchema = Schema.Struct({
   price: Schema.optional(Price)
 })
 
-const storeOf = (schema: AnySchema) => GhostDB.forSchema(Schema.Struct({ it: schema }))
+const storeOf = (schema: AnySchema) => GhostDB.forSchema(Schema.Struct({ it: schema }), { prefix: "" })
 
 type Case = readonly [schema: AnySchema, value: unknown, place?: string]
 
@@ -102,7 +102,7 @@ describe("is refused", () => {
 
   it.effect("a cached failure, which still reaches its caller", () =>
     Effect.gen(function* () {
-      const store = GhostDB.forSchema(Schema.Number, { expiry: "exact" })
+      const store = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact" })
       for (const [schema, error] of Object.values(refused)) {
         expect(yield* Effect.flip(store.getOrElse("a", Effect.fail(error), { failure: { schema, ttl: 60 } }))).toBe(
           error
@@ -114,7 +114,7 @@ describe("is refused", () => {
 
   it.effect("an instance in a key", () =>
     Effect.gen(function* () {
-      const put = GhostDB.forSchema(Schema.Number, { key: Price }).put(money, 1)
+      const put = GhostDB.forSchema(Schema.Number, { prefix: "", key: Price }).put(money, 1)
       expect(defectOf(yield* Effect.exit(put))).toContain("must encode it as JSON")
     }).pipe(Effect.provide(GhostDBTest))
   )

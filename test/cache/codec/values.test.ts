@@ -42,9 +42,11 @@ describe("values that JSON would change", () => {
           expect(yield* prices.getOrElse("a", Effect.succeed(value))).toBe(value)
         }
         expect(yield* prices.get("a")).toEqual(Option.none())
-        const names = GhostDB.forSchema(Schema.Record(Schema.String, Schema.Number))
+        const names = GhostDB.forSchema(Schema.Record(Schema.String, Schema.Number), { prefix: "" })
         expect((yield* Effect.flip(names.put("names", { "\udc00": 1 }))).message).toMatch(/a member name with a lone/)
-        expect((yield* Effect.flip(GhostDB.forSchema(Schema.Number).put("n", Number.NaN))).message).toMatch(/NaN at \$/)
+        expect(
+          (yield* Effect.flip(GhostDB.forSchema(Schema.Number, { prefix: "" }).put("n", Number.NaN))).message
+        ).toMatch(/NaN at \$/)
       })
     )
 
@@ -53,7 +55,7 @@ describe("values that JSON would change", () => {
         const prices = GhostDB.forSchema(Price, { prefix: "p:" })
         yield* prices.put("span", { ...price, span: Duration.infinity })
         expect(yield* prices.get("span")).toEqual(Option.some({ ...price, span: Duration.infinity }))
-        const millis = GhostDB.forSchema(Schema.DurationFromMillis)
+        const millis = GhostDB.forSchema(Schema.DurationFromMillis, { prefix: "" })
         expect((yield* Effect.flip(millis.put("millis", Duration.infinity))).message).toMatch(
           /sha256:f1ad08cc25bf.*Infinity/
         )
@@ -121,7 +123,7 @@ describe("TTLs", () => {
         ]
         for (const lookup of lookups) expect(Exit.isFailure(yield* Effect.exit(lookup))).toBe(true)
         expect(state.runs).toBe(0)
-        expect(() => GhostDB.forSchema(Schema.Number, { ttl: -7 })).toThrow(/a TTL is/)
+        expect(() => GhostDB.forSchema(Schema.Number, { prefix: "", ttl: -7 })).toThrow(/a TTL is/)
       })
     )
 
@@ -162,7 +164,7 @@ describe("keys", () => {
 
     it.effect("a user's keys never collide with internal ones, whatever their ending", () =>
       Effect.gen(function* () {
-        const numbers = GhostDB.forSchema(Schema.Number, { ttl: 60 })
+        const numbers = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 })
         for (const suffix of ["#lock", "#generation", ":lock", "lock:"]) {
           yield* GhostDB.put(`own${suffix}`, "mine")
         }

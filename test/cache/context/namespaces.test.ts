@@ -149,7 +149,7 @@ test("a common value that is made of a tenant's is neither shared nor stored, un
 
 test("no name or key reaches the entry of another namespace", () =>
   Effect.gen(function* () {
-    const bare = GhostDB.forSchema(Schema.Number)
+    const bare = GhostDB.forSchema(Schema.Number, { prefix: "" })
     const places = [
       ["a", "b:c"],
       ["a:b", "c"],

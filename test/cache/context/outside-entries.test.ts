@@ -2,7 +2,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Logger, Option, Schema, type Scope } from "effect"
 import { TestClock } from "effect/testing"
-import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
+import { GhostDB, NearCache, TestCluster, Transactions } from "effect-ghostdb"
+import { recorder } from "../../support/recorder.ts"
 import { untrackedTransaction } from "../../support/untracked.ts"
 
 const options = { ttl: "1 hour", staleFor: "1 hour" } as const
@@ -18,6 +19,10 @@ const byTenant = Effect.fnUntraced(function* (write: Effect.Effect<unknown, unkn
   yield* write.pipe(GhostDB.withNamespace("acme"), Effect.provideService(GhostDB, client))
 })
 
+/** Gives the defect of a call, if it has one. */
+const refusalOf = <E, R>(call: Effect.Effect<unknown, E, R>) =>
+  Effect.catchDefect(Effect.as(call, ""), (defect) => Effect.succeed(String(defect)))
+
 const writes: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
   delete: sessions.delete("a"),
   deleteMany: sessions.deleteMany(["b", "a"]),
@@ -30,7 +35,7 @@ const writes: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
   refresh: sessions.refresh("a", Effect.succeed("own"))
 }
 
-describe.each(Object.entries(writes))("a tenant's %s", (_, write) => {
+describe.each(Object.entries(writes))("a tenant's %s", (name, write) => {
   test("ends the loaded entry, each time", function* () {
     for (const row of ["first", "second"]) {
       assert.strictEqual(yield* load(row), row)
@@ -50,10 +55,13 @@ describe.each(Object.entries(writes))("a tenant's %s", (_, write) => {
     }
   })
 
-  test("leaves a written entry, and lets add take a free key", function* () {
+  test("leaves a written entry, is refused if it is a removal, and lets add take a free key", function* () {
     yield* byTenant(write)
     assert.strictEqual(yield* sessions.add("a", "cart"), "STORED")
-    yield* byTenant(write)
+    const refusal = yield* refusalOf(byTenant(write))
+    // A client whose tenants load the store, and nobody else, does not look outside.
+    if (/^(put|refresh|keepStale)/.test(name)) assert.strictEqual(refusal, "")
+    else assert.include(refusal, "use GhostDB.withoutNamespace")
     assert.deepStrictEqual(yield* sessions.get("a"), Option.some("cart"))
   })
 })
@@ -76,8 +84,55 @@ test("a tenant's invalidation ends the result of a cached function, also as plai
 
 test("the plain JSON of forSchema counts as written", function* () {
   const shared = GhostDB.forSchema(Schema.String, { prefix: "shared:" })
-  yield* Effect.andThen(shared.put("a", "cart"), byTenant(shared.delete("a")))
+  yield* shared.put("a", "cart")
+  assert.include(yield* refusalOf(byTenant(shared.delete("a"))), "may be an only copy")
   assert.deepStrictEqual(yield* shared.get("a"), Option.some("cart"))
+})
+
+describe("a tenant's removal of a key that was put outside any namespace", () => {
+  const inAcme = GhostDB.withNamespace("acme")
+
+  test("ends the tenant's own entry before it is refused, and keeps a write to the database from running", function* () {
+    yield* Effect.andThen(sessions.put("a", "session"), inAcme(load("own")))
+    assert.include(yield* refusalOf(inAcme(sessions.invalidating("a")(Effect.die("ran")))), "may be an only copy")
+    assert.include(yield* refusalOf(inAcme(sessions.delete("a"))), "may be an only copy")
+    assert.deepStrictEqual([yield* inAcme(load("new")), yield* load("new")], ["new", "session"])
+  })
+
+  test("passes if tenants put too, if the store allows both, or if that entry has expired or may be a load's", function* () {
+    const optional = GhostDB.store("session", Schema.String, { ...options, namespace: "optional" })
+    yield* Effect.all([sessions.put("a", "cart"), sessions.put("b", "cart", "1 second")])
+    yield* GhostDB.put("session:c", { value: "of an earlier release", expiresAt: null })
+    yield* TestClock.adjust("2 seconds")
+    const calls = [
+      optional.delete("a"),
+      sessions.deleteMany(["b", "c"]),
+      sessions.put("d", "own"),
+      sessions.delete("a")
+    ]
+    yield* Effect.provide(inAcme(Effect.all(calls)), Logger.layer([]))
+    assert.deepStrictEqual(yield* sessions.get("a"), Option.some("cart"))
+  })
+
+  for (const [name, write] of Object.entries(writes)) {
+    test(`warns of the entry that ${name} leaves, if tenants put too`, function* () {
+      const { layer, lines } = recorder()
+      yield* Effect.provide(
+        Effect.all([sessions.put("a", "cart"), inAcme(sessions.put("z", "own")), inAcme(write)]),
+        layer
+      )
+      assert.isTrue(lines.some(({ text }) => text.includes("whose entry from outside any namespace stays")))
+    })
+  }
+
+  for (const expiry of ["server", "exact"] as const) {
+    test(`ends a copy of a row with the expiry ${expiry}, and so does the reverse`, function* () {
+      const rows = GhostDB.forSchema(Schema.String, { prefix: "copy:", expiry, transactional: true })
+      yield* Effect.andThen(rows.put("a", "old"), byTenant(rows.delete("a")))
+      yield* Effect.andThen(inAcme(rows.put("b", "old")), Effect.provide(rows.delete("b"), Logger.layer([])))
+      assert.deepStrictEqual([yield* rows.get("a"), yield* inAcme(rows.get("b"))], [Option.none(), Option.none()])
+    })
+  }
 })
 
 test("the retry of two tenants' removals of one key comes to an end", function* () {
@@ -157,6 +212,33 @@ test("while a tenant's removal waits for its retry, its client hides the loaded 
   yield* Effect.andThen(cluster.heal(), TestClock.adjust("5 seconds"))
   assert.deepStrictEqual([yield* load("newer"), yield* load("newest")], ["newer", "newer"])
 })
+
+for (const [name, expire] of Object.entries({ tag: "expireTags", store: "clear" })) {
+  for (const isNear of [false, true]) {
+    test(`while a tenant's expiry of a ${name} waits, its client hides only what it will end${isNear ? ", in memory too" : ""}`, function* () {
+      const rows = GhostDB.store("tagged", Schema.String, { ttl: "1 hour", tags: ["all"], clearable: true })
+      const cluster = yield* TestCluster
+      const outside = (row: string) => rows.getOrElse("a", Effect.succeed(row))
+      const all = (row: string) =>
+        Effect.all([
+          outside(row),
+          GhostDB.withNamespace(outside(row), "globex"),
+          rows.getOrElse("b", Effect.succeed(row))
+        ])
+      const program = Effect.gen(function* () {
+        yield* Effect.all([rows.put("b", "cart"), all("old"), all("old"), all("old")])
+        for (const node of cluster.nodes)
+          yield* cluster.inject(node, { reply: "", status: 429 }, { command: ["delete", "put", "add"] })
+        yield* Effect.flip(GhostDB.withNamespace(expire === "clear" ? rows.clear : rows.expireTags(["all"]), "acme"))
+        assert.deepStrictEqual(yield* all("new"), ["new", "old", "cart"])
+        yield* Effect.andThen(cluster.heal(), TestClock.adjust("10 seconds"))
+        assert.deepStrictEqual([yield* outside("newer"), yield* outside("newest")], ["newer", "newer"])
+      })
+      const near = NearCache.layer({ capacity: 100, ttl: "1 hour", consistent: false })
+      yield* Effect.provide(isNear ? Effect.provide(program, near) : program, Logger.layer([]))
+    })
+  }
+}
 
 test("a read inside a write gets no old value from the other side of the border", function* () {
   const rows = GhostDB.store("bordered", Schema.String, { ...options, tags: ["all"] })

@@ -99,6 +99,8 @@ const declaring = (...tags: ReadonlyArray<string>) => Effect.as(GhostDB.dependsO
 
 const rows = GhostDB.store("row", Schema.String, byNumber)
 const texts = GhostDB.store("text", Schema.String, options)
+const ownRows = GhostDB.store("own row", Schema.String, { ...byNumber, namespace: "required" })
+const ownTexts = GhostDB.store("own text", Schema.String, { ...options, namespace: "required" })
 const pages = GhostDB.store("page", Schema.String, { ...byNumber, inheritTags: true })
 const parts = GhostDB.store("part", Schema.String, { ...byNumber, clearable: true, tags: (_, id) => [`row:${id}`] })
 const byValue = GhostDB.store("value", Schema.Number, { ...byNumber, tags: (value) => [`row:${value}`] })
@@ -123,9 +125,9 @@ const forms: Record<string, Form> = {
     (id) => `org=o-${id}`
   ],
   "a key of several pieces": [(id) => texts.getOrElse(`org:${id}:todos`, declaring(`row:${id}`))],
-  "a tenant": [(id) => GhostDB.withNamespace(rows.getOrElse(id, declaring("rows", `row:${id}`)), `t${id % 7}`)],
+  "a tenant": [(id) => GhostDB.withNamespace(ownRows.getOrElse(id, declaring("rows", `row:${id}`)), `t${id % 7}`)],
   "a tenant's name in the tag": [
-    (id) => GhostDB.withNamespace(texts.getOrElse("settings", declaring(`row:${id}`)), id)
+    (id) => GhostDB.withNamespace(ownTexts.getOrElse("settings", declaring(`row:${id}`)), id)
   ],
   "a secret": [
     (id) => sessions.getOrElse(Redacted.make(`token-${id}`), declaring(`sha=${Sha256.hex(`token-${id}`)}`)),
@@ -160,6 +162,18 @@ for (const [name, start, isSkipped] of servers) {
   )
 
   describe.skipIf(isSkipped)(`on ${name}`, () => {
+    it.live(
+      "without the option namespace, a tenant's first load takes four more round trips, and no other read any",
+      () =>
+        Effect.gen(function* () {
+          const { here } = yield* two
+          const read = (tenant: string, id: number) =>
+            here.tripsOf(GhostDB.withNamespace(rows.getOrElse(id, declaring("rows", `row:${id}`)), tenant))
+          for (const id of [1, 2, 3]) yield* Effect.all([read("a", id), read("b", id)])
+          expect(yield* Effect.all([read("c", 51), read("c", 51), read("c", 52)])).toEqual([7, 1, 3])
+        })
+    )
+
     for (const [form, [read, tagOf = (id: number) => `row:${id}`]] of Object.entries(forms)) {
       it.live(`with ${form}, a hit takes one round trip, and a miss three`, () =>
         Effect.gen(function* () {

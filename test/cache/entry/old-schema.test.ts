@@ -11,7 +11,7 @@ it.each(
   Object.entries({
     "a store": () => GhostDB.store("a", old, { ttl }),
     "a store's key": () => GhostDB.store("a", Schema.String, { ttl, key: old }),
-    forSchema: () => GhostDB.forSchema(old),
+    forSchema: () => GhostDB.forSchema(old, { prefix: "" }),
     "a function's arguments": () => GhostDB.memoize("a", load, { ttl, args: old, schema: Schema.String }),
     "a rule's column": () => Outbox.rule({ name: "a", table: "a", columns: { id: old }, tags: () => [] })
   })

@@ -6,7 +6,8 @@ import * as SchemaKey from "../../../src/cache/codec/SchemaKey.ts"
 import { inProcess } from "../../support/clusters.ts"
 import * as TestClock from "../../support/TestClock.ts"
 
-const of = (version: string | number, ttl = -1) => GhostDB.forSchema(Schema.Number, { expiry: "exact", version, ttl })
+const of = (version: string | number, ttl = -1) =>
+  GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact", version, ttl })
 
 const schemas = () => {
   const tree = <A, I>(leaf: Schema.Codec<A, I>) => {
@@ -71,7 +72,7 @@ it.effect("a load brings back no other version that was deleted just after its l
 
 it.effect("auto waits for the first call, since a suspended schema may be declared after its store", () => {
   const author = Schema.suspend((): Schema.Codec<{ readonly name: string }> => Author)
-  const options = { key: Schema.NullOr(author), expiry: "exact", version: "auto" } as const
+  const options = { prefix: "", key: Schema.NullOr(author), expiry: "exact", version: "auto" } as const
   const posts = GhostDB.forSchema(Schema.Struct({ author: Schema.NullOr(author) }), options)
   const Author = Schema.Struct({ name: Schema.String })
   const post = { author: { name: "Ann" } }
@@ -83,7 +84,7 @@ it.effect("auto waits for the first call, since a suspended schema may be declar
 
 it.effect("a store with the default expiry goes on working while a deploy gives it a version", () =>
   Effect.gen(function* () {
-    const before = GhostDB.forSchema(Schema.Unknown as Schema.Codec<number>, { ttl: 60 })
+    const before = GhostDB.forSchema(Schema.Unknown as Schema.Codec<number>, { prefix: "", ttl: 60 })
     yield* of("auto").getOrElse("a", Effect.succeed(1))
     expect(yield* before.get("a")).toEqual(Option.none())
     expect(yield* before.getOrElse("a", Effect.succeed(2))).toBe(2)
@@ -96,7 +97,8 @@ it.effect("a store with the default expiry goes on working while a deploy gives 
 
 it.effect("a value that is too large beside the other versions is stored without them", () =>
   Effect.gen(function* () {
-    const texts = (version: number) => GhostDB.forSchema(Schema.String, { expiry: "exact", version, ttl: 60 })
+    const texts = (version: number) =>
+      GhostDB.forSchema(Schema.String, { prefix: "", expiry: "exact", version, ttl: 60 })
     for (const version of [1, 2]) {
       const values = { small: "x", large: "x".repeat(6000) }
       yield* texts(version).getOrElseMany(["small", "large"], () => Effect.succeed(values))

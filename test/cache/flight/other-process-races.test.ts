@@ -81,7 +81,7 @@ for (const entry of ["missing", "stale"]) {
   it.effect(`two processes with a lock load a ${entry} entry once, whichever reply to one of them is late`, () =>
     Effect.gen(function* () {
       const lock = { poll: Schedule.spaced("50 millis") }
-      const store = GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 60, staleFor: "1 hour", lock })
+      const store = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact", ttl: 60, staleFor: "1 hour", lock })
       // A process reads the entry, the lock, the entry again, and the lock before it releases that.
       for (const late of [1, 2, 3, 4]) {
         const [key, gate, { effect, state }] = [`${late}`, yield* Latch.make(false), yield* counter]

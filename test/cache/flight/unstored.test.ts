@@ -32,6 +32,7 @@ const throughGateway = Effect.gen(function* () {
 })
 
 const store = GhostDB.forSchema(Schema.String, {
+  prefix: "",
   expiry: "exact",
   tags: ["tag"],
   ttl: (value) => (value === "old draft" ? 0 : 60)

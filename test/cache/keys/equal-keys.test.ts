@@ -224,7 +224,7 @@ it.effect("a cached resolver merges equal struct keys, and a bad key fails only 
       asked.push(...requests.map(({ id }) => id))
       return Effect.forEach(requests, (request) => Requests.succeed(request, `user ${request.id}`), { discard: true })
     })
-    const store = GhostDB.forSchema(Schema.String, { key: Schema.Struct({ id: Schema.Int }), ttl: 60 })
+    const store = GhostDB.forSchema(Schema.String, { prefix: "", key: Schema.Struct({ id: Schema.Int }), ttl: 60 })
     const resolver = Resolver.cached(source, { store, key: ({ id }) => ({ id }) })
     const nameOf = (id: number, nth: number) =>
       Effect.catchDefect(Effect.request(new NameOf({ id, nth }), resolver), () => Effect.succeed("refused"))

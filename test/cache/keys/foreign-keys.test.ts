@@ -1,10 +1,10 @@
-/** A store without a prefix gets a key that belongs to another store. */
+/** A store gets a key that belongs to another store. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import { recorder } from "../../support/recorder.ts"
 
-const notes = GhostDB.forSchema(Schema.String)
+const notes = GhostDB.forSchema(Schema.String, { prefix: "s" })
 const sessions = GhostDB.store("session", Schema.String, { ttl: "1 hour" })
 const shared = GhostDB.forSchema(Schema.String, { prefix: "shared/" })
 
@@ -19,20 +19,21 @@ const writes: Record<string, Call> = {
   delete: (key) => notes.delete(key),
   deleteMany: (key) => notes.deleteMany([key]),
   refresh: (key) => notes.refresh(key, note),
-  "put with a key schema": (key) => GhostDB.forSchema(Schema.String, { key: Schema.String }).put(key, "a note")
+  "put with a key schema": (key) =>
+    GhostDB.forSchema(Schema.String, { prefix: "s", key: Schema.String }).put(key, "a note")
 }
 
 const reads: Record<string, readonly [Call, unknown]> = {
   get: [(key) => notes.get(key), Option.none()],
   getSomes: [(key) => notes.getSomes([key]), new Map()],
   getOrElse: [(key) => notes.getOrElse(key, note), "a note"],
-  cached: [(key) => note.pipe(GhostDB.cached(key, { schema: Schema.String })), "a note"]
+  cached: [(key) => note.pipe(GhostDB.cached(`s${key}`, { schema: Schema.String })), "a note"]
 }
 
 describe.each([
-  ["session:ann", sessions.put("ann", "her token"), sessions.get("ann")],
-  ["shared/ann", shared.put("ann", "her token"), shared.get("ann")]
-] as const)("the entry %s", (key, put, get) => {
+  ["ession:ann", sessions.put("ann", "her token"), sessions.get("ann")],
+  ["hared/ann", shared.put("ann", "her token"), shared.get("ann")]
+] as const)("the entry s%s", (key, put, get) => {
   /** Gives the call's result, and expects the entry to outlive it. */
   const beside = Effect.fnUntraced(function* (call: Call) {
     yield* put
@@ -42,14 +43,14 @@ describe.each([
   }, Effect.provide(GhostDBTest))
 
   it.effect.each(Object.entries(writes))("is refused to %s", ([, write]) =>
-    Effect.map(beside(write), (result) => expect(result).toContain("give it a prefix of its own"))
+    Effect.map(beside(write), (result) => expect(result).toContain("rename one of them"))
   )
 
   it.effect.each(Object.entries(reads))("is not seen by %s, which warns", ([, [read, expected]]) => {
     const { layer, lines } = recorder()
     return Effect.map(Effect.provide(beside(read), layer), (result) => {
       expect(result).toEqual(expected)
-      expect(JSON.stringify(lines)).toContain("give it a prefix of its own")
+      expect(JSON.stringify(lines)).toMatch(/rename one of them|give it a prefix of its own/)
     })
   })
 })
@@ -57,27 +58,27 @@ describe.each([
 it.effect("other keys stay where they are, and an empty prefix reaches all", () =>
   Effect.gen(function* () {
     yield* Effect.all([notes.put("unclaimed:7", "a note"), shared.put("ann", "her token")])
-    expect(yield* GhostDB.get("unclaimed:7")).toEqual(Option.some("a note"))
+    expect(yield* GhostDB.get("sunclaimed:7")).toEqual(Option.some("a note"))
     expect(yield* GhostDB.forSchema(Schema.String, { prefix: "" }).get("shared/ann")).toEqual(Option.some("her token"))
   }).pipe(Effect.provide(GhostDBTest))
 )
 
+it.each([[], [{}], [{ ttl: 60, prefix: undefined }]])("a store without a prefix is refused: %j", (...options) =>
+  expect(() => Reflect.apply(GhostDB.forSchema, undefined, [Schema.String, ...options])).toThrow("prefix is required")
+)
+
 describe.each(["server", "exact"] as const)("with the expiry %s, a session of another process's store", (expiry) => {
-  const own = GhostDB.forSchema(Schema.String, { expiry })
+  const own = GhostDB.forSchema(Schema.String, { prefix: "", expiry })
   const key = "elsewhere:ann"
   const session = { failure: null, expiresAt: 0, versions: { "1": { value: "her token", expiresAt: null } } }
-  const refusal = expect.stringContaining("give it a prefix of its own")
 
   it.effect.each<readonly [string, ReturnType<Call>, unknown]>([
-    ["put", own.put(key, "a note"), refusal],
-    ["putMany", own.putMany([[key, "a note"]]), refusal],
-    ["refresh", own.refresh(key, note), refusal],
     ["add", own.add(key, "a note"), "NOT_STORED"],
     ["getOrElse", own.getOrElse(key, note), "a note"]
   ])("outlives %s", ([, call, expected]) =>
     Effect.gen(function* () {
       yield* GhostDB.put(key, session)
-      expect(yield* Effect.catchDefect(call, (defect) => Effect.succeed(String(defect)))).toEqual(expected)
+      expect(yield* call).toEqual(expected)
       expect(yield* GhostDB.get(key)).toEqual(Option.some(session))
     }).pipe(Effect.provide(GhostDBTest))
   )

@@ -10,8 +10,8 @@ declare const find: (id: number) => Effect.Effect<User, "gone">
 declare const rows: (ids: ReadonlyArray<number>) => Effect.Effect<ReadonlyArray<User>, "down">
 declare const user: User
 
-const users = GhostDB.forSchema(User, { key: Schema.Number, expiry: "exact", onDecodeError: "miss" })
-const plain = GhostDB.forSchema(User)
+const users = GhostDB.forSchema(User, { prefix: "", key: Schema.Number, expiry: "exact", onDecodeError: "miss" })
+const plain = GhostDB.forSchema(User, { prefix: "" })
 
 it("a bound store with a schema of keys needs nothing, and has no error that cannot occur", () => {
   Effect.map(users.bound, (bound) => {
@@ -33,14 +33,14 @@ it("keys and loaders must fit", () => {
   // @ts-expect-error: a name is no key
   users.getOrElseMany([1], { rows, key: ({ name }) => name })
   // @ts-expect-error: without a schema, keys are strings
-  GhostDB.forSchema(User, { ttl: (_: User, key: number) => key })
+  GhostDB.forSchema(User, { prefix: "", ttl: (_: User, key: number) => key })
 })
 
 it("what needs exact expiry is refused without it", () => {
   // @ts-expect-error
-  GhostDB.forSchema(User, { version: "auto" })
+  GhostDB.forSchema(User, { prefix: "", version: "auto" })
   // @ts-expect-error
-  GhostDB.forSchema(User, { absenceTtl: 5 })
+  GhostDB.forSchema(User, { prefix: "", absenceTtl: 5 })
   // @ts-expect-error
   plain.put("a", user, { tags: ["a"] })
   // @ts-expect-error

@@ -217,7 +217,11 @@ describe("a key that is changed after the call", () => {
 })
 
 it.effect("a loader's record { 7: … } answers the numeric key 7, even if keys may be strings too", () => {
-  const store = GhostDB.forSchema(Schema.String, { key: Schema.Union([Schema.String, Schema.Number]), ttl: 60 })
+  const store = GhostDB.forSchema(Schema.String, {
+    prefix: "",
+    key: Schema.Union([Schema.String, Schema.Number]),
+    ttl: 60
+  })
   const found = store.getOrElseMany([7, "a"], () => Effect.succeed({ 7: "seven", a: "A" }))
   return Effect.map(Effect.provide(found, GhostDBTest), (found) => expect([...found.values()]).toEqual(["seven", "A"]))
 })

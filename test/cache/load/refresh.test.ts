@@ -210,7 +210,7 @@ describe("timeouts", () => {
       Effect.gen(function* () {
         const scope = yield* Scope.make()
         const client = yield* Effect.flatMap(TestCluster, (cluster) => Scope.provide(cluster.client(), scope))
-        const within = GhostDB.forSchema(Schema.Number, { ttl: 60, timeout: { hard: "2 seconds" } })
+        const within = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60, timeout: { hard: "2 seconds" } })
         const load = <E>(key: string, effect: Effect.Effect<number, E>) =>
           Effect.provideService(within.getOrElse(key, effect), GhostDB, client)
         const { effect, state } = yield* counter

@@ -129,7 +129,7 @@ test("add takes an entry for absent if get does", () =>
 
 test("an entry that does not say when it was loaded ends by any expiry of a tag that it lacks, once", () =>
   Effect.gen(function* () {
-    const store = GhostDB.forSchema(Schema.String, { ttl, expiry: "exact" })
+    const store = GhostDB.forSchema(Schema.String, { prefix: "", ttl, expiry: "exact" })
     const read = (row: string) => store.getOrElse("1", Effect.succeed(row), { tags: ["user:1"] })
     expect(yield* Effect.andThen(store.put("1", "old"), read("loaded"))).toBe("old")
     yield* GhostDB.expireTags(["user:1"])

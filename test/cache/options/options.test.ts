@@ -36,12 +36,14 @@ const wrong: Record<Exclude<keyof StoreOptions<never, "fail", "exact">, "onOutag
 }
 
 it.each(Object.entries(wrong))("a wrong %s is refused by name", (name, value) => {
-  expect(() => GhostDB.forSchema(schema, { expiry: "exact", [name]: value })).toThrow(new RegExp(`: .*${name}`, "i"))
+  expect(() => GhostDB.forSchema(schema, { prefix: "", expiry: "exact", [name]: value })).toThrow(
+    new RegExp(`: .*${name}`, "i")
+  )
 })
 
 describe("untyped code gets a defect that says why", () => {
-  const plain = GhostDB.forSchema(schema)
-  const exact = GhostDB.forSchema(schema, { expiry: "exact" })
+  const plain = GhostDB.forSchema(schema, { prefix: "" })
+  const exact = GhostDB.forSchema(schema, { prefix: "", expiry: "exact" })
   const [one, args] = [() => Effect.succeed(1), Schema.Tuple([Schema.Int])]
   const cached = (options: object) => GhostDB.cachedFunction(one, { schema, args, prefix: "f:", ...options })
   const cases: Record<string, () => Effect.Effect<unknown, unknown, GhostDB>> = {

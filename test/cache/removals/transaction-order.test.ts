@@ -13,7 +13,7 @@ import { recorder } from "../../support/recorder.ts"
 import { seeds } from "../../support/seeds.ts"
 import * as TestClock from "../../support/TestClock.ts"
 
-const options = { expiry: "exact", ttl: "1 day" } as const
+const options = { expiry: "exact", ttl: "1 day", inheritTags: false } as const
 const names = GhostDB.forSchema(Schema.String, { ...options, prefix: "name:", tags: ["names"] })
 const cards = GhostDB.forSchema(Schema.String, { ...options, prefix: "card:" })
 const pages = GhostDB.forSchema(Schema.String, { ...options, prefix: "page:" })

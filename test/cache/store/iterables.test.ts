@@ -4,7 +4,7 @@ import { Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import { defectOf } from "../../support/exits.ts"
 
-const store = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags: (_, key) => [`${key}`] })
+const store = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact", tags: (_, key) => [`${key}`] })
 
 const keys = ["a", "b"]
 

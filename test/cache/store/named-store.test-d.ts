@@ -86,7 +86,7 @@ it("the short types refuse other stores", () => {
   // @ts-expect-error It has other keys.
   users satisfies NamedStore<User, number>
   // @ts-expect-error It has no exact expiry.
-  GhostDB.forSchema(User) satisfies NamedStore<User>
+  GhostDB.forSchema(User, { prefix: "" }) satisfies NamedStore<User>
 })
 
 it("memoize has neither key nor clearable", () => {

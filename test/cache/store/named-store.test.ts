@@ -209,7 +209,7 @@ describe("lookup", () => {
 
   test("gives neither an age nor the time left for a plain JSON entry", () =>
     Effect.gen(function* () {
-      const look = GhostDB.forSchema(Schema.String, { ttl }).lookup("1", Effect.succeed("a"))
+      const look = GhostDB.forSchema(Schema.String, { prefix: "", ttl }).lookup("1", Effect.succeed("a"))
       expect(shown(yield* Effect.andThen(look, look))).toEqual(["a", "hit", null, null])
     }))
 })

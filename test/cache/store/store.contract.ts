@@ -36,7 +36,7 @@ const exact = () => ({ prefix: `contract-${++stores}:`, ttl: 60, expiry: "exact"
 /** `GhostDB.store` and `memoize` take the prefix as their name, and keep their own defaults. */
 const named =
   (create: (name: string, subject: never, options: never) => unknown): unknown =>
-  (subject: never, { expiry, prefix = "keys", name = prefix, ...options }: Record<string, string | undefined>) =>
+  (subject: never, { expiry, prefix, name = prefix || "keys", ...options }: Record<string, string | undefined>) =>
     create(name, subject, options as never)
 
 /** The tests are written with the types of `forSchema`, whose errors include those of `GhostDB.store`. */
@@ -97,7 +97,7 @@ const contract = <E>(
     test("no key of a schema is refused, and no two meet", () =>
       Effect.gen(function* () {
         const key = Schema.Union([Schema.String, Schema.Null, Schema.Array(Schema.NullOr(Schema.Number))])
-        const store = make(Schema.Number, { key, ttl: 60 })
+        const store = make(Schema.Number, { prefix: "", key, ttl: 60 })
         const keys = [
           "",
           '""',

@@ -28,10 +28,10 @@ const Secret = Schema.String.pipe(
 declare const fetchUser: Effect.Effect<User, NotFound | "down", Database>
 
 describe("a store", () => {
-  const users = GhostDB.forSchema(User)
-  const lenient = GhostDB.forSchema(User, { onDecodeError: "miss" })
-  const exact = GhostDB.forSchema(User, { expiry: "exact", onDecodeError: "miss" })
-  const secrets = GhostDB.forSchema(Secret)
+  const users = GhostDB.forSchema(User, { prefix: "" })
+  const lenient = GhostDB.forSchema(User, { prefix: "", onDecodeError: "miss" })
+  const exact = GhostDB.forSchema(User, { prefix: "", expiry: "exact", onDecodeError: "miss" })
+  const secrets = GhostDB.forSchema(Secret, { prefix: "" })
 
   it("get fails with a SchemaError, unless that is a miss", () => {
     expectTypeOf(users.get).toEqualTypeOf<
@@ -43,7 +43,7 @@ describe("a store", () => {
     expectTypeOf(users.request("1")).toEqualTypeOf(users.get("1"))
     expectTypeOf(lenient.request("1")).toEqualTypeOf(lenient.get("1"))
     const undecided = GhostDB.forSchema(User, {
-      prefix: undefined,
+      prefix: "",
       expiry: undefined,
       clearable: undefined,
       ttl: undefined,
@@ -55,10 +55,10 @@ describe("a store", () => {
     })
     expectTypeOf(undecided.get).toEqualTypeOf(users.get)
     expectTypeOf(undecided.getOrElse("1", fetchUser)).toEqualTypeOf(users.getOrElse("1", fetchUser))
-    const maybe = GhostDB.forSchema(User, { onDecodeError: {} as "miss" | undefined })
+    const maybe = GhostDB.forSchema(User, { prefix: "", onDecodeError: {} as "miss" | undefined })
     expectTypeOf(maybe.get).toEqualTypeOf(users.get)
     // Options known only at run time may be either.
-    const either = GhostDB.forSchema(User, { onDecodeError: "miss" as "miss" | "fail" })
+    const either = GhostDB.forSchema(User, { prefix: "", onDecodeError: "miss" as "miss" | "fail" })
     expectTypeOf(either.get("1")).toEqualTypeOf(users.get("1"))
   })
 
@@ -119,7 +119,7 @@ describe("a store", () => {
     // @ts-expect-error no such option
     exact.getOrElse("1", fetchUser, { stalefor: "1 minute" })
     // @ts-expect-error no such option
-    GhostDB.forSchema(User, { prefx: "user:", ttl: 5 })
+    GhostDB.forSchema(User, { prefix: "", prefx: "user:", ttl: 5 })
   })
 
   it("cached, in a pipe, is getOrElse", () => {
@@ -140,25 +140,29 @@ describe("a store", () => {
   })
 
   it("the encoded side of a schema must be JSON", () => {
-    GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromString, tags: Schema.Array(Schema.NullOr(Schema.String)) }))
-    GhostDB.forSchema(Schema.Struct({ a: Schema.optional(Schema.Struct({ b: Schema.optional(Schema.Number) })) }))
-    GhostDB.forSchema(Schema.Union([User, Schema.Tuple([Schema.Literal("none"), Schema.Number])]))
-    GhostDB.forSchema(Schema.Option(User))
-    GhostDB.forSchema(Schema.ReadonlyMap(Schema.String, User))
-    GhostDB.forSchema(Schema.Record(Schema.String, Schema.Boolean))
+    GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromString, tags: Schema.Array(Schema.NullOr(Schema.String)) }), {
+      prefix: ""
+    })
+    GhostDB.forSchema(Schema.Struct({ a: Schema.optional(Schema.Struct({ b: Schema.optional(Schema.Number) })) }), {
+      prefix: ""
+    })
+    GhostDB.forSchema(Schema.Union([User, Schema.Tuple([Schema.Literal("none"), Schema.Number])]), { prefix: "" })
+    GhostDB.forSchema(Schema.Option(User), { prefix: "" })
+    GhostDB.forSchema(Schema.ReadonlyMap(Schema.String, User), { prefix: "" })
+    GhostDB.forSchema(Schema.Record(Schema.String, Schema.Boolean), { prefix: "" })
     interface Tree {
       readonly children: ReadonlyArray<Tree>
     }
     const Tree: Schema.Codec<Tree> = Schema.Struct({ children: Schema.Array(Schema.suspend(() => Tree)) })
-    GhostDB.forSchema(Tree)
+    GhostDB.forSchema(Tree, { prefix: "" })
   })
 
   it("a schema may encode to what a driver returns", () => {
-    GhostDB.forSchema(Schema.Struct({ at: Schema.Date }), { key: Schema.Date })
-    GhostDB.forSchema(Schema.Record(Schema.String, Schema.BigInt))
-    GhostDB.forSchema(Schema.UndefinedOr(Schema.String))
-    GhostDB.forSchema(Schema.Array(Schema.UndefinedOr(Schema.String)))
-    GhostDB.forSchema(Schema.Struct({ a: Schema.UndefinedOr(Schema.String) }))
+    GhostDB.forSchema(Schema.Struct({ at: Schema.Date }), { prefix: "", key: Schema.Date })
+    GhostDB.forSchema(Schema.Record(Schema.String, Schema.BigInt), { prefix: "" })
+    GhostDB.forSchema(Schema.UndefinedOr(Schema.String), { prefix: "" })
+    GhostDB.forSchema(Schema.Array(Schema.UndefinedOr(Schema.String)), { prefix: "" })
+    GhostDB.forSchema(Schema.Struct({ a: Schema.UndefinedOr(Schema.String) }), { prefix: "" })
     interface Reply {
       readonly at: Date
       readonly replies: ReadonlyArray<Reply>
@@ -167,14 +171,14 @@ describe("a store", () => {
       at: Schema.Date,
       replies: Schema.Array(Schema.suspend(() => Reply))
     })
-    GhostDB.forSchema(Reply)
+    GhostDB.forSchema(Reply, { prefix: "" })
   })
 
   it("any other schema gets its JSON form from Effect", () => {
-    GhostDB.forSchema(Schema.Option(Schema.Date))
-    GhostDB.forSchema(Schema.ReadonlySet(Schema.BigInt))
-    GhostDB.forSchema(Schema.Void)
-    GhostDB.forSchema(Schema.Unknown)
+    GhostDB.forSchema(Schema.Option(Schema.Date), { prefix: "" })
+    GhostDB.forSchema(Schema.ReadonlySet(Schema.BigInt), { prefix: "" })
+    GhostDB.forSchema(Schema.Void, { prefix: "" })
+    GhostDB.forSchema(Schema.Unknown, { prefix: "" })
     GhostDB.cached("1", { schema: Schema.URL })
     exact.getOrElse("1", fetchUser, { failure: { schema: Schema.URL, ttl: 5 } })
   })
@@ -224,21 +228,21 @@ describe("a store of a Schema.Class", () => {
     // @ts-expect-error not an instance
     Effect.succeed(plain).pipe(GhostDB.cached("1", { schema: User }))
     class Point extends Schema.TaggedClass<Point>()("Point", { at: Schema.mutable(Schema.Array(Schema.Number)) }) {}
-    const points = GhostDB.forSchema(Point)
+    const points = GhostDB.forSchema(Point, { prefix: "" })
     points.put("1", new Point({ at: [1, 2] }))
     // @ts-expect-error not an instance
     points.put("1", { _tag: "Point", at: [1, 2] })
   })
 
   it("other schemas accept any value of their type", () => {
-    const structs = GhostDB.forSchema(Schema.Struct({ id: Schema.Number }))
+    const structs = GhostDB.forSchema(Schema.Struct({ id: Schema.Number }), { prefix: "" })
     structs.put("1", { id: 1 })
     structs.put("1", ada)
     structs.getOrElse("1", Effect.succeed({ id: 1, more: true }))
     structs.putMany([["1", { id: 1 }]])
     // @ts-expect-error no such member
     structs.put("1", { id: 1, nam: "Ada" })
-    const dates = GhostDB.forSchema(Schema.DateFromString)
+    const dates = GhostDB.forSchema(Schema.DateFromString, { prefix: "" })
     dates.put("1", new Date())
   })
 
@@ -263,7 +267,7 @@ describe("functions that are generic in the schema", () => {
       schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>,
       effect: Effect.Effect<A, E, R>,
       options?: GetOrElseOptions<A, "server">
-    ) => GhostDB.forSchema(schema, { onDecodeError: "miss" }).getOrElse("1", effect, options)
+    ) => GhostDB.forSchema(schema, { prefix: "", onDecodeError: "miss" }).getOrElse("1", effect, options)
     expectTypeOf(remember(Schema.Number, Effect.succeed(1), { ttl: "1 minute" })).toMatchTypeOf<
       Effect.Effect<number, unknown, GhostDB>
     >()

@@ -155,25 +155,29 @@ for (const [name, layer, isSkipped] of [
           const Roles = Schema.Struct({ admin: Schema.optional(Schema.Boolean) })
           const Record = Schema.Record(Schema.String, Roles)
           const polluted = '{"__proto__": {"admin": true}, "x": {"__proto__": {"admin": true}}, "constructor": {}}'
-          const record = Option.getOrThrow(Result.getOrThrow(yield* read(GhostDB.forSchema(Record), polluted)))
+          const record = Option.getOrThrow(
+            Result.getOrThrow(yield* read(GhostDB.forSchema(Record, { prefix: "" }), polluted))
+          )
           expect(Object.getPrototypeOf(record)).toBe(Object.prototype)
           expect(Object.keys(record).sort()).toEqual(["__proto__", "constructor", "x"])
           expect(record.x?.admin).toBeUndefined()
           expect(record.admin).toBeUndefined()
-          const struct = Option.getOrThrow(Result.getOrThrow(yield* read(GhostDB.forSchema(Roles), polluted)))
+          const struct = Option.getOrThrow(
+            Result.getOrThrow(yield* read(GhostDB.forSchema(Roles, { prefix: "" }), polluted))
+          )
           expect(struct.admin).toBeUndefined()
           expect(({} as { admin?: unknown }).admin).toBeUndefined()
 
-          expect(yield* read(GhostDB.forSchema(Nested), nested(100))).toEqual(
+          expect(yield* read(GhostDB.forSchema(Nested, { prefix: "" }), nested(100))).toEqual(
             Result.succeed(Option.some(JSON.parse(nested(100))))
           )
-          const tooDeep = yield* read(GhostDB.forSchema(Nested), nested(1500))
+          const tooDeep = yield* read(GhostDB.forSchema(Nested, { prefix: "" }), nested(1500))
           expect(Result.isFailure(tooDeep) && tooDeep.failure.message).toMatch(/nested more than 512 levels/)
 
-          expect(yield* read(GhostDB.forSchema(Schema.Number), "12345678901234567890")).toEqual(
+          expect(yield* read(GhostDB.forSchema(Schema.Number, { prefix: "" }), "12345678901234567890")).toEqual(
             Result.succeed(Option.some(Number("12345678901234567890")))
           )
-          expect(Result.isFailure(yield* read(GhostDB.forSchema(Schema.Finite), "1e400"))).toBe(true)
+          expect(Result.isFailure(yield* read(GhostDB.forSchema(Schema.Finite, { prefix: "" }), "1e400"))).toBe(true)
         })
       )
 
@@ -191,15 +195,17 @@ for (const [name, layer, isSkipped] of [
           ]
           for (const json of envelopes) {
             yield* nodes.write("envelope", json)
-            const strict = GhostDB.forSchema(Schema.Number, { expiry: "exact" })
-            const lenient = GhostDB.forSchema(Schema.Number, { expiry: "exact", onDecodeError: "miss" })
+            const strict = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact" })
+            const lenient = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact", onDecodeError: "miss" })
             expect((yield* Effect.flip(strict.get("envelope")))._tag, json).toBe("SchemaError")
             expect(yield* lenient.get("envelope")).toEqual(Option.none())
             expect(yield* lenient.add("envelope", 1)).toBe("NOT_STORED")
           }
           // An expired entry is a miss, whatever it holds.
           yield* nodes.write("envelope", '{"value": {"of": "an older format"}, "expiresAt": -1}')
-          expect(yield* GhostDB.forSchema(Schema.Number, { expiry: "exact" }).get("envelope")).toEqual(Option.none())
+          expect(yield* GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact" }).get("envelope")).toEqual(
+            Option.none()
+          )
         })
       )
 

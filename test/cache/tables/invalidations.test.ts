@@ -9,7 +9,6 @@ import { settle } from "../../support/cache.ts"
 import { anotherProcess, inProcess } from "../../support/clusters.ts"
 import { heal, pass, refuse } from "../../support/logged.ts"
 import { sqlClient } from "../../support/privateMembers.ts"
-import { recorder } from "../../support/recorder.ts"
 import { afterGet, tapped } from "../../support/tapped.ts"
 import {
   afterWrite,
@@ -519,13 +518,8 @@ describe("tenants", () => {
   )
 
   rule(
-    "a warning tells a tenant who misses an entry that was written outside its namespace",
-    { ways: byKey.filter((way) => !way.endsWith("memoize")), gives: true },
-    (way) =>
-      Effect.gen(function* () {
-        const [{ invalidate }, { layer, lines }] = [way(), recorder()]
-        yield* Effect.provide(Effect.all([storeOf().put("1", "session"), inA(invalidate)]), layer)
-        return lines.some(({ text }) => text.includes("namespace"))
-      })
+    "a tenant ends the copy of a row that was put outside its namespace",
+    { ways: byKey.filter((way) => !way.endsWith("memoize")), gives: Option.none() },
+    (way) => Effect.andThen(Effect.all([storeOf().put("1", "old"), inA(way().invalidate)]), storeOf().get("1"))
   )
 })

@@ -10,9 +10,8 @@ import { ofTenant, passingOn } from "../../support/wrappers.ts"
 
 const cluster = TestCluster.layer()
 const exact = { expiry: "exact", ttl: "1 day" } as const
-const inheriting = { ...exact, inheritTags: true } as const
-const pages = GhostDB.forSchema(Schema.String, { ...inheriting, prefix: "page:" })
-const cards = GhostDB.forSchema(Schema.String, { ...inheriting, prefix: "card:", clearable: true })
+const pages = GhostDB.forSchema(Schema.String, { ...exact, prefix: "page:" })
+const cards = GhostDB.forSchema(Schema.String, { ...exact, prefix: "card:", clearable: true })
 const names = GhostDB.forSchema(Schema.String, {
   ...exact,
   prefix: "name:",
@@ -71,6 +70,21 @@ describe("inheritTags", () => {
     )
   }
 
+  it.effect.each(Object.entries(reads))("plain JSON that is made of %s is stored only with false", ([, read]) =>
+    Effect.gen(function* () {
+      for (const inheritTags of [undefined, false] as const) {
+        const plain = GhostDB.forSchema(Schema.String, { prefix: `plain ${inheritTags}:`, inheritTags })
+        const warnings = yield* warningsOf(plain.getOrElse("a", Effect.as(read, "page")))
+        expect(Option.isSome(yield* plain.get("a"))).toBe(inheritTags === false)
+        expect(warnings.filter((text) => text.includes("inheritTags: false"))).toHaveLength(
+          inheritTags === false ? 0 : 1
+        )
+        yield* plain.getOrElse("b", pages.getOrElse("untagged", ann))
+        expect(yield* plain.get("b")).toEqual(Option.some("Ann"))
+      }
+    }).pipe(Effect.provide(cluster))
+  )
+
   it.effect("takes the version that a shared load has recorded, even if it is expired by the end", () =>
     Effect.gen(function* () {
       const { close, effect, open } = yield* counter
@@ -106,9 +120,9 @@ describe("inheritTags", () => {
     }).pipe(Effect.provide(cluster))
   )
 
-  it.effect("inherits no TTL, and nothing without the option", () =>
+  it.effect("inherits no TTL, and nothing with false", () =>
     Effect.gen(function* () {
-      const plain = GhostDB.forSchema(Schema.String, { ...exact, prefix: "plain:" })
+      const plain = GhostDB.forSchema(Schema.String, { ...exact, prefix: "plain:", inheritTags: false })
       const name = names.getOrElse("7", ann, { ttl: 1 })
       yield* Effect.all([pages.getOrElse("home", name), plain.getOrElse("home", name)])
       yield* settle
@@ -206,7 +220,7 @@ describe("a load turns no invalidated value into a fresh one", () => {
   const stale = { ...exact, staleFor: "1 minute", tags: ["user:7"] } as const
   const inner = GhostDB.forSchema(Schema.String, { ...stale, prefix: "inner:" })
   const outer = GhostDB.forSchema(Schema.String, { ...stale, prefix: "outer:" })
-  const plain = GhostDB.forSchema(Schema.String, { prefix: "plain:" })
+  const plain = GhostDB.forSchema(Schema.String, { prefix: "plain:", inheritTags: false })
   const keepStale = { keepStale: true }
   const ends = {
     "a tag": GhostDB.expireTags(["user:7"], keepStale),

@@ -75,7 +75,7 @@ for (const [name, wrap] of [
     scenario(
       "a stale value is served to the end of staleFor, however it was stored and whoever made its version",
       Effect.gen(function* () {
-        const options = { expiry: "exact", ttl: 60, staleFor: "10 days" } as const
+        const options = { prefix: "", expiry: "exact", ttl: 60, staleFor: "10 days" } as const
         const keys: Array<string> = []
         const storeFor = (key: string) => GhostDB.forSchema(Schema.Number, { ...options, tags: [key] })
         const writes: Record<string, (key: string) => Effect.Effect<unknown, unknown, GhostDB>> = {
@@ -85,7 +85,10 @@ for (const [name, wrap] of [
         }
         for (const [way, write] of Object.entries(writes)) {
           const [own, found] = [`${way} with its own version`, `${way} with a short version`]
-          yield* GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 1, tags: [found] }).put("brief", 0)
+          yield* GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact", ttl: 1, tags: [found] }).put(
+            "brief",
+            0
+          )
           yield* Effect.forEach([own, found], write)
           keys.push(own, found)
         }

@@ -315,7 +315,7 @@ it.effect("events report the outcomes of lookups, and of the work behind them", 
 
 it("a clearable store needs exact expiry and a prefix", () => {
   expect(() => GhostDB.forSchema(User, { clearable: true, prefix: "a:" })).toThrow(/exact/)
-  expect(() => GhostDB.forSchema(User, { clearable: true, expiry: "exact" })).toThrow(/prefix/)
+  expect(() => GhostDB.forSchema(User, { prefix: "", clearable: true, expiry: "exact" })).toThrow(/prefix/)
 })
 
 it.effect("an invalidation leaves the loads alone that it does not concern", () =>

@@ -282,7 +282,7 @@ describe("a tag version that a node makes", () => {
       const { hint, node } = yield* made
       const transport = FakeTransport.layer((_, command, body) => node.handle(command, body))
       const db = yield* Effect.provide(Client.make({ nodes: ["a"], ...options }), transport)
-      const store = GhostDB.forSchema(Schema.String, { expiry: "exact", ttl: "90 days", tags: ["a"] })
+      const store = GhostDB.forSchema(Schema.String, { prefix: "", expiry: "exact", ttl: "90 days", tags: ["a"] })
       yield* hint(tag, true)
       const found = yield* Effect.gen(function* () {
         yield* store.getOrElse("key", Effect.succeed("value"))

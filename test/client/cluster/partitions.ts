@@ -82,7 +82,7 @@ interface Way {
   readonly endsAll?: boolean
 }
 
-const store = GhostDB.forSchema(Schema.Number, { ttl: "1 hour", expiry: "exact" })
+const store = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: "1 hour", expiry: "exact" })
 
 const plain =
   (write: (key: string, row: number) => Call<boolean>) =>

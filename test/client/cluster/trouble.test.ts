@@ -102,7 +102,7 @@ const putAll = (db: GhostDBService) => Effect.forEach(keys, (key) => db.put(key,
 const getAll = (db: GhostDBService) => Effect.forEach(keys, (key) => get(key)(db))
 const allOld = keys.map(() => "old")
 
-const strings = GhostDB.forSchema(Schema.String, { ttl: 3600 })
+const strings = GhostDB.forSchema(Schema.String, { prefix: "", ttl: 3600 })
 const load = (key: string, value: string) => (db: GhostDBService) =>
   Effect.provideService(strings.getOrElse(key, Effect.succeed(value)), GhostDB, db)
 
@@ -224,7 +224,7 @@ describe("nodes that are stopped together and started in turn", () => {
 
   test("serve no entry whose tag was expired on a node that is still down", ({ job, start, stop }) =>
     Effect.gen(function* () {
-      const store = GhostDB.forSchema(Schema.String, { ttl: 3600, expiry: "exact" })
+      const store = GhostDB.forSchema(Schema.String, { prefix: "", ttl: 3600, expiry: "exact" })
       const tag = keyOf(["a", "b"], "\u0001tag:").slice("\u0001tag:".length)
       const read = (value: string) => (db: GhostDBService) =>
         Effect.provideService(store.getOrElse(keyOf(["c"]), Effect.succeed(value), { tags: [tag] }), GhostDB, db)
@@ -467,7 +467,7 @@ describe("what is put on a fallback node that has had a handoff just before", ()
 
 describe("more writes during an outage than a fallback node can list", () => {
   const [first, last, tag] = [keyOf(["a", "b"], "first:"), keyOf(["a", "b"], "last:"), keyOf(["a", "b"], "\u0001tag:")]
-  const tagged = GhostDB.forSchema(Schema.String, { ttl: 3600, expiry: "exact" })
+  const tagged = GhostDB.forSchema(Schema.String, { prefix: "", ttl: 3600, expiry: "exact" })
   const read = (key: string, tag: string, value: string) => (db: GhostDBService) =>
     Effect.provideService(tagged.getOrElse(key, Effect.succeed(value), { tags: [tag.slice(5)] }), GhostDB, db)
   const [expired, valid] = [keyOf(["c"], "expired:"), keyOf(["c"], "valid:")]

@@ -5,7 +5,7 @@ import { CacheNode, Client, GhostDB, Transport } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.ts"
 import * as FakeTransport from "../../support/FakeTransport.ts"
 
-const store = GhostDB.forSchema(Schema.String, { ttl: "1 hour" })
+const store = GhostDB.forSchema(Schema.String, { prefix: "", ttl: "1 hour" })
 
 for (const isIdle of [true, false]) {
   const end = isIdle ? "was closed as idle" : "was lost"

@@ -14,7 +14,7 @@ const rights = GhostDB.forSchema(Schema.String, {
   clearable: true,
   lock: true
 })
-const notes = GhostDB.forSchema(Schema.String)
+const notes = GhostDB.forSchema(Schema.String, { prefix: "" })
 
 /** How a user's key reaches the cluster. */
 const writes: Record<string, (key: string) => Effect.Effect<unknown, unknown, GhostDB>> = {

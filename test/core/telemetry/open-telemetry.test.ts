@@ -40,7 +40,7 @@ const exported = (keysInSpans: boolean) =>
       const key = `${secret}:key`
       yield* GhostDB.put(key, { value: secret })
       yield* GhostDB.get(key)
-      const lookUp = GhostDB.forSchema(Schema.Number, { name: "numbers" }).getOrElse("n", Effect.succeed(1))
+      const lookUp = GhostDB.forSchema(Schema.Number, { prefix: "", name: "numbers" }).getOrElse("n", Effect.succeed(1))
       yield* Effect.withTracerEnabled(Effect.andThen(lookUp, lookUp), false)
       for (const server of servers) yield* server.stop
       const error = yield* Effect.flip(GhostDB.get(key))

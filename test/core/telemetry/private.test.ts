@@ -11,8 +11,8 @@ import * as Tracers from "../../support/Tracers.ts"
 
 const secret = "s3cr3t"
 const key = `${secret}-key`
-const numbers = GhostDB.forSchema(Schema.Number, { onDecodeError: "fail" })
-const exact = GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 60, staleFor: "1 minute" })
+const numbers = GhostDB.forSchema(Schema.Number, { prefix: "", onDecodeError: "fail" })
+const exact = GhostDB.forSchema(Schema.Number, { prefix: "", expiry: "exact", ttl: 60, staleFor: "1 minute" })
 
 const showingKeys = TestCluster.layer({ client: { keysInLogs: true } })
 
@@ -78,7 +78,7 @@ describe("the spans of a failed command", () => {
 
 describe("an entry that does not decode", () => {
   for (const [what, store, value] of [
-    ["a value", GhostDB.forSchema(Schema.Struct({ price: Schema.Number })), { price: secret }],
+    ["a value", GhostDB.forSchema(Schema.Struct({ price: Schema.Number }), { prefix: "" }), { price: secret }],
     ["no entry at all", exact, { token: secret }]
   ] as const) {
     it.effect(`${what}: the user's own spans and logs do not show it, and the error says what was expected`, () =>
@@ -124,7 +124,7 @@ describe("the message of a value that does not fit", () => {
     it.effect(`has paths and types only: ${what}`, () =>
       Effect.gen(function* () {
         yield* GhostDB.put("a", json)
-        const error = yield* Effect.flip(GhostDB.forSchema(schema as typeof Schema.String).get("a"))
+        const error = yield* Effect.flip(GhostDB.forSchema(schema as typeof Schema.String, { prefix: "" }).get("a"))
         assert.match(error.message, message)
         const shown = [
           String(error),
@@ -153,7 +153,9 @@ describe("the message of a value that does not fit", () => {
 
   it.effect("has no key of a record if JSON cannot hold the value", () =>
     Effect.gen(function* () {
-      const error = yield* Effect.flip(GhostDB.forSchema(Prices).put("a", { prices: { [secret]: [Number.NaN] } }))
+      const error = yield* Effect.flip(
+        GhostDB.forSchema(Prices, { prefix: "" }).put("a", { prices: { [secret]: [Number.NaN] } })
+      )
       assert.include(error.message, "NaN at $.prices.*[0]")
     }).pipe(Effect.provide(GhostDBTest))
   )
@@ -199,12 +201,12 @@ describe("a mistake in a call", () => {
 
 describe("the log", () => {
   const Throwing = filtered(Schema.String, (text) => text === "" || JSON.parse(text))
-  const texts = GhostDB.forSchema(Throwing, { expiry: "exact", ttl: 60, staleFor: "1 minute" })
+  const texts = GhostDB.forSchema(Throwing, { prefix: "", expiry: "exact", ttl: 60, staleFor: "1 minute" })
   const refused = Schema.decodeUnknownEffect(filtered(Schema.String, (text) => `not ${text}`))(secret)
   const reloads: Record<string, Effect.Effect<string, unknown, GhostDB>> = {
     "what a schema throws": Effect.andThen(
       GhostDB.put("c", secret),
-      GhostDB.forSchema(Throwing).getOrElse("c", Effect.succeed(""))
+      GhostDB.forSchema(Throwing, { prefix: "" }).getOrElse("c", Effect.succeed(""))
     ),
     "a schema's error as the cause of another": Effect.mapError(refused, (cause) => new Error("no row", { cause })),
     "a schema's error behind another": Effect.ensuring(Effect.fail("first"), Effect.orDie(refused))

@@ -107,7 +107,8 @@ export const start = (settings: Settings) =>
     const rows = rowsOf(mode) + (isAudited ? quietRows : 0)
     for (const statement of [...schemaOf(rows), ...(mode.columns ? cascades : [])]) yield* sql.unsafe(statement)
     const hasOutbox = (mode.grace !== undefined || mode.hasRulesOnly === true) && settings.hasOutbox !== false
-    if (hasOutbox) yield* sql.unsafe(Outbox.migration(rulesOf(GhostDB.forSchema(Row, { key: Schema.Number }), mode)))
+    if (hasOutbox)
+      yield* sql.unsafe(Outbox.migration(rulesOf(GhostDB.forSchema(Row, { prefix: "", key: Schema.Number }), mode)))
     const replicaUrl =
       mode.replicaLag === undefined ? undefined : (yield* Postgres.replicaOf(settings.postgres, mode.replicaLag)).url
     const direct = yield* caches[settings.cache]

@@ -173,6 +173,8 @@ export interface Write {
   readonly withOther?: true
   readonly keepStale?: true
   readonly gives?: (typeof unstorables)[number]
+  /** Its key has a written value outside any namespace. */
+  readonly meetsWritten?: true
 }
 
 export interface Expire {
@@ -219,7 +221,7 @@ export interface Odd {
   readonly puts?: true
 }
 
-/** A store without a prefix loads and puts key 0 of this store, and a key of another process's store. */
+/** A store without a prefix, and one with a shorter prefix, load and put key 0 of this store. */
 export interface Trespass {
   readonly do: "trespass"
   readonly store: number

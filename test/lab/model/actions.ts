@@ -3,6 +3,7 @@ import { Cause, Effect, Exit, Fiber, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import { untrackedTransaction } from "../../support/untracked.ts"
 import * as Audits from "./audits.ts"
+import { mayBeRefused, unlessMisplaced } from "./border.ts"
 import * as H from "./History.ts"
 import { odd } from "./oddValues.ts"
 import * as Operator from "./operator.ts"
@@ -145,6 +146,7 @@ const begin = (
       name: `${name} at ${scene.moment().toFixed(1)}`,
       by: scene.by,
       namespace: scene.namespace,
+      hasLeft: scene.step.leavesNamespace,
       ...(isInTransaction ? { isOwed: true } : facts),
       keepsStale: keepsStale && !isInTransaction,
       isInTransaction,
@@ -368,21 +370,26 @@ const write = (scene: Scene, action: Write): Act => {
     value.madeAt = Infinity
   }
   const things = keys.map((key, at) => made[at]?.[1] ?? placeholder(key))
-  return call(scene, name, scene.stores[action.store]!.write(action, things), (exit) => {
-    end(Exit.isSuccess(exit), Exit.isSuccess(exit))
-    for (const [at, change] of changes.entries()) {
-      const answer = Exit.isSuccess(exit) ? exit.value[at] : undefined
-      change.isConfirmed = answer === "STORED" || answer === "REMOVED"
-      change.isRefused = action.do.startsWith("add") && answer === "NOT_STORED" && !isInTransaction
-      change.isDone &&= !change.isRefused
+  return call(
+    scene,
+    name,
+    unlessMisplaced(scene, action, scene.stores[action.store]!.write(action, things)),
+    (exit) => {
+      end(Exit.isSuccess(exit), Exit.isSuccess(exit))
+      for (const [at, change] of changes.entries()) {
+        const answer = Exit.isSuccess(exit) ? exit.value[at] : undefined
+        change.isConfirmed = answer === "STORED" || answer === "REMOVED"
+        change.isRefused = action.do.startsWith("add") && answer === "NOT_STORED" && !isInTransaction
+        change.isDone &&= !change.isRefused
+      }
+      for (const [at, [value]] of made.entries()) {
+        value.ended = scene.moment() + (Exit.isSuccess(exit) ? 0 : 10)
+        value.madeAt = value.ended
+        value.isAbandoned = !Exit.isSuccess(exit) || exit.value[at] !== "STORED"
+      }
+      return Exit.isSuccess(exit) ? exit.value.join(", ") || "done" : ""
     }
-    for (const [at, [value]] of made.entries()) {
-      value.ended = scene.moment() + (Exit.isSuccess(exit) ? 0 : 10)
-      value.madeAt = value.ended
-      value.isAbandoned = !Exit.isSuccess(exit) || exit.value[at] !== "STORED"
-    }
-    return Exit.isSuccess(exit) ? exit.value.join(", ") || "done" : ""
-  })
+  )
 }
 
 /** Runs a call that ends all entries with one of the tags; without tags, all entries. */
@@ -452,6 +459,7 @@ const byOperator = (
 const fitsPipeline = (scene: Scene, action: Action): action is Write | Expire => {
   if (!isRemoval(action)) return false
   if (action.do === "expireTags") return true
+  if (mayBeRefused(scene, action)) return false
   const { options, owner } = scene.entryOf(action.store, action.key, scene.namespace)
   return (
     (options.namespace !== "required" || owner !== undefined) && (!scene.postponed || options.transactional !== false)

@@ -108,7 +108,8 @@ const optionsOf = (at: number, plan: StorePlan, version: number, hasManyTags = f
 }
 
 /** The options are known only at run time, so every store has the type of one with exact expiry and keys that are texts. */
-const typed = (code: Code, options: object) => code.GhostDB.forSchema(Thing, options as { readonly expiry: "exact" })
+const typed = (code: Code, options: object) =>
+  code.GhostDB.forSchema(Thing, options as { readonly prefix: string; readonly expiry: "exact" })
 
 type Call<A> = Effect.Effect<A, unknown, GhostDB>
 
@@ -131,8 +132,11 @@ export interface Store {
 export const make = (code: Code, at: number, program: Program, { client }: Caller, mayLag: boolean): Store => {
   const given = program.stores[at] ?? {}
   const plan = effective(given)
+  // In the previous release, only a named store inherits tags by default.
+  const inherits = plan.isNamed || program.clients[client]?.isReleased !== true
   const options = {
     ...optionsOf(at, plan.isNamed ? given : plan, client % 2, program.hasManyTags),
+    ...(inherits && { inheritTags: plan.inheritTags ? undefined : false }),
     ...(mayLag && { audit: false })
   }
   // A named store is told none of its defaults, and takes its prefix from its name if it can.

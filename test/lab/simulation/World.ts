@@ -119,9 +119,9 @@ const lastWords = 6000
 
 const text = Schema.String
 const stores = {
-  server: GhostDB.forSchema(text),
-  exact: GhostDB.forSchema(text, { expiry: "exact", ttl: 1 }),
-  tagged: GhostDB.forSchema(text, { expiry: "exact", tags: ["tag"] }),
+  server: GhostDB.forSchema(text, { prefix: "" }),
+  exact: GhostDB.forSchema(text, { prefix: "", expiry: "exact", ttl: 1 }),
+  tagged: GhostDB.forSchema(text, { prefix: "", expiry: "exact", tags: ["tag"] }),
   clearable: GhostDB.forSchema(text, { expiry: "exact", prefix: "clearable:", clearable: true })
 }
 

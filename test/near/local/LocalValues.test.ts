@@ -41,7 +41,7 @@ const setUp = Effect.gen(function* () {
         return path.enter(use, fiber)
       }),
     /** Whether the value of a load that begins now may be kept. */
-    keepsLoad: () => path.watch(new Set(), {} as Flight).isUnwritten([ReservedKeys.tag("row")])
+    keepsLoad: () => path.watch(use, new Set(), {} as Flight).isUnwritten([ReservedKeys.tag("row")])
   }
 })
 

@@ -130,6 +130,18 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     })
   )
 
+  it.effect("outside any namespace, ends by each of a tenant's expiries", () =>
+    Effect.gen(function* () {
+      const { near, source, writer } = yield* setUp
+      const query = Outbox.query("outer", () => Effect.andThen(GhostDB.dependsOn(["plan"]), source.effect), options)
+      const read = near.run(query(1))
+      for (const loads of [1, 2, 3]) {
+        expect(yield* Effect.all([read, read])).toEqual([loads, loads])
+        yield* writer(GhostDB.withNamespace(GhostDB.expireTags(["plan"]), "a"))
+      }
+    })
+  )
+
   it.effect("takes the shared path inside another load, which inherits its rows", () =>
     Effect.gen(function* () {
       const { near, query, read, writer } = yield* setUp

@@ -14,7 +14,8 @@ export const withDefaultOptions = (setting: Setting): Setting => ({
 /**
  * Ends a program with two keys outside any namespace. One is loaded, and one is written, perhaps while a tenant writes
  * both. Every client then reads them. Two loads also meet in the batch of a plain resolver, whose tags are then expired.
- * At last, a tenant expires the tags of a loaded and a written value.
+ * A tenant then expires the tags of a loaded and a written value, and removes the latter. At last, a job outside any
+ * namespace removes what a tenant has loaded.
  */
 export const withWrittenValues = (random: Draw, program: Program): Program => {
   const { int, pick } = random
@@ -43,7 +44,11 @@ export const withWrittenValues = (random: Draw, program: Program): Program => {
     step(16_000, { do: "getMany", store: 0, key: 0, withOther: true }),
     step(16_500, { do: "put", store, key: 1 }, { do: "getOrElse", store, key: 0 }),
     { ...step(17_000, { do: "expireTags", tags: [listedTag, tagOfKey(0), tagOfKey(1)] }), namespace: "x" },
-    step(20_500, { do: "getMany", store, key: 0, withOther: true })
+    step(20_500, { do: "getMany", store, key: 0, withOther: true }),
+    { ...step(21_000, { do: "delete", store, key: 1, meetsWritten: true }), namespace: "x" },
+    { ...step(21_500, { do: "getOrElse", store, key: 0 }), namespace: "y" },
+    step(28_000, { do: "delete", store, key: 0 }),
+    { ...step(32_000, { do: "getOrElse", store, key: 0 }), namespace: "y" }
   ]
   return { ...program, steps: [...program.steps, ...steps] }
 }

@@ -2,7 +2,17 @@
 import type { Caller, Change, Read, Value } from "../History.ts"
 import { tagOfStore } from "../Program.ts"
 import { type Finding, shown } from "./Finding.ts"
-import { asOutside, crossesTo, followsKeys, isPrivate, latenessOf, names, type Timeline, within } from "./Timeline.ts"
+import {
+  asOutside,
+  crossesFrom,
+  crossesTo,
+  followsKeys,
+  isPrivate,
+  latenessOf,
+  names,
+  type Timeline,
+  within
+} from "./Timeline.ts"
 
 /** The version that an `expireTags` writes lasts at least so long (V10). */
 const versionLife = 600_000
@@ -95,6 +105,26 @@ const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
   )
 }
 
+/** A writer that has found no tenants goes by that for so many milliseconds, and a loader by its last look (V8). */
+const listLasts = 5100
+
+/** R17: whether a write outside any namespace surely ends what a tenant has loaded, in whichever process. */
+const endsInside = (time: Timeline, change: Change, value: Value): boolean => {
+  const { askedAt, by, entry, isWritten } = value
+  if (isWritten || change.by === undefined || change.hasLeft || change.isAdd || !crossesFrom(change, entry))
+    return false
+  const { changes, program } = time.history
+  const since = askedAt - listLasts
+  return (
+    change.isDone &&
+    entry.options.expiry !== undefined &&
+    value.ended + listLasts < change.began &&
+    !program.clients.some(({ isReleased }) => isReleased) &&
+    !changes.some((one) => one.entry === undefined && one.tag === undefined && one.ended > since) &&
+    [by, change.by].every((one) => time.isCalm(one, {}, since, Infinity))
+  )
+}
+
 /**
  * R22: whether a change may spare a value that was put or added, because the removal that it repeats has come before.
  * R7: an untracked commit spares none of a store with `transactional: true`.
@@ -124,7 +154,7 @@ export const ends = (time: Timeline, change: Change, value: Value): boolean => {
       got.every(({ kind }) => kind === "absence") && ended < change.began && names(change, { entry, tags })
     if (reads.some(wasAsked)) return true
   }
-  if (!names(change, value) && !endsOutside(time, change, value)) return false
+  if (!names(change, value) && !endsOutside(time, change, value) && !endsInside(time, change, value)) return false
 
   // R1: it ends what was read from the source before it began. V2: a write that had no answer may come later, and so
   // may the repeat of one that the previous release has sent.

@@ -11,7 +11,7 @@ const makeRuntime = (nodes: string) =>
   )
 let runtime: ReturnType<typeof makeRuntime> | undefined
 
-const numbers = GhostDB.forSchema(Schema.Number, { ttl: 60 })
+const numbers = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 })
 const load = Effect.delay(Effect.succeed(7), "20 millis")
 
 /** Looks up a value that all requests share, and reports the result of a command. */
