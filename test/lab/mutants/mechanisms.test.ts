@@ -37,6 +37,15 @@ const mechanisms: Readonly<Record<string, readonly [Cut, Run, finding: RegExp]>>
     model("nodes", firstDefaultSeed),
     /R[14], an old value/
   ],
+  "tag versions from before a load": [
+    [
+      "cache/tags/Dependencies.ts",
+      "const doubtful = this.#doubtful(own)",
+      "return Effect.map(this.#versions(keys), (late) => late.forEach((state, key) => this.states.set(key, state)))"
+    ],
+    model("nodes", firstDefaultSeed),
+    /R[14], an old value/
+  ],
   "an honest flush": [
     ["client/commands/Admin.ts", " && !hasMissedNode(env, answered)", ""],
     simulation("defaults"),
