@@ -142,6 +142,8 @@ export const withContext = <A, E, R>(
   part: Effect.Effect<A, E, R>,
   context: Context.Context<NoInfer<R>>
 ): Effect.Effect<A, E> =>
-  Effect.updateContext(part, (ofBatch: Context.Context<never>) =>
-    Context.merge(context, Context.pick(Tracer.ParentSpan)(ofBatch))
-  )
+  Effect.updateContext(part, (ofBatch: Context.Context<never>) => {
+    const span = Context.getOrUndefined(ofBatch, Tracer.ParentSpan)
+    // A merge would copy the context, and `PgCache` would then count all its services as read.
+    return span === undefined ? context : Context.add(context, Tracer.ParentSpan, span)
+  })

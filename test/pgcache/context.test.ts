@@ -125,6 +125,14 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           assert.deepStrictEqual(yield* Effect.forEach([1, 2, 1], read, { concurrency }), ["Ada", "Bob", "Ada"])
     })
 
+    test("has one entry inside and outside another query, even if its whole context counts", function* () {
+      const inner = bare(() =>
+        Effect.flatMap(Effect.context(), (own) => findName(Context.get(Context.pick(User, Mailer)(own), User).id))
+      )()
+      const read = Effect.andThen(inner, isHit(bare(() => inner)()))
+      assert.isTrue(yield* Effect.provideService(read, User, { id: 1 }))
+    })
+
     test("gives nobody another's failure", function* () {
       const read = bare(() =>
         Effect.andThen(

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
 import { Context, DateTime, Effect, Fiber, Latch, RequestResolver, Schema } from "effect"
 import { SqlResolver } from "effect/sql"
-import { Resolver } from "effect-ghostdb"
+import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.ts"
 import { until } from "../support/until.ts"
@@ -103,6 +103,31 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.strictEqual(yield* Effect.andThen(rename("Ann"), ofRequest(1)), "Ann")
       }
       assert.isEmpty(logged("GhostDB"))
+    })
+
+    test("has hits for each tenant of a batch that forCallers splits, also under a span", function* () {
+      const find = nameBy(Resolver.forCallers(gathering(byId(Effect.void), 2)))
+      const query = PgCache.query("of tenants", find, { reads: (id) => [users.where({ id })] })
+      const ofTenant = (id: number) =>
+        Effect.provideService(GhostDB.withNamespace(query(id), `tenant${id}`), Request, new AbortController())
+      const both = Effect.suspend(() => Effect.withSpan(atOnce([1, 2].map(ofTenant)), "request"))
+      assert.deepStrictEqual([yield* both, yield* both, (yield* lastStats).hits], [["Ada", "Bob"], ["Ada", "Bob"], 2])
+    })
+
+    test("has the services in its key that its part of a split batch reads, also in a fork", function* () {
+      const options = { Request: Schema.Number, Result: Row }
+      const inFork = SqlResolver.ordered({
+        ...options,
+        execute: (ids) =>
+          Effect.zipWith(select(ids), Effect.flatMap(Effect.forkChild(Suffix), Fiber.join), (rows, suffix) =>
+            rows.map(({ id, name }) => ({ id, name: name + suffix }))
+          )
+      })
+      const find = nameBy(Resolver.forCallers(gathering(inFork, 2)))
+      const queries = [1, 2].map((id) => PgCache.query(`part ${id}`, () => find(id), { reads: () => [users.all] })())
+      const both = (suffix: string) =>
+        atOnce(queries.map((read, at) => Effect.provideService(GhostDB.withNamespace(read, `t${at}`), Suffix, suffix)))
+      assert.deepStrictEqual([yield* both("!"), yield* both("?")].flat(), ["Ada!", "Bob!", "Ada?", "Bob?"])
     })
 
     test("is not stored, nor are the others of its batch, if that is in doubt", function* () {

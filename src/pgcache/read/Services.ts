@@ -57,7 +57,8 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
 export const printOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
   const value = valueOf(context, key)
   if (key.key !== all) return Prints.ofService(value)
-  const names = [...Fibers.mapOf(context).keys()].filter((name) => !isPlumbing(name)).sort()
+  const isThere = (name: string) => !isPlumbing(name) && valueOf(context, keyOf(name)) !== undefined
+  const names = [...Fibers.mapOf(context).keys()].filter(isThere).sort()
   return names.map((name) => `${JSON.stringify(name)}=${printOf(context, keyOf(name))}`).join()
 }
 

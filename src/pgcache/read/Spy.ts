@@ -168,6 +168,7 @@ export class Spy implements Waits.Reader {
     if (this.#copy !== undefined && !this.#isCopying()) this.readAll()
     const fiber = Fiber.getCurrent()
     this.#copy = { fiber, step: fiber?.currentOpCount }
+    if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.#sees(fiber.context))) this.#followGuest(fiber)
     if (this.#waits.onFiber !== undefined) return
     for (const one of this.#waits.fibers) this.#follow(one)
     this.#waits.onFiber = (one) => {
@@ -227,6 +228,16 @@ export class Spy implements Waits.Reader {
   #isCopying(): boolean {
     const fiber = Fiber.getCurrent()
     return fiber !== undefined && this.#copy?.fiber === fiber && this.#copy.step === fiber.currentOpCount
+  }
+
+  /** A fiber from outside may run with the load's context, as for a part of a batch. It is the guest of one load at most. */
+  #followGuest(fiber: AnyFiber): void {
+    const onFork = (fork: AnyFiber) => {
+      if (!this.#waits.recording.isOpen) return
+      this.#followGuest(fork)
+      fork.setContext(fork.context)
+    }
+    if (!this.#waits.fibers.has(fiber) && Waits.onForks(fiber, onFork)) this.#follow(fiber)
   }
 
   #follow(fiber: AnyFiber): void {

@@ -1,7 +1,7 @@
 /**
  * What a load gets from its first caller: the services of its context, and the stores of its `AsyncLocalStorage`. Once
  * that caller has left, any of them may close. A load that uses one may then catch the failure and give a fallback, which
- * looks like any other result. `Spy.ts` shows which services it uses. For stores that is not always watched, so all count.
+ * looks like any other result. `Spy.ts` shows which services it uses. Any store may hold a connection, so all count.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -135,8 +135,15 @@ const isServed = ({ blockedAt, waits }: Runner, fiber: AnyFiber, server: AnyFibe
   return true
 }
 
+const forkHooks = new WeakMap<AnyFiber, (fork: AnyFiber) => void>()
+
+/** Tells of the forks that a fiber makes with a load's context. It gives false if the fiber has such a hook already. */
+export const onForks = (fiber: AnyFiber, hook: (fork: AnyFiber) => void): boolean =>
+  forkHooks.getOrInsert(fiber, hook) === hook
+
 const supervisor: Supervisor.Supervisor = {
   onStart: (fiber, parent) => {
+    if (parent !== undefined) forkHooks.get(parent)?.(fiber)
     const starter = runners.get(parent ?? Fiber.getCurrent() ?? fiber)
     const [recording] = parent === undefined ? Callers.recordingsOf(EnclosingLoads.of(fiber)) : []
     const waits = recording === undefined ? starter?.waits : recording.waits
@@ -193,6 +200,9 @@ export const recordingOf = (fiber: AnyFiber | undefined): Recording | undefined 
   const runner = fiber && runners.get(fiber)
   return runner?.excuses === 0 ? runner.waits.recording : undefined
 }
+
+/** Whether a fiber works for a batch that a load has begun. */
+export const isOfBatch = (fiber: AnyFiber): boolean => runners.get(fiber)?.batch !== undefined
 
 /** Excuses a fiber's waits until the result is called. A sleep `isIdle`, since it explains no promise around it. */
 export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
