@@ -10,7 +10,9 @@ export const Value = Schema.Struct({
   /** For some organisations and each writer, how many of that writer's commits the load has seen. */
   cells: Schema.Array(Schema.Struct({ org: Schema.Number, writer: Schema.Number, version: Schema.Number })),
   /** The organisations whose rows it has declared, also through other queries and through its batch. */
-  declared: Schema.Array(Schema.Number)
+  declared: Schema.Array(Schema.Number),
+  /** How many DDL statements had been sent before its load, and before those of the queries inside it. */
+  definitions: Schema.Number
 })
 export type Value = typeof Value.Type
 
@@ -44,7 +46,8 @@ export type Fate = "succeeds" | "is slow" | "fails" | "hangs" | "is held"
 
 export interface Read extends Span {
   readonly by: Process
-  /** The namespace, the query and its argument. */
+  readonly query: string
+  /** The namespace, the query, its argument, and the services that it reads. */
   readonly key: string
   /** It must see the commits from before this time: the start of the outermost read, group or transaction. */
   readonly from: number
@@ -90,6 +93,8 @@ export class History {
   readonly commits: Array<Commit> = []
   /** The transactions whose triggers could not write a note. */
   readonly losses: Array<Span> = []
+  /** The DDL statements on the table. */
+  readonly definitions: Array<Span> = []
   readonly probes: Array<Probe> = []
   /** When a connection has soon counted as silent. */
   readonly impatience: Array<Span> = []

@@ -16,8 +16,8 @@ export const loadLimits = ({ hasHungLoads }: Pick<Program, "hasHungLoads">) => (
   firstMisses: 1,
   missesAfterChange: 1,
   longestLead: Infinity,
-  // The judges take a value for stored once its caller has it.
-  longestDelay: 3_600_000
+  // After an early answer, later callers wait for the stored value only until its load passes for hung.
+  longestDelay: hasHungLoads ? 3_600_000 : 1
 })
 
 /** The timeout of a patient caller, in milliseconds. It is there only to end a wait that nothing else would. */
@@ -40,7 +40,11 @@ export interface Program {
   readonly server: { readonly kind: "nodes" }
   readonly processes: ReadonlyArray<ProcessPlan>
   readonly losesNotes: boolean
-  /** Whether some loads hang for ever. Otherwise none passes for hung, so that each further load needs another reason. */
+  readonly hasDdl: boolean
+  /**
+   * Whether some loads hang for ever. Otherwise none passes for hung, so that each further load needs another reason, and
+   * callers get their values before the plans are there.
+   */
   readonly hasHungLoads: boolean
 }
 
@@ -57,5 +61,6 @@ export const generate = (seed: number): Program => {
       kind: at === 0 ? "plain" : at === 1 ? pick(["plain", "flaky"]) : pick(["sleepy", "sleepy", "flaky", "small"])
     })
   )
-  return { seed, server: { kind: "nodes" }, processes, losesNotes: seed % 3 === 0, hasHungLoads: seed % 4 >= 2 }
+  const [losesNotes, hasDdl, hasHungLoads] = [seed % 3 === 0, seed % 3 === 1, seed % 4 >= 2]
+  return { seed, server: { kind: "nodes" }, processes, losesNotes, hasDdl, hasHungLoads }
 }

@@ -1,15 +1,19 @@
 /** Faults that a test plants in the package, to show that the judges notice them. */
-import { Effect } from "effect"
+import { Effect, Fiber } from "effect"
+import { Catalog } from "../../../../src/pgcache/log/Catalog.ts"
 import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
 import { Patience } from "../../../../src/pgcache/log/Patience.ts"
 import { History } from "../../../../src/pgcache/memory/History.ts"
 import { Memory } from "../../../../src/pgcache/memory/Memory.ts"
 import { Flight } from "../../../../src/pgcache/read/Flight.ts"
-import { Habits } from "../../../../src/pgcache/read/Habits.ts"
+import { Habits, limits } from "../../../../src/pgcache/read/Habits.ts"
 import { Load } from "../../../../src/pgcache/read/Load.ts"
+import { Services } from "../../../../src/pgcache/read/Services.ts"
 import { Caller } from "../../../../src/pgcache/read/Sharing.ts"
 import { Spy } from "../../../../src/pgcache/read/Spy.ts"
 import { Surroundings } from "../../../../src/pgcache/read/Surroundings.ts"
+import { Probe } from "../../../../src/tables/derive/Probe.ts"
+import { Recording } from "../../../../src/tables/observe/Recording.ts"
 
 /** Replaces a method until the scope closes. */
 const replacing = <A extends object, Name extends keyof A>(
@@ -28,6 +32,27 @@ const replacing = <A extends object, Name extends keyof A>(
         prototype[name] = original
       })
   ).pipe(Effect.asVoid)
+
+const probers = new WeakSet<object>()
+
+/** Plants a fault for the fibers that have sent a probe. */
+const afterProbes = <R>(planted: Effect.Effect<void, never, R>) =>
+  Effect.andThen(
+    replacing(
+      Probe.prototype,
+      "run",
+      (run) =>
+        function (this: Probe, ...parts) {
+          probers.add(Object(Fiber.getCurrent()))
+          return run.apply(this, parts)
+        }
+    ),
+    planted
+  )
+
+const hasProbed = () => probers.has(Object(Fiber.getCurrent()))
+
+const departed = new WeakSet<object>()
 
 /** Each fault has the rule by which it must be found. */
 export const faults = {
@@ -138,6 +163,89 @@ export const faults = {
     planted: Effect.andThen(
       replacing(Patience.prototype, "forReads", () => () => 600_000),
       replacing(Patience.prototype, "attempts", () => (send) => send())
+    )
+  },
+  "each token of the catalog passes for known": {
+    rule: "a value from before DDL",
+    planted: replacing(
+      Catalog.prototype,
+      "isOfEpoch",
+      (isOfEpoch) =>
+        function (this: Catalog, answer) {
+          if ("token" in answer) this.tokens.set(String(answer.token), true)
+          return isOfEpoch.call(this, answer)
+        }
+    )
+  },
+  "no confirmation follows a probe": {
+    rule: "an old value",
+    planted: afterProbes(
+      replacing(
+        Confirmations.prototype,
+        "after",
+        (after) =>
+          function (this: Confirmations, since) {
+            return hasProbed() ? Effect.succeed(true) : after.call(this, since)
+          }
+      )
+    )
+  },
+  "nobody asks whether the rows of a probe have changed": {
+    rule: "an old value",
+    planted: afterProbes(
+      replacing(
+        History.prototype,
+        "isUnchangedSince",
+        (isUnchanged) =>
+          function (this: History, ticket, tags) {
+            return hasProbed() || isUnchanged.call(this, ticket, tags)
+          }
+      )
+    )
+  },
+  "services are no part of a key": {
+    rule: "another key's value",
+    planted: replacing(Services.prototype, "prefixOf", () => () => "")
+  },
+  "the stores of an AsyncLocalStorage are no part of a key": {
+    rule: "another key's value",
+    planted: replacing(Spy.prototype, "watchStores", () => () => {})
+  },
+  "a load does not take on the statements of another's batch": {
+    rule: "an old value",
+    planted: replacing(Recording.prototype, "join", () => () => {})
+  },
+  "a caller waits for its plan": {
+    rule: "a wait in vain",
+    planted: Effect.acquireRelease(
+      Effect.sync(() => {
+        const { longestDelay: value } = limits
+        Object.defineProperty(limits, "longestDelay", { get: () => 3_600_000, set: () => {} })
+        return value
+      }),
+      (value) => Effect.sync(() => Object.defineProperty(limits, "longestDelay", { value, writable: true }))
+    ).pipe(Effect.asVoid)
+  },
+  "a load that has answered early ends with its caller": {
+    rule: "a needless load",
+    planted: Effect.andThen(
+      replacing(
+        Caller.prototype,
+        "leave",
+        (leave) =>
+          function (this: typeof Caller.prototype) {
+            departed.add(this)
+            return leave.call(this)
+          }
+      ),
+      replacing(
+        Caller.prototype,
+        "isBacked",
+        (isBacked) =>
+          function (this: typeof Caller.prototype) {
+            return !departed.has(this) && isBacked.call(this)
+          }
+      )
     )
   },
   "no shared entry is accepted": {

@@ -26,9 +26,12 @@ const latestOf = (reads: ReadonlyArray<Read>) =>
 /** A read gives up on the servers after 500 ms, so a slower one may not have used their reply. */
 const patience = 450
 
+/** The queries that lack `reads`, or call one that does. */
+const withoutReads = ["derived", "joined", "ofService", "profile"]
+
 /** What a process's loads are judged by. */
 const judgeOf = (by: Process, history: History) => {
-  const { commits, loads, losses, probes, program, reads } = history
+  const { commits, definitions, loads, losses, probes, program, reads } = history
   const own = reads.filter((read) => read.by === by && !read.isInTransaction)
   const isHit = (read: Read) => isHitIn(history, read)
   const hits = own.filter(isHit)
@@ -49,8 +52,8 @@ const judgeOf = (by: Process, history: History) => {
   const idBefore = (time: number) => probes.findLast(({ ended }) => ended < time)?.id ?? 0
 
   /** A new epoch drops all, until the transactions have ended that were open when the process noticed it. */
-  const epochs = [by.start, ...losses].map(({ began, ended }): Span => {
-    const id = idAfter(earliest(witnesses.filter(({ from }) => from > ended).map((read) => read.ended)))
+  const epochs = [by.start, ...losses, ...definitions].map(({ began, ended }): Span => {
+    const id = idAfter(earliest(hits.filter(({ from }) => from > ended).map((read) => read.ended)))
     return { began, ended: probes.find(({ oldest }) => oldest > id)?.ended ?? Infinity }
   })
 
@@ -69,23 +72,44 @@ const judgeOf = (by: Process, history: History) => {
       ? "a write"
       : undefined
 
+  const learntAt = new Map(
+    Map.groupBy(
+      loads.filter(({ read }) => read.by === by && !read.isInTransaction && read.value !== undefined),
+      ({ read }) => read.query
+    )
+      .entries()
+      .map(([query, some]) => [query, earliest(some.map(({ ended, read }) => Math.max(ended, read.ended)))])
+  )
+
+  /** Until a load has shown which services its query reads, callers wait under keys that may turn out to be others. */
+  const isLearning = ({ began, query }: Read) => began < (learntAt.get(query) ?? Infinity)
+
+  /**
+   * A load is refused if DDL has overtaken it, and so is one without `reads` in an outage. The callers of its query may
+   * then not wait for each other, until a later load has been judged.
+   */
+  const followsRefusals = ({ query }: Read, time: number) =>
+    [...definitions, ...(withoutReads.includes(query) ? outages : [])].some(({ began }) => began < time)
+
   /** Why a read may find nothing in memory at a time. */
   const excuseOf = (read: Read, time: number) => {
     if (read.isInTransaction) return "a transaction"
     if (by.plan.kind === "small") return "an eviction"
     if (!isConfirmed(read)) return "an outage"
     const witness = latestOf(witnesses.filter(({ ended, key }) => key === read.key && ended < time))
-    if (witness === undefined) return "a first read"
-    const span = {
-      began: loads[witness.value!.load]!.read === witness ? positionOf(witness) : witness.from,
-      ended: time
-    }
-    return whyChanged(witness, span) ?? whyDropped(span)
+    if (witness === undefined || isLearning(witness)) return "a first read"
+    const hasLoaded = loads[witness.value!.load]!.read === witness
+    const span = { began: hasLoaded ? positionOf(witness) : witness.from, ended: time }
+    // After an early answer, only a caller who waits for that load finds its value.
+    const mayNotWait = hasLoaded && !program.hasHungLoads && followsRefusals(read, time)
+    return whyChanged(witness, span) ?? whyDropped(span) ?? (mayNotWait ? "a refusal" : undefined)
   }
 
   /** The read that had loaded a valid entry which the servers have just given. */
   const ignoredBy = ({ began, read }: Load) => {
     if (read.isInTransaction || by.plan.kind === "small" || !isConfirmed(read) || began - read.began > patience) return
+    // A process that has yet to learn of a service asks for the entry without it.
+    if (isLearning(read)) return
     const name = by.fetched.find(({ load }) => load?.read.key === read.key)?.key
     const reply = by.fetched.findLast((reply) => reply.key === name && reply.began < began)
     if (reply?.load === undefined || reply.began < read.began || reply.ended > began) return
@@ -93,9 +117,13 @@ const judgeOf = (by: Process, history: History) => {
     // The process must have followed the log since before that load.
     const follower = latestOf(witnesses.filter(({ ended }) => ended < source.from))
     if (follower === undefined || source.value === undefined) return
-    const excuse =
-      whyChanged(source, { began: source.from, ended: began }) ?? whyDropped({ began: follower.from, ended: began })
-    return excuse === undefined ? source : undefined
+    const sinceLoad = { began: source.from, ended: began }
+    const sinceFollower = { began: positionOf(follower), ended: began }
+    // An earlier bulk write may use up a confirmation's bytes, and each later note then stands for its whole table.
+    const mayBeCut =
+      commits.some((commit) => commit.isBulk && overlap(commit, sinceFollower)) &&
+      commits.some((commit) => overlap(commit, sinceLoad))
+    return mayBeCut || (whyChanged(source, sinceLoad) ?? whyDropped(sinceFollower)) !== undefined ? undefined : source
   }
 
   const { leastPatience } = loadLimits(program)
@@ -106,6 +134,8 @@ const judgeOf = (by: Process, history: History) => {
     const span = { began: positionOf(load.read), ended: time }
     return (
       mayBeHung(load, time) ||
+      isLearning(load.read) ||
+      followsRefusals(read, time) ||
       !isConfirmed(load.read) ||
       !isConfirmed(read) ||
       commits.some((commit) => overlap(commit, span)) ||
@@ -137,6 +167,8 @@ const judgeOf = (by: Process, history: History) => {
     const found = (rule: string, why: string) => [
       { rule, detail: `${describe(read)} loaded at ${began.toFixed(1)}, ${why}` }
     ]
+    // It is not stored if the first load of its batch has ended, or has read other services.
+    if (read.query === "requested") return []
     const abandoned = abandonedBy(load)
     if (abandoned !== undefined)
       return found("a load that ends with its first caller", `for ${describe(abandoned)} too`)
@@ -151,7 +183,10 @@ const judgeOf = (by: Process, history: History) => {
     if ((failures?.length ?? 0) > 1) return []
     const running = beside.find((other) => !mayBeUseless(other, read, began))
     if (running !== undefined) return found("a load that is not shared", `beside ${describe(running.read)}`)
-    if (beside.filter((other) => !mayBeHung(other, began)).length >= limits.loads)
+    if (
+      !followsRefusals(read, began) &&
+      beside.filter((other) => !mayBeHung(other, began) && !isLearning(other.read)).length >= limits.loads
+    )
       return found("a stampede", `beside ${beside.length} others`)
     // A flight does not look into memory again after it has asked the servers, although another may have ended meanwhile.
     const isParallel = (other: Load) =>

@@ -2,7 +2,7 @@
 import type { Finding } from "../judges/Finding.ts"
 import { describe, type History, poison } from "./History.ts"
 
-export const oldValues = ({ commits, loads, reads }: History): ReadonlyArray<Finding> => {
+export const oldValues = ({ commits, definitions, loads, reads }: History): ReadonlyArray<Finding> => {
   /** When each commit was first known to be visible: by its answer, or by a read that has got it. */
   const known = new Map(commits.map((commit) => [commit, commit.ended]))
   const byCell = new Map(commits.map((commit) => [`${commit.org} ${commit.writer} ${commit.version}`, commit]))
@@ -23,6 +23,8 @@ export const oldValues = ({ commits, loads, reads }: History): ReadonlyArray<Fin
       return found("a value that crosses a transaction", "a value")
     if (read.hasFailed && source.ended < read.began) return found("a cached failure", "a failure")
     if (source.by !== read.by && read.key.includes("local")) return found("a local value of another process", "a value")
+    if ((definitions[read.value.definitions]?.ended ?? Infinity) < read.from)
+      return found("a value from before DDL", "a value")
     for (const { org, version: sum, writer } of read.value.cells) {
       const version = read.isInTransaction ? sum % poison : sum
       const what = `version ${version} of writer ${writer} in organisation ${org}`

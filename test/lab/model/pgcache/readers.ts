@@ -1,5 +1,6 @@
 /** The queries of one process, and its callers. */
 
+import { AsyncLocalStorage } from "node:async_hooks"
 import { Cause, Context, Data, Effect, Fiber, Latch, Option, Request, Schema, type Scope } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, Resolver } from "effect-ghostdb"
@@ -8,14 +9,17 @@ import * as Fibers from "../../../../src/core/runtime/Fibers.ts"
 import * as Requests from "../../../support/Requests.ts"
 import type { Random } from "../../simulation/Random.ts"
 import { allRows, type Fate, type History, type Load, type Process, poison, type Read, Value } from "./History.ts"
+import type { Joins } from "./Joins.ts"
 import { longestWait, orgs } from "./Program.ts"
 import { items } from "./writers.ts"
 
-type Part = Omit<Value, "load">
+type Part = Omit<Value, "load" | "definitions"> & { readonly definitions?: number }
 type Place = Pick<Read, "from" | "hasConnection" | "isInner" | "isInTransaction"> & {
   readonly namespace: string
   /** Stands for the connection of the outermost read. Each load reads that service, so it is part of the key. */
   readonly connection?: number
+  /** The caller of a personal query. The user 0 has neither a service nor a store. */
+  readonly user?: number
 }
 type Services = PgCache.PgCache | SqlClient.SqlClient
 
@@ -36,6 +40,22 @@ const withConnection = <A, E, R>(read: Effect.Effect<A, E, R>) =>
     return Effect.ensuring(Effect.provideService(read, Connection, { isOpen: () => isOpen }), close)
   })
 
+const users = [undefined, { id: 1 }, { id: 2 }]
+
+class User extends Context.Service<User, { readonly id: number }>()("test/model/pgcache/User") {}
+
+const storage = new AsyncLocalStorage<User["Service"]>()
+
+/** Runs a read with its user both as a service and in an `AsyncLocalStorage`. */
+const withUser = <A, E, R>(user: User["Service"], read: Effect.Effect<A, E, R>) =>
+  Effect.acquireUseRelease(
+    Effect.map(Effect.context<R>(), (context) =>
+      storage.run(user, () => Effect.runForkWith(Context.add(context, User, user))(read))
+    ),
+    Fiber.join,
+    Fiber.interrupt
+  )
+
 /** An argument stands for an organisation. Several do for each, so that there are keys which nobody has read. */
 const orgOf = (argument: number) => argument % 10
 
@@ -44,7 +64,8 @@ class Failed extends Data.TaggedError("Failed")<{ readonly value: Value }> {}
 class PartOf extends Request.TaggedClass("PartOf")<{ readonly org: number }, Part, never> {}
 
 const names = ["plain", "local", "derived", "late", "whole", "batched", "page", "book"] as const
-type Name = (typeof names)[number]
+const personal = ["ofService", "ofStore", "profile"] as const
+type Name = (typeof names | typeof personal)[number] | "joined" | "requested"
 
 /** An interrupted statement would be cancelled, which may hit the next one on its connection. */
 const select = (some: ReadonlyArray<number>) =>
@@ -58,7 +79,8 @@ export const make = (
   by: Process,
   { chance, int, pick, weighted }: Random,
   history: History,
-  sql: SqlClient.SqlClient
+  sql: SqlClient.SqlClient,
+  joins: Joins
 ) => {
   /** Where each read was called, and what its load waits for at its end. */
   const calls = new Map<number, { readonly place: Place; readonly hold: Effect.Effect<unknown> }>()
@@ -76,6 +98,14 @@ export const make = (
           yield* Requests.succeed(request, { cells: cells.filter(({ org }) => org === request.org), declared })
       })
     )
+  )
+  /** Its batch runs as a part of its first load alone. */
+  const plainResolver = Requests.makeBatched((batch: ReadonlyArray<PartOf>) =>
+    Effect.gen(function* () {
+      const cells = yield* Effect.provideService(select(batch.map(({ org }) => org)), SqlClient.SqlClient, sql)
+      for (const request of batch)
+        yield* Requests.succeed(request, { cells: cells.filter(({ org }) => org === request.org), declared: [] })
+    })
   )
   const gathered = Latch.makeUnsafe()
   const batched = (org: number) =>
@@ -102,22 +132,23 @@ export const make = (
     )
     return Effect.map(Effect.all(parts, { concurrency: place.isInTransaction ? 1 : pick([1, 1, 2]) }), (values) => ({
       cells: values.flatMap(({ cells }) => cells),
-      declared: values.flatMap(({ declared }) => declared)
+      declared: values.flatMap(({ declared }) => declared),
+      definitions: Math.min(...values.map(({ definitions }) => definitions))
     }))
   }
 
   const queryOf = (
     name: Name,
     reads: ((org: number) => readonly [PgCache.Rows]) | undefined,
-    partOf: (org: number, place: Place) => Effect.Effect<Part, never, Services>
+    partOf: (org: number, place: Place, argument: number) => Effect.Effect<Part, never, Services>
   ) => {
     const run = (argument: number) =>
       Effect.gen(function* () {
         const at = yield* Effect.withFiber((fiber) => Effect.succeed(calling.of(fiber)))
         const [read, { hold, place }] = [history.reads[at]!, calls.get(at)!]
         const load: Load = { ...history.open(), read }
-        const index = history.loads.push(load) - 1
-        const part = yield* partOf(orgOf(argument), place).pipe(
+        const [index, definitions] = [history.loads.push(load) - 1, history.definitions.length]
+        const part = yield* partOf(orgOf(argument), place, argument).pipe(
           Effect.tap(hold),
           Effect.onExit((exit) =>
             Effect.sync(() => {
@@ -127,7 +158,7 @@ export const make = (
           )
         )
         load.isFallback = Option.exists(yield* Effect.serviceOption(Connection), ({ isOpen }) => !isOpen())
-        const value: Value = { load: index, ...part }
+        const value: Value = { load: index, definitions, ...part }
         return read.fate === "fails" ? yield* Effect.fail(new Failed({ value })) : value
       })
     return PgCache.query(name, run, {
@@ -157,6 +188,21 @@ export const make = (
       (org) => direct(org, allRows)
     ),
     batched: queryOf("batched", none, batched),
+    // Any write to the joined table may end it, as when its probe fails.
+    joined: queryOf("joined", undefined, (key, _, argument) =>
+      Effect.map(joins.select(key, argument - key), (cells) => ({ cells, declared: [allRows] }))
+    ),
+    requested: queryOf("requested", undefined, (org) =>
+      Effect.tap(Effect.request(new PartOf({ org }), plainResolver), select([0]))
+    ),
+    ofService: queryOf("ofService", undefined, (org) => Effect.tap(direct(org), Effect.serviceOption(User))),
+    ofStore: queryOf("ofStore", own, (org) =>
+      Effect.tap(
+        direct(org),
+        Effect.sync(() => storage.getStore())
+      )
+    ),
+    profile: queryOf("profile", none, (org, place) => nested(place, org, ["ofService", "ofStore"])),
     page: queryOf("page", none, (org, place) => nested(place, org, ["plain", "late"])),
     book: queryOf("book", none, (org, place) => nested(place, org, ["batched", "page"]))
   }
@@ -169,13 +215,15 @@ export const make = (
     hold: Effect.Effect<unknown> = sometimesSlow
   ): Effect.Effect<Value, never, Services> =>
     Effect.suspend(() => {
-      const { namespace, connection = history.reads.length, ...where } = place
-      const key = `${namespace}/${name}(${argument})${place.hasConnection ? ` on connection ${connection}` : ""}`
-      const read: Read = { ...history.open(), ...where, by, key, fate }
+      const { namespace, connection = history.reads.length, user = 0, ...where } = place
+      const services = `${user > 0 ? ` for user ${user}` : ""}${place.hasConnection ? ` on connection ${connection}` : ""}`
+      const key = `${namespace}/${name}(${argument})${services}`
+      const read: Read = { ...history.open(), ...where, by, query: name, key, fate }
       const at = history.reads.push(read) - 1
       calls.set(at, { place: { ...place, connection }, hold })
       history.pace.onRead()
-      const called = calling.locallyWith(queries[name](argument), () => at)
+      const own = calling.locallyWith(queries[name](argument), () => at)
+      const called = users[user] === undefined || place.isInner ? own : withUser(users[user], own)
       return (place.hasConnection && !place.isInner ? withConnection(called) : called).pipe(
         Effect.catch(({ value }) => {
           read.hasFailed = true
@@ -197,6 +245,7 @@ export const make = (
     hasConnection: chance(0.3),
     namespace
   })
+  const usual = (): Place => ({ ...here(), hasConnection: false })
   const any = (place: Place) => read(pick(names), pick([1, 1, 1, 2, ...orgs]), place)
   const some = (place: Place, concurrency: number) => Effect.all([any(place), any(place), any(place)], { concurrency })
 
@@ -261,7 +310,7 @@ export const make = (
     const other = Effect.forkScoped(patiently(name, argument), { startImmediately: true })
     const others = yield* Effect.replicateEffect(other, int(1, 3))
     // If this is a hit, the others have had their confirmation.
-    yield* read("plain", 1, { ...here(), hasConnection: false })
+    yield* read("plain", 1, usual())
     if (fate !== "hangs" && chance(0.7)) yield* Fiber.interrupt(first)
     yield* Effect.andThen(goOn.open, Fiber.joinAll(others))
   })
@@ -277,12 +326,57 @@ export const make = (
     if (hasCommit()) yield* patiently("whole", argument)
   })
 
+  /** Several users read one key at once. */
+  const ofUsers = Effect.suspend(() => {
+    const [name, org] = [pick(personal), pick([1, 1, 2])]
+    const ofUser = (user: number) => read(name, org, { ...usual(), user })
+    return Effect.forEach([int(0, 2), int(0, 2)], ofUser, { concurrency: pick([1, 2]) })
+  })
+
+  /** A patient caller must not wait for its plan. The next one needs no load. */
+  const unplanned = Effect.gen(function* () {
+    const argument = fresh()
+    const next = Effect.suspend(() => read("joined", argument, usual()))
+    const both = Effect.andThen(patiently("joined", argument), Effect.forkScoped(next, { startImmediately: true }))
+    yield* Fiber.join(yield* joins.whileHeld(() => both))
+  })
+
+  /** Reads a join again after a write to its rows. Its pointer may move between that read's confirmation and its probe. */
+  const probing = Effect.gen(function* () {
+    const first = 10 * ++freshKeys
+    const joined = (key: number) => Effect.suspend(() => read("joined", first + key, usual(), "succeeds", Effect.void))
+    const [values, loadedAt] = [yield* Effect.forEach(orgs, joined), history.now()]
+    const changedKey = () =>
+      orgs.find((_, at) =>
+        history.commits.some(
+          ({ began, ended, org }) => org === values[at]?.cells[0]?.org && began > loadedAt && ended < Infinity
+        )
+      )
+    while (history.pace.isRunning && changedKey() === undefined) yield* any(here())
+    const key = changedKey() ?? 1
+    if (chance(0.3)) return yield* joined(key)
+    const fiber = yield* joins.whileHeld((arrival) =>
+      Effect.tap(Effect.forkScoped(joined(key)), (fiber) =>
+        Effect.andThen(Effect.raceFirst(arrival, Fiber.await(fiber)), joins.move(key))
+      )
+    )
+    return yield* Fiber.join(fiber)
+  })
+
   const requests = (
     namespace: string
   ): ReadonlyArray<readonly [number, () => Effect.Effect<unknown, never, Services | Scope.Scope>]> => [
     [1.5, () => twice(namespace)],
     [namespace === "" ? 1 : 0, () => crowd],
     [namespace === "" ? 0.1 : 0, () => overtaking],
+    [namespace === "" ? 1 : 0, () => ofUsers],
+    [namespace === "" && !history.program.hasHungLoads ? 0.15 : 0, () => unplanned],
+    [namespace === "" ? 0.25 : 0, () => probing],
+    [namespace === "" ? 0.7 : 0, () => read("joined", pick(orgs), usual())],
+    [
+      namespace === "" ? 0.5 : 0,
+      () => Effect.forEach(orgs, (org) => read("requested", org, usual()), { concurrency: "unbounded" })
+    ],
     [12, () => any(here(namespace))],
     [2, () => some(here(namespace), 3)],
     [1, () => Effect.forEach(orgs, (org) => read("batched", org, here(namespace)), { concurrency: "unbounded" })],
@@ -312,7 +406,7 @@ export const make = (
     /** Reads one key, and says whether that has needed no load. */
     isHit: Effect.suspend(() => {
       const loads = history.loads.length
-      return Effect.map(read("plain", 1, { ...here(), hasConnection: false }), ({ load }) => load < loads)
+      return Effect.map(read("plain", 1, usual()), ({ load }) => load < loads)
     })
   }
 }

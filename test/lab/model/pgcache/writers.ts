@@ -22,6 +22,22 @@ export const table = `
   insert into items (org) select generate_series(100, 1200);
   analyze items`
 
+/**
+ * Changes the table's rights, which fires no trigger. DDL that changed a result would need a lock for which the long
+ * writers and the readers would wait in a circle, so the loads count these statements themselves.
+ */
+export const alter = (url: string, { hasDdl, seed }: Program, history: History) =>
+  Effect.gen(function* () {
+    const [{ int }, run] = [Random.make(seed, "DDL"), yield* connect(url)]
+    for (const text of hasDdl ? ["grant select on items to public", "revoke select on items from public"] : []) {
+      yield* history.pace.after(int(600, 1000))
+      const span = history.open()
+      history.definitions.push(span)
+      yield* run(text)
+      span.ended = history.now()
+    }
+  }).pipe(Effect.scoped)
+
 /** Makes the log refuse the notes of a transaction that has the setting `model.lose`. */
 export const refusal = `alter table ${Names.of().log} add check (current_setting('model.lose', true) is distinct from 'on')`
 
