@@ -3,10 +3,12 @@
  * would otherwise undo an `expireTags` that came in between. All of this fails in an outage, even if the back end fails
  * open.
  */
+
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError, FillKind } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
+import { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Fill from "../flight/Fill.ts"
 import * as Marks from "./Marks.ts"
@@ -14,6 +16,7 @@ import * as TableTagPrefix from "./TableTagPrefix.ts"
 import { random } from "./TagIds.ts"
 import * as TagState from "./TagState.ts"
 import * as TagVersions from "./TagVersions.ts"
+import * as Unfenced from "./Unfenced.ts"
 
 type State = TagState.Version | TagState.Missing
 
@@ -32,7 +35,7 @@ const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<
 /** A fallback node would report a "replace" to the tag's usual node, which would then end the written entries too. */
 const kindOf = (state: State): FillKind => (TagState.isOnFallback(state) ? "load" : "replace")
 
-/** Sets marks, and gives the states that result. A key that is refused in all attempts is written without a fence. */
+/** Sets marks, and gives the states that result. It fails like an outage if a version is refused in all attempts. */
 const mark = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
   const all = new Map(first)
   const marksFor = (key: string, state: State) => change(state, first.get(key) ?? state)
@@ -59,17 +62,42 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
     }
     return refused
   })
+  const left: Array<string> = []
   for (const kind of ["replace", "load"] as const) {
     let open = [...first].flatMap(([key, state]) => (kindOf(state) === kind && marksFor(key, state) ? key : []))
-    for (let attempt = 0; attempt <= TagVersions.attempts && open.length > 0; attempt++) {
+    const unfenced: Array<string> = []
+    for (let attempt = 0; attempt < TagVersions.attempts && open.length > 0; attempt++) {
       const [keys, targets] = [open, open.map((key) => ({ key }))]
-      open = yield* attempt < TagVersions.attempts
-        ? Fill.run(backend, targets, { kind, isExact: false }, (fill) => write(keys, fill))
-        : Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
+      open = yield* Fill.run(backend, targets, { kind, isExact: false }, (fill) => {
+        const groups = Object.groupBy(keys, (key) =>
+          fill.isFenced(key) ? "fenced" : fill.lacksFences(key) ? "without" : "broken"
+        )
+        const { broken = [], fenced = [], without = [] } = groups
+        unfenced.push(...without)
+        return Effect.map(write(fenced, fill), (refused) => [...refused, ...broken])
+      })
     }
+    const alone = (key: string) =>
+      Unfenced.marking(
+        backend,
+        key,
+        Fill.resume(backend, [{ key }], kind, (fill) => write([key], fill))
+      )
+    left.push(...open, ...(yield* Effect.forEach(unfenced, alone, { concurrency: "unbounded" })).flat())
   }
-  return all
+  // A Redis that forbids scripts has no loaded entries to end.
+  if (left.length === 0 || (backend.wrapper?.spreads ?? backend).takesClaims?.() === false) return all
+  const lacksMark = ([key, state]: readonly [string, State]) => state._tag === "Version" && marksFor(key, state)
+  return [...(yield* read(backend, left))].some(lacksMark) ? yield* unmarked : all
 })
+
+const unmarked = Effect.suspend(() =>
+  Effect.fail(
+    new NoMoreServers({
+      failures: [{ node: "", reason: "BadReply", detail: "the server keeps refusing the mark of a tag's version" }]
+    })
+  )
+)
 
 /** Whether somebody else has expired a tag or changed this mark since `first`, which has done the caller's work. */
 const isOvertaken = (state: State, first: State, name: keyof Marks.Marks): boolean => {

@@ -39,7 +39,7 @@ export const commands = (
   env: Environment,
   withReadTimeout: (millis: number) => Environment,
   forkWrite: ForkWrite
-): Omit<Commands, "count"> & Pick<Backend, "leavesVersion"> => {
+): Omit<Commands, "count"> & Pick<Backend, "leavesVersion" | "mayLackFences"> => {
   const recorders = {
     get: Telemetry.recorder("get", env.registry),
     put: Telemetry.recorder("put", env.registry),
@@ -159,11 +159,11 @@ export const commands = (
           )
       )
   }
-  const leavesVersion = (key: string) => {
+  const mayLackFences = (key: string) => {
     const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
     return typeof to === "string" || to.fences !== true
   }
-  return { ...all, leavesVersion }
+  return { ...all, leavesVersion: mayLackFences, mayLackFences }
 }
 
 /**

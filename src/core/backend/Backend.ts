@@ -104,6 +104,8 @@ export interface Backend extends Commands {
    * changes that order, the write's `onReordered` is called.
    */
   readonly keepsOrder?: (() => boolean) | undefined
+  /** Whether the key's server may be one without fences. A wrapper knows that only once it has written. */
+  readonly mayLackFences?: ((key: string) => boolean) | undefined
   /** Whether a write of the key may leave the key's version, which Redis and this package's nodes remove themselves. */
   readonly leavesVersion?: ((key: string) => boolean) | undefined
   /**

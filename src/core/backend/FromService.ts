@@ -59,6 +59,8 @@ interface Adapted {
   rewritesValues: boolean
   /** True once a write has reached no client under a name that ends with its key, beside which the version would be. */
   leavesVersions: boolean
+  /** True once a write has reached no client, or a server that may lack fences. */
+  mayLackFences: boolean
 }
 
 const concurrency = 128
@@ -78,7 +80,8 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
     spreads,
     hasClient: spreads !== undefined,
     rewritesValues: false,
-    leavesVersions: false
+    leavesVersions: false,
+    mayLackFences: false
   }
   const get = (key: string, options?: ReadOptions) => read(adapted, key, options)
   const backend: Backend = {
@@ -89,6 +92,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
     sharesValues: spreads?.sharesValues,
     rewritesValues: () => adapted.rewritesValues || spreads?.rewritesValues?.() === true,
     leavesVersion: () => adapted.leavesVersions,
+    mayLackFences: () => adapted.mayLackFences,
     wrapper: { spreads },
     locate: spreads?.locate,
     connect: spreads?.connect,
@@ -153,8 +157,10 @@ const writing = <A, E>(
     const { context } = adapted
     let isAnnounced = options?.fill !== undefined
     let hasKeptName = false
+    let lacksFences: boolean | undefined
     const send: Send = (backend, to, write) => {
       hasKeptName ||= String(to).endsWith(key)
+      lacksFences ||= backend.mayLackFences?.(String(to)) === true
       hooksOf(backend.context).afterWrite ??= hooksOf(context).afterWrite
       const sent = () => write(beneath(options, backend))
       if (options?.fill !== undefined) return sent()
@@ -170,6 +176,7 @@ const writing = <A, E>(
     )
     const written = Effect.map(call(context, interceptor(send), command), (answer) => {
       adapted.leavesVersions ||= !hasKeptName
+      adapted.mayLackFences ||= lacksFences ?? true
       return answer
     })
     return Effect.ensuring(written, toAll)

@@ -1,0 +1,61 @@
+/**
+ * Keeps a mark from undoing an expiry on a server without fences, where nothing would refuse the mark's write:
+ *
+ * 1. A client takes the version's lock, leaves a sign, reads the version, and writes it back with its mark.
+ * 2. Another client expires the tag in between, and then looks for the sign.
+ * 3. It finds one, so it takes the lock, expires the tag again, and removes the sign.
+ *
+ * A client that finds no sign has written before any further mark will read, or another has done step 3 since.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { Backend, CommandError } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import * as FailOpen from "../../core/backend/FailOpen.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as Lock from "../flight/Lock.ts"
+
+const signOf = (key: string): string => ReservedKeys.lock(`marked:${key}`)
+
+/** A sign lasts this many seconds, which is far longer than any expiry takes. */
+const signLife = 600
+
+/** Runs work of at most three commands under the lock of a version. */
+const locked = <A>(backend: Backend, key: string, work: Effect.Effect<A, CommandError>) => {
+  const lease = 3 * backend.context.deadline
+  return Lock.withLock({
+    backend: FailOpen.strict(backend),
+    key,
+    options: { ...Lock.resolve({}), lease, wait: 2 * lease },
+    lookup: Effect.succeedNone,
+    compute: () => work,
+    onOutage: Effect.fail
+  })
+}
+
+/** Runs the read and the write of a mark. */
+export const marking = <A>(
+  backend: Backend,
+  key: string,
+  mark: Effect.Effect<A, CommandError>
+): Effect.Effect<A, CommandError> => {
+  const sign = Batch.only(backend.put([{ key: signOf(key), value: true, ttl: signLife }], { strict: true }))
+  return locked(backend, key, Effect.andThen(sign, mark))
+}
+
+/** Follows an expiry of these tags, and repeats it by `expire` where a mark may have undone it. */
+export const afterExpiry = Effect.fnUntraced(function* (
+  backend: Backend,
+  keys: ReadonlyArray<string>,
+  strict: boolean | undefined,
+  expire: (key: string) => Effect.Effect<unknown, CommandError>
+): Effect.fn.Return<void, CommandError> {
+  const exposed = keys.filter((key) => backend.mayLackFences?.(key) === true)
+  if (exposed.length === 0) return
+  const signs = yield* Effect.fromResult(
+    Result.all(yield* backend.getMany(exposed.map(signOf), { fresh: true, strict }))
+  )
+  const again = (key: string) => locked(backend, key, Effect.andThen(expire(key), backend.delete([signOf(key)])))
+  const marked = exposed.filter((_, at) => signs[at]?._tag === "Hit")
+  yield* Effect.forEach(marked, again, { concurrency: "unbounded", discard: true })
+})
