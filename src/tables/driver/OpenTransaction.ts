@@ -4,12 +4,15 @@ import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
 import * as Later from "../../core/runtime/Later.ts"
+import * as Callers from "../observe/Callers.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 import { UncommittedReads } from "./UncommittedReads.ts"
+import { mayWrite } from "./Writes.ts"
 
 /** Whether a fiber in a tracked transaction is calling the driver, with no promise between them. */
 export const isCallerTracked = (): boolean => {
@@ -29,10 +32,15 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** The last query that was sent, until its answer. */
   #running: Statement | undefined
   readonly #hasTrackedCaller: boolean
+  readonly #writer: Writer
+  /** The loads that have begun it, to which its writes are their own. */
+  readonly #owners = Callers.loads()
+  #hasWritten = false
   readonly #reads: UncommittedReads
   readonly #pool: Standstill | undefined
 
   constructor(writer: Writer, pool: Standstill | undefined, hasTrackedCaller: boolean) {
+    this.#writer = writer
     this.#reads = new UncommittedReads(writer)
     this.#pool = pool
     this.#hasTrackedCaller = hasTrackedCaller
@@ -40,6 +48,10 @@ export class OpenTransaction implements DriverTransactions.Open {
 
   get isTracked(): boolean {
     return this.#hasTrackedCaller || this.isOfHelper
+  }
+
+  get isCommitted(): boolean {
+    return this.#isCommitted
   }
 
   get isIdle(): boolean {
@@ -72,9 +84,14 @@ export class OpenTransaction implements DriverTransactions.Open {
     Later.complete(this.#ended, Exit.succeed(this.#isCommitted))
   }
 
-  /** Records one statement of a query. */
+  /** Records one statement of a query. A load that is seen to send it may get any row that was written before. */
   onStep(text: string): void {
     if (!this.isTracked) this.#reads.add(text)
+    this.#hasWritten ||= mayWrite(this.#writer, text)
+    if (!this.#hasWritten) return
+    for (const load of Callers.loads()) {
+      if (EnclosingLoads.isOfStore(load) && !this.#owners.includes(load)) load.readsIn(this)
+    }
   }
 
   /** Records a query. A cursor leaves the transaction idle, since its caller may read a store between two rows. */

@@ -133,6 +133,61 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
       )
     }
 
+    it.effect("are not cached by a load that declares no table, or if neither statement names the table", () =>
+      withService(onPg, async ({ db, read, run, settled }) => {
+        await db.run("create view stock as select * from items")
+        await db.run("create view shelf as select * from items")
+        const undeclared = (tx) =>
+          run(
+            names.getOrElse(
+              1,
+              promised(async () => (await tx.run(select(1)))[0].name)
+            )
+          )
+        const inside = [
+          await rolledBack(db, (tx) => tx.run(rename(1)).then(() => undeclared(tx))),
+          await rolledBack(db, (tx) =>
+            tx.run("update stock set name = 'new'").then(() => read(tx, 2, "select name from shelf where id = 2"))
+          )
+        ]
+        assert.deepStrictEqual(inside, ["new", "new"])
+        assert.deepStrictEqual([await settled(isCached(1)), await settled(isCached(2))], [false, false])
+      })
+    )
+
+    it.effect(
+      "are not cached by a load that is older than their transaction, or that a helper's body does not start",
+      () =>
+        withService(onPg, async ({ db, read, run, settled }) => {
+          const [started, begun] = [gate(), gate()]
+          const waiting = promised(() => {
+            started.open()
+            return begun.opened
+          })
+          const early = run(
+            names.getOrElse(
+              1,
+              Effect.flatMap(waiting, ({ tx }) => load(tx, 1))
+            )
+          )
+          await started.opened
+          const first = await rolledBack(db, async (tx) => {
+            await tx.run(rename(1))
+            begun.open({ tx })
+            return early
+          })
+          const helper = (body) => run(Transactions.fromCallback(db.transaction)((tx) => promised(() => body(tx))))
+          let second: string
+          await helper(async (tx) => {
+            await tx.run(rename(2))
+            second = await read(tx, 2)
+            throw new Error("refused")
+          }).catch(ignore)
+          assert.deepStrictEqual([first, second], ["new", "new"])
+          assert.deepStrictEqual([await settled(isCached(1)), await settled(isCached(2))], [false, false])
+        })
+    )
+
     it.effect("are not cached if a view reads them, a function writes them, or the load itself does", () =>
       withService(onPg, async ({ db, read, settled }) => {
         await db.run("create view things as select * from items")
