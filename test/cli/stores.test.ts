@@ -1,4 +1,5 @@
 /** What the command tells of stores and their entries, on every kind of server. */
+
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Layer, Schema } from "effect"
@@ -6,6 +7,7 @@ import { Gateway, GhostDB, type NodeServer, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import { backendOf } from "../../src/core/backend/Service.ts"
+import * as Ledger from "../../src/core/model/Ledger.ts"
 import { isInstalled } from "../redis/programs.ts"
 import { shared } from "../redis/shared.ts"
 import { clientOf } from "../support/clients.ts"
@@ -236,3 +238,24 @@ describe("get --explain", () => {
     })
   )
 })
+
+live("get --explain shows what a fault has distrusted, and which inner key has ended an entry", () =>
+  Effect.gen(function* () {
+    const scene = yield* onNodes({ nodes: 1 })
+    const says = explainer(scene)
+    const pages = GhostDB.store("page", Schema.Number, { ttl: "1h" })
+    yield* Effect.provide(
+      Effect.gen(function* () {
+        for (const key of ["1", "2"]) yield* pages.getOrElse(key, users.getOrElse(key, Effect.succeed(7)))
+        yield* Effect.all([pages.put("put", 1), users.delete("1")])
+        yield* says("page:1", /^state +ended/m, /^ended by +the inner key "user:1"/m)
+        yield* says("page:2", /^state +fresh/m)
+        const copy = Ledger.toJson({ holder: "", ledger: Ledger.advance(Ledger.empty, [Ledger.everything], 1000) })
+        yield* backendOf(yield* GhostDB).put([{ key: Ledger.key, value: copy, ttl: -1 }])
+        yield* says("page:2", /^state +distrusted/m)
+        yield* says("page:put", /^state +fresh/m)
+      }),
+      scene.client
+    )
+  })
+)

@@ -30,7 +30,8 @@ export type Line = readonly [name: string, text: string]
 const states = {
   fresh: "fresh",
   stale: "stale: served during a reload for as long as its store's staleFor allows, otherwise a miss",
-  ended: "ended: a miss for its store"
+  ended: "ended: a miss for its store",
+  distrusted: "distrusted: its server may have missed a removal, so its store loads it again"
 }
 
 const causeOf = (cause: InspectEntry.EndedBy, now: number, hint: string | undefined): Line => {

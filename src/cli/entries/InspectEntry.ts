@@ -1,12 +1,13 @@
 /**
  * Works out how a store would treat the JSON under a key: as fresh, stale or a miss. It needs no definition of the
- * store, which the command does not have, and it writes nothing.
+ * store, which the command does not have, and it writes no entry.
  */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Owners from "../../cache/context/Owners.ts"
+import * as NodeKeeper from "../../cache/distrust/NodeKeeper.ts"
 import * as EntryFormat from "../../cache/entry/EntryFormat.ts"
 import * as Freshness from "../../cache/entry/Freshness.ts"
 import * as SeenVersions from "../../cache/tags/SeenVersions.ts"
@@ -20,6 +21,7 @@ import * as Service from "../../core/backend/Service.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import type { Json } from "../../core/model/Json.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
+import { keyOf } from "../line/tenant.ts"
 
 /** A tag whose expiry, a store whose clearing, or an inner key whose write has ended an entry or made it stale. */
 export type EndedBy = ({ readonly tag: string } | { readonly prefix: string } | { readonly key: string }) & {
@@ -38,7 +40,7 @@ export interface Explained {
   readonly isExact: boolean
   readonly entry: EntryFormat.StoredEntry
   /** A `stale` value is served for as long as its store's `staleFor` allows. */
-  readonly state: "fresh" | "stale" | "ended"
+  readonly state: "fresh" | "stale" | "ended" | "distrusted"
   readonly endedBy: ReadonlyArray<EndedBy>
 }
 
@@ -72,6 +74,22 @@ const guessPrefix = Effect.fnUntraced(function* (
   const later = longest(({ at }) => at >= loadedAt)
   const same = longest((state) => TagState.compare(record, loadedAt, state) !== "invalid")
   return same ?? later ?? key.replace(/(?<=:)[^:]*$/, "")
+})
+
+/**
+ * Whether a client would load an entry again, because its server may have missed a removal. The command takes no part
+ * in the roll call, since its claim of a node that an operator cannot reach would cost all clients their hits.
+ */
+const isDistrusted = Effect.fnUntraced(function* (
+  { context }: Backend,
+  key: string,
+  tagKeys: ReadonlyArray<string>,
+  entry: EntryFormat.StoredEntry
+) {
+  if (!entry.isLoaded) return false
+  const distrust = NodeKeeper.use(context)
+  yield* Effect.timeoutOption(distrust?.catchUp(yield* Clock.currentTimeMillis) ?? Effect.void, context.deadline)
+  return distrust?.distrusts(entry.era ?? 0, () => [key, ...tagKeys]) === true
 })
 
 const stateOf = Effect.fnUntraced(function* (
@@ -119,7 +137,10 @@ const stateOf = Effect.fnUntraced(function* (
   const found = { ...all, _tag: "Found" as const, key, json: null, entry: Result.succeed(entry) }
   const patient = { refreshAhead: 0, staleFor: Infinity }
   const { _tag } = Freshness.of(found, yield* Clock.currentTimeMillis, patient)
-  return { state: _tag === "Expired" ? "ended" : _tag === "Stale" ? "stale" : "fresh", endedBy } as const
+  if (_tag === "Expired") return { state: "ended", endedBy } as const
+  if (yield* isDistrusted(backend, key, records[0]?.tagKeys ?? [], entry))
+    return { state: "distrusted", endedBy } as const
+  return { state: _tag === "Stale" ? "stale" : "fresh", endedBy } as const
 })
 
 /**
@@ -143,7 +164,7 @@ export const explain = Effect.fnUntraced(function* (
     if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
     const own = isExact ? (prefix ?? (yield* guessPrefix(backend, key, version, entry))) : undefined
     const prefixes = Owners.recorded(owner, own === undefined ? [] : [own])
-    all.push({ version, isExact, entry, ...(yield* stateOf(backend, key, entry, prefixes)) })
+    all.push({ version, isExact, entry, ...(yield* stateOf(backend, keyOf(owner, key), entry, prefixes)) })
   }
   return all
 })

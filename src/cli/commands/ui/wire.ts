@@ -69,7 +69,7 @@ export interface Stores {
 
 /** An entry as its store sees it. That of a query of `PgCache` is `unconfirmed` until its TTL ends. */
 export interface ShownEntry {
-  readonly state: "fresh" | "stale" | "ended" | "unconfirmed"
+  readonly state: "fresh" | "stale" | "ended" | "distrusted" | "unconfirmed"
   readonly lines: ReadonlyArray<readonly [name: string, text: string]>
 }
 

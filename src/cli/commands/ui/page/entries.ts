@@ -57,7 +57,7 @@ const entryList = ({ lines, state }: ShownEntry): HTMLElement =>
 
 const showLookup = (lookup: KeyLookup, heading: string): ReadonlyArray<Child> => {
   const { entries, found, isEnvelope, notes, value, where } = lookup
-  const isValid = entries.some(({ state }) => state !== "ended")
+  const isValid = entries.some(({ state }) => state !== "ended" && state !== "distrusted")
   const verdict = !found ? "Not found" : isValid ? "Found" : "A miss for its store, though still stored"
   return [
     element("p", "", `${heading}${verdict} ${where}`),
