@@ -1,9 +1,11 @@
 /** A mark on a tag's version never undoes an expiry that another client makes at the same time. */
+
 import { expect, it } from "@effect/vitest"
 import { Effect, Fiber, Latch, Logger, Option, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { backendOf } from "../../../src/core/backend/Service.ts"
 import { inProcess } from "../../support/clusters.ts"
+import { patient } from "../../support/patient.ts"
 import { afterGet, tapped } from "../../support/tapped.ts"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
@@ -20,10 +22,12 @@ it.live("on a server without fences, an expiry between the mark's read and its w
     const marker = yield* tapped(
       afterGet((key) =>
         key === version && ++reads === 2 ? Effect.andThen(hasRead.open, hasExpired.await) : Effect.void
-      )
+      ),
+      patient
     )
-    const expirer = yield* tapped((command, key, send) =>
-      command === "put" && key === version ? Effect.tap(send, hasExpired.open) : send
+    const expirer = yield* tapped(
+      (command, key, send) => (command === "put" && key === version ? Effect.tap(send, hasExpired.open) : send),
+      patient
     )
     yield* prices.put("a", 1)
     const marking = yield* Effect.forkChild(inProcess(marker)(mark))
