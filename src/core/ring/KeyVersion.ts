@@ -10,8 +10,8 @@ export const suffix = "\u0001version:"
 /** The key of a key's version. */
 export const of = (key: string): string => `${key}${suffix}`
 
-/** Whether a key is that of a key's version. */
-export const is = (key: string): boolean => key.endsWith(suffix)
+/** Whether a key is that of a key's version. Untyped code may give any key, which the client refuses later. */
+export const is = (key: string): boolean => typeof key === "string" && key.endsWith(suffix)
 
 /** The key that a version belongs to. Any other key is returned as it is. */
 export const ownerOf = (key: string): string => (is(key) ? key.slice(0, -suffix.length) : key)
