@@ -65,6 +65,8 @@ export interface Call {
   readonly statement?: { readonly text: string; readonly types: ReadonlyArray<number> }
   /** Queries that each give one value. */
   readonly queries: ReadonlyArray<string>
+  /** When its answer is of no more use, by the monotonic clock. */
+  readonly deadline?: number
 }
 
 /** An error of PostgreSQL with its SQLSTATE, or one of the driver. */
@@ -89,11 +91,11 @@ const guards: Settings = [
 export const call = (
   name: string,
   { run }: Source,
-  { queries, settings, statement }: Call
+  { deadline, queries, settings, statement }: Call
 ): Effect.Effect<ReadonlyArray<string>, Failure> => {
   const parameters = [[...needed(settings), ...guards], statement ?? {}, queries].map((value) => JSON.stringify(value))
   return Effect.suspend(() =>
-    run(`select ${name}($1::text::json, $2::text::json, $3::text::json)::text as answer`, parameters)
+    run(`select ${name}($1::text::json, $2::text::json, $3::text::json)::text as answer`, parameters, deadline)
   ).pipe(
     Effect.map((text): { answers: ReadonlyArray<string>; failure: Failure | null } => JSON.parse(text)),
     Effect.catchDefect(Effect.fail),

@@ -53,7 +53,7 @@ export class Probe {
   run(deadline: number, connectedBy?: number): Effect.Effect<ReadonlyArray<Rows>> {
     const [source, query] = [this.#source.deref(), ProbeQuery.make(this.#scans, this.#known)]
     if (source === undefined || query === undefined || isRefused(this.#scans)) return Effect.succeed(this.whole)
-    const call = { settings: [...this.#settings, ...ProbeQuery.settings], queries: [query.text] }
+    const call = { settings: [...this.#settings, ...ProbeQuery.settings], queries: [query.text], deadline }
     const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, source, call), {
       onSuccess: ([text]) => text,
       onFailure: ({ code }) => {

@@ -5,9 +5,10 @@ import type * as Effect from "effect/Effect"
 export interface Source {
   /**
    * Runs a query on it, for its role and its `search_path`, and gives the text in the column `answer` of the only row.
-   * The query must not be observed, and must not run in a transaction of the application. It is never interrupted.
+   * The query must not be observed, and must not run in a transaction of the application. It is never interrupted,
+   * but need not be sent if it gets its connection after the `deadline`, which is a time of the monotonic clock.
    */
-  readonly run: (text: string, parameters: ReadonlyArray<string>) => Effect.Effect<string, unknown>
+  readonly run: (text: string, parameters: ReadonlyArray<string>, deadline?: number) => Effect.Effect<string, unknown>
   /** How many of those queries are waiting for a connection. */
   readonly queued?: number | undefined
   /** The oid of the type with which the driver sends a parameter, or 0 if it leaves that to the server. */

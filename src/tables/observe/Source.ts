@@ -2,9 +2,12 @@
  * A client or a pool of the application, with what its statements have done to its connections. A hit takes no
  * connection, so while one of them differs from the others, no result of the whole pool is right for every caller.
  */
+
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { perProcess } from "../../core/model/perProcess.ts"
 import type { Pool } from "../connection/Pool.ts"
+import * as RealTime from "../connection/RealTime.ts"
 import * as Setters from "../text/Setters.ts"
 import * as Settings from "../text/Settings.ts"
 import type { Step } from "../text/Steps.ts"
@@ -61,15 +64,25 @@ export class Source {
   }
 
   /** Runs a query that is not observed, outside any transaction, and gives the column `answer` of its row. */
-  readonly run = (text: string, parameters: ReadonlyArray<string>): Effect.Effect<string, unknown> =>
+  readonly run = (
+    text: string,
+    parameters: ReadonlyArray<string>,
+    deadline = Infinity
+  ): Effect.Effect<string, unknown> =>
     Effect.acquireUseRelease(
       Effect.sync(() => this.queued++),
       () => this.#pool,
       () => Effect.sync(() => this.queued--)
     ).pipe(
+      Effect.filterOrFail(
+        () => RealTime.now() < deadline,
+        () => "its pool has not answered in time"
+      ),
       Effect.flatMap(({ run }) => run<{ readonly answer: string }>(text, parameters)),
       Effect.map(([row]) => String(row?.answer)),
-      Effect.scoped
+      Effect.scoped,
+      // A pool of Effect interrupts those who ask it after its end.
+      Effect.catchCauseIf(Cause.hasInterrupts, () => Effect.fail("its pool has been closed"))
     )
 
   /** A change that may concern a statement from the version `since`. Custom settings count only if it `readsSettings`. */

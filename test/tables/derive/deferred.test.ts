@@ -1,6 +1,6 @@
 /** `PgCache` probes the joins of an entry only once a joined table has changed. */
 import { assert } from "@effect/vitest"
-import { Effect, Schema } from "effect"
+import { Effect, Exit, Schema, Scope } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
@@ -110,6 +110,29 @@ suite("a query with a join", (test) => {
       assert.deepStrictEqual(yield* read(outer), [["Ann!"], 4])
     })
   }
+
+  test("is loaded again if the pool of its load has been closed before its probe", function* () {
+    const [t, server, scope] = [yield* world, yield* Server, yield* Scope.make()]
+    let sql = yield* Scope.provide(connect(server, t.database), scope)
+    const names = PgCache.query("replaced", () => Effect.provideService(namesIn(3), SqlClient.SqlClient, sql))()
+    const read = yield* t.processOf(PgCache.layer(["users", "todos"]))
+    assert.deepStrictEqual(yield* Effect.andThen(read(names), read(names)), [["Ann"], 1])
+    yield* Scope.close(scope, Exit.void)
+    sql = yield* connect(server, t.database)
+    yield* t.sql(rename(1))
+    assert.deepStrictEqual(yield* read(names), [["Ann!"], 2])
+  })
+
+  test("succeeds if its load opens and closes a pool", function* () {
+    const [t, server] = [yield* world, yield* Server]
+    const names = PgCache.query("own pool", () =>
+      Effect.scoped(Effect.provideServiceEffect(namesIn(3), SqlClient.SqlClient, connect(server, t.database)))
+    )()
+    const read = yield* t.processOf(PgCache.layer(["users", "todos"]))
+    assert.deepStrictEqual(yield* read(names), [["Ann"], 1])
+    yield* t.sql(rename(1))
+    assert.deepStrictEqual(yield* read(names), [["Ann!"], 2])
+  })
 
   test("is shared with its joined rows", function* () {
     const t = yield* world

@@ -256,6 +256,15 @@ suite("planning", (test) => {
     assert.deepStrictEqual(wholeOf(yield* Effect.andThen(gate.close, derive)), ['"users"'])
   })
 
+  test("sends no probe that gets its connection after its deadline", function* () {
+    const sent: Array<string> = []
+    const run = (text: string) => Effect.sync(() => sent.push(text)).pipe(Effect.as([]))
+    const source = new Source(Effect.succeed({ run, abandon: () => "leave" as const }), () => 0, true)
+    yield* Effect.flip(source.run("late", [], 0))
+    yield* source.run("timely", [])
+    assert.deepStrictEqual(sent, ["timely"])
+  })
+
   test("does without a probe that the role may not run", function* () {
     const t = yield* open(
       `create view titles as ${joined.replace("name", "org, name").replace(/ where.*/, "")}; grant select on titles to public`
