@@ -19,9 +19,12 @@ export interface AddressUser {
 
 /** How to connect to a node. */
 export interface Dialer {
-  /** Finds the addresses of the node's host, the preferred one first; calls back at once if it is an IP address. */
+  /**
+   * Finds the addresses of the node's host, the preferred one first; calls back at once if it is an IP address. With
+   * `areLast`, they are those of an earlier lookup.
+   */
   readonly resolve: (
-    callback: (error: Error | null, addresses: ReadonlyArray<string>) => void,
+    callback: (error: Error | null, addresses: ReadonlyArray<string>, areLast?: boolean) => void,
     user: AddressUser
   ) => void
   readonly connect: (address: string, onread: Net.OnReadOpts) => Net.Socket

@@ -6,6 +6,7 @@
  *
  * The addresses from a name's previous lookup are reused only where the attempt to connect would fail otherwise. They
  * may belong to another server by then, which would confirm a delete that the named server never gets.
+ * `LastAddresses.ts` checks that for nodes.
  */
 import dns, { type LookupAddress } from "node:dns"
 import { perProcess } from "../../core/model/perProcess.ts"
@@ -13,7 +14,12 @@ import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import type { AddressUser } from "../http/Dialing.ts"
 import * as NameServers from "./NameServers.ts"
 
-export type OnAnswer = (error: NodeJS.ErrnoException | null, addresses: ReadonlyArray<LookupAddress>) => void
+/** With `areLast`, the addresses are those of the name's previous lookup. */
+export type OnAnswer = (
+  error: NodeJS.ErrnoException | null,
+  addresses: ReadonlyArray<LookupAddress>,
+  areLast?: boolean
+) => void
 
 type Options = Pick<dns.LookupOptions, "family" | "hints">
 
@@ -106,7 +112,7 @@ class Name {
     const { onAnswer } = waiter
     if (this.last === undefined || onAnswer === undefined) return
     waiter.onAnswer = undefined
-    onAnswer(null, this.last)
+    onAnswer(null, this.last, true)
   }
 
   answer(...[error, addresses]: Parameters<OnAnswer>): void {

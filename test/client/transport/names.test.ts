@@ -96,6 +96,50 @@ describe("names that get no answer", () => {
   )
 })
 
+describe("another node at the last address of a silent name", () => {
+  it.live.skipIf(!isLinux)("gets no write, which goes to the named node once the lookup ends", () =>
+    Effect.gen(function* () {
+      const names = yield* NameServer.make
+      const first = yield* NodeServer.make()
+      const { port } = first
+      const name = names.set("taken", ["127.0.0.1"])
+      yield* Effect.scoped(Effect.flatMap(clientOf(name, port), (db) => eventually(db.put("k", 1))))
+      yield* until(() => names.pending() === 0)
+      names.set("taken", "silent")
+      yield* first.stop
+      const other = yield* NodeServer.make({ port })
+      const named = yield* NodeServer.make({ host: "127.0.0.2", port })
+      const db = yield* clientOf(name, port)
+      expect((yield* Effect.flip(db.delete("k")))._tag).toBe("NoMoreServers")
+      names.set("taken", ["127.0.0.2"])
+      yield* names.unstick
+      yield* eventually(db.delete("k"))
+      expect((yield* other.node.commandCounts).delete).toBe(0)
+      expect((yield* named.node.commandCounts).delete).toBeGreaterThan(0)
+    })
+  )
+
+  it.live("is used once a lookup has confirmed the address, even if each answer comes after its attempt", () =>
+    Effect.gen(function* () {
+      const names = yield* NameServer.make
+      const first = yield* NodeServer.make()
+      const { port } = first
+      const name = names.set("restarted", ["127.0.0.1"])
+      yield* Effect.scoped(Effect.flatMap(clientOf(name, port), (db) => eventually(db.put("k", 1))))
+      yield* until(() => names.pending() === 0)
+      names.set("restarted", "silent")
+      yield* first.stop
+      yield* NodeServer.make({ port })
+      yield* Effect.scoped(Effect.flatMap(clientOf(name, port), (db) => Effect.flip(db.put("k", 2))))
+      names.set("restarted", ["127.0.0.1"])
+      yield* names.unstick
+      yield* until(() => names.pending() === 0)
+      names.set("restarted", "silent")
+      expect(yield* eventually((yield* clientOf(name, port)).put("k", 2))).toBe("STORED")
+    })
+  )
+})
+
 describe("a name that has moved", () => {
   /** Gives the address that an attempt gets if the system answers `address` after `millis`. */
   const attemptsAt = (host: string) => async (address: string, millis: number) => {

@@ -1,0 +1,68 @@
+/**
+ * Guards the last addresses of a node's name, which stand in for a slow lookup. Another node may have one of them by
+ * now, and would confirm writes that the named node never gets. So such an address is used only if the node that the
+ * process knows under that name answers a ping there. Otherwise the connection waits for the lookup, or times out.
+ *
+ * A restart changes a node's identity too. So a lookup that ends after such a check makes the process forget the
+ * identity, or a name whose lookups are all slow would never connect again. Go servers have no identity to check.
+ */
+import * as Fence from "../../core/model/Fence.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { perProcess } from "../../core/model/perProcess.ts"
+import type { Reply } from "../../core/model/Wire.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Dialer } from "../http/Dialing.ts"
+import * as Dialects from "../protocol/Dialects.ts"
+
+/** The identities of nodes, by host and port. Clients share them, as they share their lookups. */
+const identities = () => perProcess("identities", () => new Lru<string, string>(4096))
+
+const identityIn = (reply: Reply): string | undefined => {
+  const greeting = Dialects.greet.decode(reply)
+  return greeting.ok ? Fence.issuerOf(greeting.answer.fence) : undefined
+}
+
+/** Notes which node has answered a ping under a name. */
+export const greeted = (name: string, reply: Reply): void => {
+  const identity = identityIn(reply)
+  if (identity !== undefined) identities().set(name, identity)
+}
+
+/** Adds the check to the lookups of a name. */
+export const guarded =
+  (
+    name: string,
+    resolve: Dialer["resolve"],
+    ping: (address: string, onOutcome: (outcome: Reply | Fault) => void) => void
+  ): Dialer["resolve"] =>
+  (callback, user) => {
+    let isChecking = false
+    let verified: string | undefined
+    const give = (addresses: ReadonlyArray<string>) => {
+      isChecking = false
+      callback(null, addresses)
+    }
+    const onAnswer: typeof callback = (error, addresses, areLast) => {
+      const known = areLast === true ? identities().use(name) : undefined
+      if (known === undefined) return callback(error, addresses)
+      isChecking = true
+      let refusals = 0
+      for (const address of user.isWaiting() ? addresses : [])
+        ping(address, (outcome) => {
+          if (!isChecking) return
+          if ("reason" in outcome) {
+            // The connection is refused in turn, which shows that the node is down.
+            if (outcome.reason === "Refused" && ++refusals === addresses.length) give(addresses)
+          } else if (identityIn(outcome) === known) {
+            verified = address
+            give([address])
+          }
+        })
+    }
+    const onCorrection = (addresses: ReadonlyArray<string>) => {
+      if (isChecking || (verified !== undefined && !addresses.includes(verified))) identities().delete(name)
+      if (isChecking) give(addresses)
+      else user.onCorrection(addresses)
+    }
+    resolve(onAnswer, { ...user, onCorrection })
+  }
