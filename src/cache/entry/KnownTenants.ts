@@ -14,13 +14,16 @@ import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as Outage from "../../core/backend/Outage.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as WithReadTimeout from "../../core/backend/WithReadTimeout.ts"
+import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Owners from "../context/Owners.ts"
 import * as Fill from "../flight/Fill.ts"
+import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as TenantList from "./TenantList.ts"
 
 const day = 86_400_000
@@ -28,7 +31,7 @@ const day = 86_400_000
 /** For so many milliseconds, a client goes by what its last read of a list has shown. Tests on the real clock raise it. */
 export const limits = { maxAge: 5000 }
 
-/** A write goes by the client's copy if the list's server is silent for this many milliseconds. */
+/** A write leaves the list to a retry if its server is silent for this many milliseconds. */
 const readTimeout = 500
 
 /** How often the write of a list is tried while others write it. */
@@ -45,6 +48,12 @@ const serverOf = (backend: Backend): Backend | undefined => {
   return wrapper === undefined ? backend : inner && serverOf(inner)
 }
 
+/** The tenants of a store. With an `outage`, there may be more. */
+export interface Names {
+  readonly names: ReadonlyArray<Owners.Owner>
+  readonly outage?: NoMoreServers | undefined
+}
+
 /** What a client knows of one store's tenants. */
 export class KnownTenants {
   /** The key of the list on the server. Without one, the client knows only its own tenants. */
@@ -56,6 +65,8 @@ export class KnownTenants {
   /** When the list was last asked for, and when that has last failed, by the monotonic clock. */
   #askedAt = -Infinity
   #failedAt = -Infinity
+  /** Whether a server has ever answered a read of the list. */
+  #isRead = false
 
   constructor(key: string | undefined) {
     this.#key = key
@@ -72,16 +83,22 @@ export class KnownTenants {
 
   /** Whether a write has to call {@link names} although the client knows no tenant. */
   isOutdated(backend: Backend, clock: Clock.Clock): boolean {
-    return (
-      this.#key !== undefined && serverOf(backend) !== undefined && Fibers.now(clock) >= this.#askedAt + limits.maxAge
-    )
+    if (this.#key === undefined || serverOf(backend) === undefined) return false
+    return !this.#isRead || Fibers.now(clock) >= this.#askedAt + limits.maxAge
   }
 
-  names(backend: Backend): Effect.Effect<ReadonlyArray<Owners.Owner>> {
+  /**
+   * A client that has seen the store without tenants goes by that in an outage. Otherwise each write of a program without
+   * tenants would wait for a retry, and crowd out those that are needed. A fallback node lacks the names from before.
+   */
+  names(backend: Backend): Effect.Effect<Names> {
     const [server, key] = [serverOf(backend), this.#key]
     const names = () => [...this.#all.keys()].filter(Owners.isTenant)
-    if (server === undefined || key === undefined) return Effect.sync(names)
-    return Effect.map(this.#read(WithReadTimeout.within(server, readTimeout), key), names)
+    if (server === undefined || key === undefined) return Effect.sync(() => ({ names: names() }))
+    return Effect.map(this.#read(WithReadTimeout.within(server, readTimeout), key), ({ outage }) => ({
+      names: names(),
+      outage: this.hasAny || !this.#isRead ? (outage ?? DeadOwners.outageOf(server, key)) : undefined
+    }))
   }
 
   /** Lists a tenant whose load is about to read its source, for an entry that lives so many milliseconds. */
@@ -109,29 +126,31 @@ export class KnownTenants {
     this.#stored = TenantList.empty
   }
 
-  /** Reads the server's list, and says whether it lacks something. It gives false in an outage. */
+  /** Reads the server's list, and says whether it is known to lack something. */
   #read = Effect.fnUntraced(function* (this: KnownTenants, server: Backend, key: string) {
     const clock = yield* Clock.Clock
-    // Until the first answer, no write can go by the client's copy.
-    if (Number.isFinite(this.#askedAt)) this.#askedAt = Fibers.now(clock)
+    this.#askedAt = Fibers.now(clock)
     const [read] = yield* server.getMany([key], { fresh: true, strict: true, holdFor: 0 })
     this.#askedAt = Fibers.now(clock)
     const found = read && Result.getOrUndefined(read)
+    const outage = read !== undefined && Outage.isOutageResult(read) ? read.failure : undefined
+    this.#isRead ||= outage === undefined
     if (found === undefined) {
       this.#failedAt = this.#askedAt
-      return false
+      return { isLacking: false, outage }
     }
     const stored = found._tag === "Hit" ? TenantList.fromJson(found.value) : TenantList.empty
     this.#stored = stored
     this.#all = TenantList.merge(stored, this.#all, clock.currentTimeMillisUnsafe())
-    return this.#all.entries().some(([tenant, until]) => !TenantList.covers(stored, tenant, until))
+    const isLacking = this.#all.entries().some(([tenant, until]) => !TenantList.covers(stored, tenant, until))
+    return { isLacking, outage }
   })
 
   /** Gives the server all tenants that the client knows. The write is fenced, or it could drop another client's. */
   #sync = Effect.fnUntraced(function* (this: KnownTenants, server: Backend, key: string) {
     const clock = yield* Clock.Clock
     const write = Effect.fnUntraced({ self: this }, function* (fill: Fill.Fill) {
-      if (!(yield* this.#read(server, key))) return undefined
+      if (!(yield* this.#read(server, key)).isLacking) return undefined
       const all = this.#all
       const ttl = ttlForServer(Math.max(...all.values()) - clock.currentTimeMillisUnsafe())
       const answer = (yield* fill.store([{ key, value: TenantList.toJson(all), ttl }], { strict: true })).get(key)
@@ -140,7 +159,7 @@ export class KnownTenants {
       else if (written !== "REFUSED") this.#failedAt = Fibers.now(clock)
       return written
     })
-    if (!(yield* this.#read(server, key))) return
+    if (!(yield* this.#read(server, key)).isLacking) return
     for (let attempt = 0; attempt < attempts; attempt++)
       if ((yield* Fill.run(server, [{ key }], { kind: "replace", isExact: false }, write)) !== "REFUSED") return
     this.#failedAt = Fibers.now(clock)

@@ -8,7 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Backend, KeyResult, Read } from "../../core/backend/Backend.ts"
+import type { Backend, KeyResult, Read, Results, WriteOptions } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as FailOpen from "../../core/backend/FailOpen.ts"
 import { withMiddleware } from "../../core/backend/Middleware.ts"
@@ -18,7 +18,9 @@ import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
 import * as Owners from "../context/Owners.ts"
 import { envelopes, nothing } from "../entry/EntryFormat.ts"
+import type * as KnownTenants from "../entry/KnownTenants.ts"
 import * as PlainCopies from "../partitions/PlainCopies.ts"
+import * as BorderRetries from "../removals/BorderRetries.ts"
 import * as Sparing from "../removals/Sparing.ts"
 
 /** Ends the loaded entries of keys, and their running loads. */
@@ -61,16 +63,33 @@ const endPlain: End = (backend, keys) =>
     endLoaded(backend, keys, (key) => ({ ...envelopes, writtenIn: (json) => (isLoaded(key, json) ? undefined : json) }))
   )
 
-/** Finds the function that gives the keys on the other side of the border whose loaded entries a key's write ends. */
-type Across = (backend: Backend) => Effect.Effect<(key: string) => ReadonlyArray<string>>
+/** The other side of the border. */
+interface Across {
+  /** Finds the keys there whose loaded entries a key's write ends. With an `outage`, there may be more. */
+  readonly find: (backend: Backend) => Effect.Effect<{
+    readonly othersOf: (key: string) => ReadonlyArray<string>
+    readonly outage?: NoMoreServers | undefined
+  }>
+  readonly alias: BorderRetries.Alias
+}
 
-const noOutages: ReadonlyMap<string, NoMoreServers> = new Map()
+type Outages = ReadonlyMap<string, NoMoreServers>
+
+const noOutages: Outages = new Map()
+
+const failing = <A>(keys: ReadonlyArray<string>, results: ReadonlyArray<KeyResult<A>>, outages: Outages) =>
+  results.map((result, at): KeyResult<A> => {
+    const outage = outages.get(keys[at] ?? "")
+    return outage === undefined ? result : Result.fail(outage)
+  })
 
 const crossing = (backend: Backend, end: End, across: Across): Backend => {
   const strict = FailOpen.strict(backend)
   /** Ends the keys' other entries, and gives the outages of that, by the write's keys. */
-  const endOthers = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
-    const othersOf = yield* across(backend)
+  const endOthers = Effect.fnUntraced(function* (
+    keys: ReadonlyArray<string>,
+    othersOf: (key: string) => ReadonlyArray<string>
+  ): Effect.fn.Return<Outages> {
     const own = new Map(keys.map((key) => [key, othersOf(key)]))
     // A retry may have the same key of several tenants.
     const others = [...new Set([...own.values()].flat())]
@@ -82,12 +101,42 @@ const crossing = (backend: Backend, end: End, across: Across): Backend => {
       })
     )
   })
-  const beside = <A>(keys: ReadonlyArray<string>, write: Effect.Effect<A>) => {
+  const retry = BorderRetries.make(
+    backend,
+    across.alias,
+    Effect.fnUntraced(function* (keys) {
+      const { othersOf, outage } = yield* across.find(backend)
+      if (outage !== undefined) return keys.map(() => Result.fail(outage))
+      return failing(keys, keys.map(Result.succeed), yield* endOthers(keys, othersOf))
+    })
+  )
+  /** Runs a write beside its crossing. A key that has failed on its own side is left to the write's caller. */
+  const beside = Effect.fnUntraced(function* <A extends string>(
+    keys: ReadonlyArray<string>,
+    options: WriteOptions | undefined,
+    write: (options: WriteOptions | undefined) => Results<A>
+  ) {
     const ofEntries = keys.filter((key) => typeof key === "string" && !ReservedKeys.isTagVersion(key))
-    return ofEntries.length === 0
-      ? Effect.map(write, (results) => [results, noOutages] as const)
-      : Effect.zip(write, endOthers(ofEntries), { concurrent: true })
-  }
+    if (ofEntries.length === 0) return [yield* write(options), noOutages] as const
+    let isDropped = false
+    const onDropped = () => {
+      isDropped = true
+      options?.onDropped?.()
+    }
+    const crossed = Effect.flatMap(across.find(backend), ({ othersOf, outage }) =>
+      Effect.map(endOthers(ofEntries, othersOf), (outages) => ({ outages, mayLack: outage !== undefined }))
+    )
+    const [results, { mayLack, outages }] = yield* Effect.zip(write({ ...options, onDropped }), crossed, {
+      concurrent: true
+    })
+    if (mayLack || outages.size > 0) {
+      const answers = Batch.zip(keys, results.map(Result.getOrUndefined))
+      const isDone = (answer?: string) =>
+        answer === "STORED" || answer === "REMOVED" || (answer === "NOT_FOUND" && !isDropped)
+      yield* retry(ofEntries.filter((key) => (mayLack || outages.has(key)) && isDone(answers.get(key))))
+    }
+    return [results, outages] as const
+  })
   // A write that reported a failure would be retried as a removal, although its value is stored.
   const storing =
     (command: "put" | "add"): Backend["put"] =>
@@ -95,18 +144,10 @@ const crossing = (backend: Backend, end: End, across: Across): Backend => {
       Effect.flatMap(
         beside(
           entries.map(({ key }) => key),
-          backend[command](entries, options)
+          options,
+          (options) => backend[command](entries, options)
         ),
         ([results, outages]) => {
-          // A strict write is how a repeated removal ends an entry, and its failure is retried.
-          if (options?.strict === true) {
-            return Effect.succeed(
-              results.map((result, at) => {
-                const outage = outages.get(entries[at]?.key ?? "")
-                return outage === undefined ? result : Result.fail(outage)
-              })
-            )
-          }
           const [first] = outages.values()
           return Effect.as(
             first === undefined ? Effect.void : Outage.record(backend.context, first, outages.size),
@@ -116,6 +157,7 @@ const crossing = (backend: Backend, end: End, across: Across): Backend => {
       )
   const { count, fences, get, getMany, holds, release, base = backend } = backend
   return withMiddleware(backend, {
+    // A strict `add` is how a repeated removal ends an entry.
     add: (entries, options) => (options?.strict === true ? storing("add") : backend.add)(entries, options),
     base,
     count,
@@ -126,16 +168,16 @@ const crossing = (backend: Backend, end: End, across: Across): Backend => {
     release,
     put: storing("put"),
     delete: (keys, options) =>
-      Effect.flatMap(beside(keys, backend.delete(keys, options)), ([own, outages]) => {
-        if (outages.size === 0) return Effect.succeed(own)
-        const results = own.map((result, at) => {
-          const outage = outages.get(keys[at] ?? "")
-          return outage === undefined ? result : Result.fail(outage)
-        })
-        if (!backend.failsOpen || options?.strict === true) return Effect.succeed(results)
-        options?.onDropped?.()
-        return FailOpen.orElse(backend, () => "NOT_FOUND" as const, results)
-      })
+      Effect.flatMap(
+        beside(keys, options, (options) => backend.delete(keys, options)),
+        ([own, outages]) => {
+          if (outages.size === 0) return Effect.succeed(own)
+          const results = failing(keys, own, outages)
+          if (!backend.failsOpen || options?.strict === true) return Effect.succeed(results)
+          options?.onDropped?.()
+          return FailOpen.orElse(backend, () => "NOT_FOUND" as const, results)
+        }
+      )
   })
 }
 
@@ -147,11 +189,16 @@ const middleware = (end: End, across: Across) => {
   return (backend: Backend): Backend => made.getOrInsertComputed(backend, () => crossing(backend, end, across))
 }
 
-const toOutside: Across = () =>
-  Effect.succeed((key) => {
-    const outside = ReservedKeys.outside(key)
-    return outside === undefined ? [] : [outside]
-  })
+const outsideOf = (key: string): ReadonlyArray<string> => {
+  const outside = ReservedKeys.outside(key)
+  return outside === undefined ? [] : [outside]
+}
+
+const toOutside: Across = {
+  find: () => Effect.succeed({ othersOf: outsideOf }),
+  // The alias is that key in a further namespace, so its crossing leads to the same entry.
+  alias: { of: (key) => BorderRetries.ofOutside.of(ReservedKeys.outOfNamespace(key).text), keyOf: (alias) => alias }
+}
 
 /** The back end for a tenant's writes to a store whose entries say whether they were loaded. */
 export const endingLoaded = middleware(endMarked, toOutside)
@@ -160,7 +207,7 @@ export const endingLoaded = middleware(endMarked, toOutside)
 export const endingAll = middleware(deleteAll, toOutside)
 
 interface Tenants {
-  readonly tenants: (backend: Backend) => Effect.Effect<ReadonlyArray<Owners.Owner>>
+  readonly tenants: (backend: Backend) => Effect.Effect<KnownTenants.Names>
 }
 
 const ofStores = new WeakMap<Tenants, (backend: Backend) => Backend>()
@@ -172,7 +219,13 @@ export type Loaded = keyof typeof ends
 
 /** The back end for the writes of a caller who is outside any namespace, and has not said that it means to be. */
 export const endingTenants = (backend: Backend, views: Tenants, entries: Loaded): Backend => {
-  const toTenants: Across = (backend) =>
-    Effect.map(views.tenants(backend), (tenants) => (key) => tenants.map((tenant) => Owners.keyOf(tenant, key)))
+  const toTenants: Across = {
+    find: (backend) =>
+      Effect.map(views.tenants(backend), ({ names, outage }) => ({
+        othersOf: (key: string) => names.map((tenant) => Owners.keyOf(tenant, key)),
+        outage
+      })),
+    alias: BorderRetries.ofTenants
+  }
   return ofStores.getOrInsertComputed(views, () => middleware(ends[entries], toTenants))(backend)
 }

@@ -14,6 +14,7 @@ import type { Caller } from "../lookup/Caller.ts"
 import { keepsStale } from "../options/checkOptions.ts"
 import type { ExpireOptions, Expiry, StoreKeyOptions } from "../options/StoreOptions.ts"
 import * as AfterWrite from "../removals/AfterWrite.ts"
+import * as BorderRetries from "../removals/BorderRetries.ts"
 import type { Operations } from "./Operations.ts"
 import * as Rule from "./TransactionRule.ts"
 import * as Writes from "./Writes.ts"
@@ -49,6 +50,7 @@ export const make = <Self>(
   const backendOf = (service: GhostDBService) => {
     const backend = Service.backendOf(service)
     NodeKeeper.use(backend.context)
+    BorderRetries.use(backend.context)
     return backend
   }
   const expireVersions = (keysOf: KeysOf, given?: ExpireOptions): Effect.Effect<void, CommandError, Self> =>

@@ -58,12 +58,12 @@ export class Views<A, R, K> {
   }
 
   /** The tenants that have lately used this object, or have loaded entries of the store in any process. */
-  tenants(backend: Backend): Effect.Effect<ReadonlyArray<Owners.Owner>> {
+  tenants(backend: Backend): Effect.Effect<KnownTenants.Names> {
     const { family } = this.entries
-    if (family === undefined) return Effect.succeed([])
-    return Effect.map(KnownTenants.of(backend.context, family).names(backend), (names) => {
+    if (family === undefined) return Effect.succeed({ names: [] })
+    return Effect.map(KnownTenants.of(backend.context, family).names(backend), ({ names, outage }) => {
       const own = Array.from(this.#ofTenants ?? [], ([owner]) => owner).filter(Owners.isTenant)
-      return [...new Set([...own, ...names])]
+      return { names: [...new Set([...own, ...names])], outage }
     })
   }
 

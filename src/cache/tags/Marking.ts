@@ -8,9 +8,11 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError, FillKind } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Fill from "../flight/Fill.ts"
+import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as Marks from "./Marks.ts"
 import * as TableTagPrefix from "./TableTagPrefix.ts"
 import { random } from "./TagIds.ts"
@@ -113,6 +115,11 @@ export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: Rea
   yield* mark(backend, first, (state, first) => (isOvertaken(state, first, "loads") ? undefined : { loads: random() }))
 })
 
+/** A mark on a fallback node leaves no hint, so `onFallback` sees to it that the tags' owners get it too. */
+export const hooksOf = ClientContext.slot(
+  (): { onFallback?: (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<void> } => ({})
+)
+
 /**
  * Ends the entries that were loaded outside any namespace with the tags that a tenant is about to expire. It comes
  * first, since the tenant's entries may be made of those. For other keys it does nothing.
@@ -120,12 +127,23 @@ export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: Rea
 export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
   const outside = [...Marks.outsideOf(keys)]
   if (outside.length === 0) return Effect.void
-  const close: Change = (state, first) =>
+  const onFallback = () => outside.filter((key) => DeadOwners.outageOf(backend, key) !== undefined)
+  return Effect.gen(function* () {
+    const before = onFallback()
+    yield* close(backend, outside)
+    yield* hooksOf(backend.context).onFallback?.(backend, [...before, ...onFallback()]) ?? Effect.void
+  })
+}
+
+/** Closes the versions that tags have outside any namespace. */
+export const close = (backend: Backend, outside: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
+  if (outside.length === 0) return Effect.void
+  const closing: Change = (state, first) =>
     TagState.isClosed(state) || isOvertaken(state, first, "outside") ? undefined : { outside: Marks.closed }
   // A load names a table before its query, and a new version would end all tenants' local values of that table.
   const isUsed = ([key, state]: readonly [string, State]) => state._tag === "Version" || !TableTagPrefix.isKey(key)
   return Effect.asVoid(
-    Effect.flatMap(read(backend, outside), (first) => mark(backend, new Map([...first].filter(isUsed)), close))
+    Effect.flatMap(read(backend, outside), (first) => mark(backend, new Map([...first].filter(isUsed)), closing))
   )
 }
 

@@ -91,7 +91,7 @@ export const isOrderly = (time: Timeline, change: Change, observer: Caller): boo
 
 /**
  * R17: whether a tenant's write surely ends a value outside any namespace. Plain JSON counts as written, and so does
- * what the previous release has loaded. V3, V8: after an outage or an interruption, other clients read it, and a put is not retried.
+ * what the previous release has loaded. V3: after an outage or an interruption, other clients read it until the retry.
  */
 const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
   const { by, entry, isWritten } = value

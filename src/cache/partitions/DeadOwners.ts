@@ -1,0 +1,17 @@
+/** Tells whether a fallback node serves a key, for commands whose work no hint passes on to the key's owner. */
+import type { Backend } from "../../core/backend/Backend.ts"
+import { NoMoreServers } from "../../core/model/GhostDBError.ts"
+import * as Ring from "../../core/ring/Ring.ts"
+
+/** The outage of the key's owner, if it is dead. A wrapper may rename the key, so behind one any dead node counts. */
+export const outageOf = ({ context, wrapper }: Backend, key: string): NoMoreServers | undefined => {
+  const view = (context.behind ?? context).nodes?.state.current
+  // Each raft member and each gateway has all keys.
+  if (view === undefined || view.nodes.states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey))
+    return undefined
+  const owner = Ring.owner(view.ring, key)
+  const failures = view.nodes.states.flatMap(({ death, node }) =>
+    death !== undefined && (node === owner || wrapper !== undefined) ? death : []
+  )
+  return failures.length === 0 ? undefined : new NoMoreServers({ failures })
+}

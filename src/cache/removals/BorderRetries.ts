@@ -1,0 +1,78 @@
+/**
+ * Retries the part of an invalidation that lies across a tenant's border, once the call's own part is done. The call's
+ * own keys must not wait for that: a retry would hide the value that a `put` has stored, and a later write would cancel
+ * it. So the queue gets keys that no entry has, and a back end whose `delete` does the missing work.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { Backend, Results } from "../../core/backend/Backend.ts"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as Owners from "../context/Owners.ts"
+import * as DeadOwners from "../partitions/DeadOwners.ts"
+import * as Marking from "../tags/Marking.ts"
+import { placeOf } from "./Invalidation.ts"
+import * as RetryQueue from "./RetryQueue.ts"
+
+/** Gives the key that waits in the queue for a key, and the way back. */
+export interface Alias {
+  readonly of: (key: string) => string
+  readonly keyOf: (alias: string) => string
+}
+
+/** For a key or a tag outside namespaces. Like any tenant's waiting removal, the alias hides its loaded entries. */
+export const ofOutside: Alias = {
+  of: (key) => ReservedKeys.inNamespace(Owners.everybody, key),
+  keyOf: (alias) => ReservedKeys.outOfNamespace(alias).text
+}
+
+/** For the entries of a key in all tenants. It hides nothing, since the store may have no tenants. */
+export const ofTenants: Alias = {
+  of: (key) => ReservedKeys.tenants("") + key,
+  keyOf: (alias) => alias.slice(ReservedKeys.tenants("").length)
+}
+
+/** Makes the function that has `send` repeated for keys until it reports no outage for them. */
+export const make = (
+  backend: Backend,
+  alias: Alias,
+  send: (keys: ReadonlyArray<string>) => Results<unknown>
+): ((keys: ReadonlyArray<string>) => Effect.Effect<void>) => {
+  const sender: Backend = {
+    ...backend,
+    delete: (aliases) =>
+      Effect.map(send(aliases.map(alias.keyOf)), (all) => all.map(Result.map(() => "REMOVED" as const)))
+  }
+  return (keys) =>
+    Effect.withFiber((caller) => {
+      if (keys.length === 0 || !ClientContext.willClose(backend.context)) return Effect.void
+      const removal = { backend: sender, kind: "entries", keys: keys.map(alias.of) } as const
+      const place = placeOf(backend, caller)
+      // They have a backlog of their own, since they may wait for a dead node while the client's other removals succeed.
+      return RetryQueue.of(backend.context).offer(`border ${place}`, removal.keys, (retries) =>
+        retries.add(removal, place, 0, 0)
+      )
+    }).pipe(Effect.uninterruptible)
+}
+
+/** Closes the versions of tags, unless their owners are still dead. */
+const closeOnOwners = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
+  const before = keys.map((key) => DeadOwners.outageOf(backend, key))
+  const due = keys.filter((_, at) => before[at] === undefined)
+  const closed = yield* Effect.result(Marking.close(backend, due))
+  return keys.map((key, at) => {
+    const outage = before[at] ?? DeadOwners.outageOf(backend, key)
+    return outage === undefined ? closed : Result.fail(outage)
+  })
+})
+
+const ofTags = new WeakMap<Backend, ReturnType<typeof make>>()
+
+/** Has a client close a tag on its owner too, if a tenant's expiry has closed it on a fallback node. */
+export const use = (context: ClientContext.ClientContext): void => {
+  Marking.hooksOf(context).onFallback ??= (given, keys) => {
+    const backend = given.base ?? given
+    const closing = () => make(backend, ofOutside, (keys) => closeOnOwners(backend, keys))
+    return ofTags.getOrInsertComputed(backend, closing)(keys)
+  }
+}
