@@ -52,7 +52,8 @@ const probe = Effect.fnUntraced(function* (
  * Gives all tags of an entry, and stores it with those. It gives undefined if the entry has ended, or may have. An entry
  * has one probe for all callers, which outlasts those that leave.
  */
-export const narrow = ({ cache, slot, tally }: Pick<Call<unknown, unknown, unknown>, "cache" | "slot" | "tally">,
+export const narrow = (
+  { cache, slot, tally }: Pick<Call<unknown, unknown, unknown>, "cache" | "slot" | "tally">,
   entry: Entry
 ): Effect.Effect<Tags | undefined> => {
   const [{ log, memory }, { unprobed }] = [cache, entry]

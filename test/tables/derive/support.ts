@@ -1,16 +1,16 @@
 /** A database, and a process that keeps the result of each statement for as long as its derived rows stay the same. */
 
-import * as StoreStats from "../../../src/cache/stats/StoreStats.ts"
-import * as Tally from "../../../src/pgcache/read/Tally.ts"
-import * as Probing from "../../../src/pgcache/read/Probing.ts"
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import type pg from "pg"
+import * as StoreStats from "../../../src/cache/stats/StoreStats.ts"
 import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
-import { tablesOf } from "../../../src/pgcache/Options.ts"
 import { isInDoubt } from "../../../src/pgcache/memory/Memory.ts"
+import { tablesOf } from "../../../src/pgcache/Options.ts"
 import { Load } from "../../../src/pgcache/read/Load.ts"
+import * as Probing from "../../../src/pgcache/read/Probing.ts"
+import * as Tally from "../../../src/pgcache/read/Tally.ts"
 import * as Names from "../../../src/pgcache/sql/Names.ts"
 import type * as Derive from "../../../src/tables/derive/Derive.ts"
 import type { Derived, Settings, Source } from "../../../src/tables/derive/Derive.ts"
@@ -117,13 +117,25 @@ export const processOn = (
         for (const probe of derived.probes) load.join(probe)
         const slot = `read ${++reads}`
         if (isStored && memory.history.isUnchangedSince(load.asOf, tags))
-          memory.keep(slot, { text: "", shared: undefined, schema: "", expiresAt: Infinity }, tags, load.joins, load.asOf)
+          memory.keep(
+            slot,
+            { text: "", shared: undefined, schema: "", expiresAt: Infinity },
+            tags,
+            load.joins,
+            load.asOf
+          )
         const holds = Effect.gen(function* () {
           const entry = memory.find(slot)
           if (entry === undefined || entry.tags.isWritten()) return false
           return !isInDoubt(entry) || (yield* Probing.narrow({ cache, slot, tally }, entry)) !== undefined
         })
-        return { ...derived, result, tags, whole: wholeOf(derived), isKept: Effect.andThen(confirm, holds) } satisfies Read
+        return {
+          ...derived,
+          result,
+          tags,
+          whole: wholeOf(derived),
+          isKept: Effect.andThen(confirm, holds)
+        } satisfies Read
       })
     return { log, source, calls, confirm, fresh, read }
   })
