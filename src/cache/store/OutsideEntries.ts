@@ -6,6 +6,7 @@
  * The other way round, a write outside namespaces ends the loaded entries of the tenants that `KnownTenants.ts` lists. A
  * version that all tenants shared would cost each of their hits a further key.
  */
+
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { Backend, KeyResult, Read, Results, WriteOptions } from "../../core/backend/Backend.ts"
@@ -19,6 +20,7 @@ import * as JsonValue from "../../core/model/JsonValue.ts"
 import * as Owners from "../context/Owners.ts"
 import { envelopes, nothing } from "../entry/EntryFormat.ts"
 import type * as KnownTenants from "../entry/KnownTenants.ts"
+import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as PlainCopies from "../partitions/PlainCopies.ts"
 import * as BorderRetries from "../removals/BorderRetries.ts"
 import * as Sparing from "../removals/Sparing.ts"
@@ -101,13 +103,23 @@ const crossing = (backend: Backend, end: End, across: Across): Backend => {
       })
     )
   })
+  /** A fallback node passes on only a plain removal, so any other must reach the owner itself. */
+  const awayAmong = (keys: ReadonlyArray<string>, othersOf: (key: string) => ReadonlyArray<string>): Outages =>
+    new Map(
+      (end === deleteAll ? [] : keys).flatMap((key) =>
+        othersOf(key)
+          .flatMap((one) => DeadOwners.outageOf(backend, one) ?? [])
+          .map((outage) => [key, outage] as const)
+      )
+    )
   const retry = BorderRetries.make(
     backend,
     across.alias,
     Effect.fnUntraced(function* (keys) {
       const { othersOf, outage } = yield* across.find(backend)
       if (outage !== undefined) return keys.map(() => Result.fail(outage))
-      return failing(keys, keys.map(Result.succeed), yield* endOthers(keys, othersOf))
+      const [before, outages] = [awayAmong(keys, othersOf), yield* endOthers(keys, othersOf)]
+      return failing(keys, keys.map(Result.succeed), new Map([...before, ...awayAmong(keys, othersOf), ...outages]))
     })
   )
   /** Runs a write beside its crossing. A key that has failed on its own side is left to the write's caller. */
@@ -123,17 +135,21 @@ const crossing = (backend: Backend, end: End, across: Across): Backend => {
       isDropped = true
       options?.onDropped?.()
     }
-    const crossed = Effect.flatMap(across.find(backend), ({ othersOf, outage }) =>
-      Effect.map(endOthers(ofEntries, othersOf), (outages) => ({ outages, mayLack: outage !== undefined }))
-    )
-    const [results, { mayLack, outages }] = yield* Effect.zip(write({ ...options, onDropped }), crossed, {
+    const crossed = Effect.flatMap(across.find(backend), ({ othersOf, outage }) => {
+      const before = awayAmong(ofEntries, othersOf)
+      return Effect.map(endOthers(ofEntries, othersOf), (outages) => {
+        const due = new Map([...before, ...awayAmong(ofEntries, othersOf), ...outages])
+        return { outages, unfinished: outage === undefined ? [...due.keys()] : ofEntries }
+      })
+    })
+    const [results, { outages, unfinished }] = yield* Effect.zip(write({ ...options, onDropped }), crossed, {
       concurrent: true
     })
-    if (mayLack || outages.size > 0) {
+    if (unfinished.length > 0) {
       const answers = Batch.zip(keys, results.map(Result.getOrUndefined))
       const isDone = (answer?: string) =>
         answer === "STORED" || answer === "REMOVED" || (answer === "NOT_FOUND" && !isDropped)
-      yield* retry(ofEntries.filter((key) => (mayLack || outages.has(key)) && isDone(answers.get(key))))
+      yield* retry(unfinished.filter((key) => isDone(answers.get(key))))
     }
     return [results, outages] as const
   })

@@ -151,3 +151,19 @@ for (const [name, version, expire] of expiries) {
     })
   }
 }
+
+describe("while the node of the key outside has failed over", () => {
+  const writes = [...puts.slice(0, 2), ["delete", (store: Store) => store.delete("a")] as const]
+  for (const [name, write] of writes) {
+    for (const isWritten of [true, false]) {
+      test(`a tenant's ${name} ${isWritten ? "spares the written" : "ends the loaded"} value there`, function* (given) {
+        const [{ nodes, ownerOf, reader, recover, writer }, store] = [given, make()]
+        yield* reader(isWritten ? store.put("a", "old") : load(store, "old"))
+        yield* nodes.stop(ownerOf("plan:a"))
+        yield* inTime(writer(inAcme(write(store))))
+        yield* recover(nodes.start(ownerOf("plan:a"), { keep: true }))
+        assert.deepStrictEqual(yield* inTime(reader(store.get("a"))), isWritten ? Option.some("old") : Option.none())
+      })
+    }
+  }
+})
