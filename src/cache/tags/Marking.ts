@@ -65,9 +65,11 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
     return refused
   })
   const left: Array<string> = []
+  const server = backend.wrapper?.spreads ?? backend
   for (const kind of ["replace", "load"] as const) {
     let open = [...first].flatMap(([key, state]) => (kindOf(state) === kind && marksFor(key, state) ? key : []))
     const unfenced: Array<string> = []
+    const wereFenced = new Set<string>()
     for (let attempt = 0; attempt < TagVersions.attempts && open.length > 0; attempt++) {
       const [keys, targets] = [open, open.map((key) => ({ key }))]
       open = yield* Fill.run(backend, targets, { kind, isExact: false }, (fill) => {
@@ -76,8 +78,14 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
         )
         const { broken = [], fenced = [], without = [] } = groups
         unfenced.push(...without)
+        for (const key of fenced) wereFenced.add(key)
         return Effect.map(write(fenced, fill), (refused) => [...refused, ...broken])
       })
+    }
+    // A full Redis has no room for a fence, but takes a version. Without its mark, the old values would stay.
+    if (server.takesClaims?.() === true && open.length > 0 && !open.some((key) => wereFenced.has(key))) {
+      const [keys, targets] = [open, open.map((key) => ({ key }))]
+      open = yield* Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
     }
     const alone = (key: string) =>
       Unfenced.marking(
@@ -88,7 +96,7 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
     left.push(...open, ...(yield* Effect.forEach(unfenced, alone, { concurrency: "unbounded" })).flat())
   }
   // A Redis that forbids scripts has no loaded entries to end.
-  if (left.length === 0 || (backend.wrapper?.spreads ?? backend).takesClaims?.() === false) return all
+  if (left.length === 0 || server.takesClaims?.() === false) return all
   const lacksMark = ([key, state]: readonly [string, State]) => state._tag === "Version" && marksFor(key, state)
   return [...(yield* read(backend, left))].some(lacksMark) ? yield* unmarked : all
 })
