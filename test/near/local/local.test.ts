@@ -120,6 +120,7 @@ describe("a local query", () => {
         isTracked: false,
         isIdle: true,
         isOfHelper: false,
+        isCommitted: true,
         outcome: Effect.succeed(true),
         watch: () => () => true
       }

@@ -39,7 +39,7 @@ const answer = async <A>(
   own.scrollIntoView({ block: "nearest" })
 }
 
-const colours = { fresh: "live", stale: "slow", ended: "dead", unconfirmed: "" }
+const colours = { fresh: "live", stale: "slow", ended: "dead", distrusted: "dead", unconfirmed: "" }
 
 const entryList = ({ lines, state }: ShownEntry): HTMLElement =>
   element(
