@@ -11,6 +11,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
@@ -23,6 +24,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Owners from "../context/Owners.ts"
 import * as Fill from "../flight/Fill.ts"
+import * as Lock from "../flight/Lock.ts"
 import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as TenantList from "./TenantList.ts"
 
@@ -37,6 +39,16 @@ const readTimeout = 500
 /** How often the write of a list is tried while others write it. */
 const attempts = 5
 
+/**
+ * How clients take turns on a server without fences. The first polls do not wait, since the holder is often the client
+ * itself, whose release is on its way.
+ */
+const turns: Lock.LockSettings = {
+  lease: 1000,
+  wait: 2000,
+  poll: Schedule.concat(Schedule.recurs(10), Schedule.jittered(Schedule.spaced("10 millis")))
+}
+
 /** A program may make a store for each of its users. */
 const mostStores = 1000
 
@@ -47,6 +59,17 @@ const serverOf = (backend: Backend): Backend | undefined => {
   const inner = wrapper?.spreads ?? wrapper?.beneath
   return wrapper === undefined ? backend : inner && serverOf(inner)
 }
+
+/** Runs the write of a list under its lock, or without it if the lock cannot be had. */
+const locked = <A>(backend: Backend, key: string, write: Effect.Effect<A>): Effect.Effect<A> =>
+  Lock.withLock({
+    backend,
+    key,
+    options: turns,
+    lookup: Effect.succeedNone,
+    compute: () => write,
+    onOutage: () => Effect.void
+  }).pipe(Effect.catch(() => write))
 
 /** The tenants of a store. With an `outage`, there may be more. */
 export interface Names {
@@ -65,6 +88,8 @@ export class KnownTenants {
   /** When the list was last asked for, and when that has last failed, by the monotonic clock. */
   #askedAt = -Infinity
   #failedAt = -Infinity
+  /** When the look that follows the latest loads is due. */
+  #looksAt = -Infinity
   /** Whether a server has ever answered a read of the list. */
   #isRead = false
 
@@ -115,15 +140,25 @@ export class KnownTenants {
       TenantList.covers(this.#stored, tenant, until) || Fibers.now(clock) < this.#failedAt + limits.maxAge
     if (!isDone()) {
       const listed = Effect.suspend(() => (isDone() ? Effect.void : this.#sync(server, key)))
-      return server.context.isolatesCallers ? listed : this.#turns.withPermits(1)(listed)
+      const inTurn = server.context.isolatesCallers ? listed : this.#turns.withPermits(1)(listed)
+      return Effect.flatMap(inTurn, () => this.#lookLater(server, key, clock) ?? Effect.void)
     }
-    if (Fibers.now(clock) < this.#askedAt + limits.maxAge) return undefined
+    if (Fibers.now(clock) < this.#askedAt + limits.maxAge) return this.#lookLater(server, key, clock)
     this.#askedAt = Fibers.now(clock)
     return Effect.uninterruptible(server.context.forkWrite(this.#sync(server, key)))
   }
 
   flushed(): void {
     this.#stored = TenantList.empty
+  }
+
+  /** Has one look follow the loads that have gone by the last one, since another client may have flushed the list. */
+  #lookLater(server: Backend, key: string, clock: Clock.Clock): Effect.Effect<void> | undefined {
+    const { forkWrite, isolatesCallers, scope } = server.context
+    if (scope === undefined || isolatesCallers || Fibers.now(clock) < this.#looksAt) return undefined
+    this.#looksAt = this.#askedAt + limits.maxAge
+    const look = Effect.andThen(Fibers.sleepUntil(clock, this.#looksAt), forkWrite(this.#sync(server, key)))
+    return Effect.asVoid(Fibers.forkIn(scope)(look))
   }
 
   /** Reads the server's list, and says whether it is known to lack something. */
@@ -146,7 +181,7 @@ export class KnownTenants {
     return { isLacking, outage }
   })
 
-  /** Gives the server all tenants that the client knows. The write is fenced, or it could drop another client's. */
+  /** Gives the server all tenants that the client knows. The write is fenced or locked, or it could drop another client's. */
   #sync = Effect.fnUntraced(function* (this: KnownTenants, server: Backend, key: string) {
     const clock = yield* Clock.Clock
     const write = Effect.fnUntraced({ self: this }, function* (fill: Fill.Fill) {
@@ -160,8 +195,9 @@ export class KnownTenants {
       return written
     })
     if (!(yield* this.#read(server, key)).isLacking) return
-    for (let attempt = 0; attempt < attempts; attempt++)
-      if ((yield* Fill.run(server, [{ key }], { kind: "replace", isExact: false }, write)) !== "REFUSED") return
+    const fenced = Fill.run(server, [{ key }], { kind: "replace", isExact: false }, write)
+    const guarded = server.mayLackFences?.(key) === true ? locked(server, key, fenced) : fenced
+    for (let attempt = 0; attempt < attempts; attempt++) if ((yield* guarded) !== "REFUSED") return
     this.#failedAt = Fibers.now(clock)
   })
 }
@@ -196,7 +232,7 @@ export const of = (context: ClientContext.ClientContext, { isListed, name }: Fam
   return known
 }
 
-/** Lists the tenant of a load, if it has one. The load must not read its source before the result has run. */
+/** Lists the tenant of a load, or of a key that a load follows. The load must not read on before the result has run. */
 export const listTenant = (
   { backend, entries }: { readonly backend: Backend; readonly entries: { family?: Family | undefined; owner: string } },
   { lifetime }: { readonly lifetime: number },

@@ -1,6 +1,6 @@
 /**
- * The plain JSON that a client has loaded for a tenant, or while it misses a node. Such an entry has no room for a mark
- * or a time, so only its loader can tell it from a written one.
+ * The plain JSON that a client has loaded for a tenant, within reach of tenants' writes, or while it misses a node. Such
+ * an entry has no room for a mark or a time, so only its loader can tell it from a written one.
  */
 import * as Effect from "effect/Effect"
 import type { Results } from "../../core/backend/Backend.ts"
@@ -14,8 +14,19 @@ import * as RollCall from "./RollCall.ts"
 
 const maxKeys = 10_000
 
+interface Copy extends Loaded {
+  readonly checksum: number
+  /** False if it is noted only for the writes of tenants. */
+  readonly mayBeDoubted: boolean
+}
+
+type Copies = ReadonlyMap<string, Copy | undefined>
+
+/** The copies that running removals are ending. Their first command has taken them out of the others. */
+const endingOf = ClientContext.slot(() => new Set<Copies>())
+
 const copiesOf = ClientContext.slot((context) => {
-  const copies = new Lru<string, Loaded & { readonly checksum: number }>(maxKeys)
+  const copies = new Lru<string, Copy>(maxKeys)
   context.writeListeners.push({
     beforeWrite: (keys) => {
       for (const key of keys) copies.delete(key)
@@ -36,10 +47,15 @@ const checksumOf = (json: unknown): number =>
     )
   )
 
-/** Notes that a load, which began at `loadedAt`, has stored this JSON. */
-export const stored = (context: ClientContext.ClientContext, key: string, json: unknown, loadedAt: number): void => {
-  if (missesNode(context) || ReservedKeys.outOfNamespace(key).name !== undefined)
-    copiesOf(context).set(key, { loadedAt, checksum: checksumOf(json) })
+/** Notes that a load, which began at `loadedAt`, has stored this JSON. `isInReach` if a tenant's write may end it. */
+export const stored = (
+  context: ClientContext.ClientContext,
+  { key, value }: { readonly key: string; readonly value: unknown },
+  loadedAt: number,
+  isInReach: boolean
+): void => {
+  const mayBeDoubted = missesNode(context) || ReservedKeys.outOfNamespace(key).name !== undefined
+  if (mayBeDoubted || isInReach) copiesOf(context).set(key, { loadedAt, checksum: checksumOf(value), mayBeDoubted })
 }
 
 /** Whether this JSON is from a load of this client that `isDoubted`. */
@@ -50,7 +66,20 @@ export const isOfLoad = (
   isDoubted: (loaded: Loaded) => boolean
 ): boolean => {
   const copy = missesNode(context) ? copiesOf(context).use(key) : undefined
-  return copy !== undefined && isDoubted(copy) && copy.checksum === checksumOf(json)
+  return copy?.mayBeDoubted === true && isDoubted(copy) && copy.checksum === checksumOf(json)
+}
+
+const among = (context: ClientContext.ClientContext, keys: ReadonlyArray<string>): Copies => {
+  const [copies, ending] = [copiesOf(context), [...endingOf(context)]]
+  return new Map(keys.map((key) => [key, copies.get(key) ?? ending.find((one) => one.get(key))?.get(key)]))
+}
+
+const hasCopy = (copies: Copies, key: string, json: unknown) => copies.get(key)?.checksum === checksumOf(json)
+
+/** Precedes a read of these keys. Its result says which JSON is from a load that this client knew of then, or knows. */
+export const beforeRead = (context: ClientContext.ClientContext, keys: ReadonlyArray<string>) => {
+  const known = among(context, keys)
+  return (key: string, json: unknown): boolean => hasCopy(known, key, json) || hasCopy(among(context, [key]), key, json)
 }
 
 /** Runs a removal that asks which JSON is from this client's loads. If it fails, they stay known for its retry. */
@@ -61,10 +90,12 @@ export const ending = (
 ): Results<unknown> =>
   Effect.suspend(() => {
     const copies = copiesOf(context)
-    const known = new Map(keys.map((key) => [key, copies.get(key)]))
-    const removed = remove((key, json) => known.get(key)?.checksum === checksumOf(json))
+    const known = among(context, keys)
+    if (known.values().some((copy) => copy !== undefined)) endingOf(context).add(known)
+    const removed = remove((key, json) => hasCopy(known, key, json))
     return Effect.onExit(removed, (exit) =>
       Effect.sync(() => {
+        endingOf(context).delete(known)
         if (exit._tag === "Success" && exit.value.every(({ _tag }) => _tag === "Success")) return
         for (const [key, copy] of known) if (copy !== undefined && copies.get(key) === undefined) copies.set(key, copy)
       })

@@ -37,18 +37,26 @@ const loadedOf = <A, R, K>({ onlyLoads, views }: Store<A, R, K>): OutsideEntries
   return onlyLoads || areCopies === true ? "all" : format.isExact ? "marked" : "plain"
 }
 
+/** Whether no write crosses the border: plain JSON may be an only copy, and a wrapper hides which entries were loaded. */
+const staysApart = <A, R, K>(store: Store<A, R, K>, client: Backend): boolean => {
+  const { family, isOnlyCopy } = store.views.root.entries
+  return loadedOf(store) === "plain" && (family === undefined || isOnlyCopy === true || client.wrapper !== undefined)
+}
+
 /** The back end for a tenant's writes. */
 const toOutside = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend => {
+  if (staysApart(store, client)) return client
   const loaded = loadedOf(store)
-  if (loaded === "plain") return client
+  if (loaded === "plain") return OutsideEntries.endingPlain(client)
   return loaded === "all" ? OutsideEntries.endingAll(client) : OutsideEntries.endingLoaded(client)
 }
 
 const ofTenant = <A, R, K>(store: Store<A, R, K>, client: Backend, entries: Entries<A, R>, way: Way): Crossing => {
-  const { family, format, name } = entries
+  const { family, name } = entries
   if (store.views.rule === "required") return { backend: client }
   const backend = toOutside(store, client)
   if (loadedOf(store) === "all") return { backend }
+  const outside = { client, entries: store.views.root.entries, endsCopies: backend !== client }
   const use = MissedByTenant.useOf(client.context, name.text)
   use.isPutByTenants ||= way === "put"
   // Each check costs a request, so a client whose tenants load the store, and nobody else, makes none.
@@ -59,9 +67,9 @@ const ofTenant = <A, R, K>(store: Store<A, R, K>, client: Backend, entries: Entr
     (use.isUsedOutside || !KnownTenants.of(client.context, family).hasAny)
   if (!isRefusable) {
     if (!use.isUsedOutside || use.isWarned) return { backend }
-    return { backend, guard: (call, keys) => Effect.tap(call, () => MissedByTenant.check(client, name.text, keys)) }
+    return { backend, guard: (call, keys) => Effect.tap(call, () => MissedByTenant.check(outside, keys)) }
   }
-  const refuse = (keys: ReadonlyArray<string>) => MissedByTenant.refuse(client, name.text, format, keys)
+  const refuse = (keys: ReadonlyArray<string>) => MissedByTenant.refuse(outside, keys)
   // A removal goes out first, since one that is interrupted must be retried. A write to the database does not begin.
   return {
     backend,
@@ -78,13 +86,11 @@ const tooMany = (store: string) =>
 /** The back end for writes outside namespaces, if they may have to reach tenants. */
 const toTenants = <A, R, K>(store: Store<A, R, K>, client: Backend, clock: Clock.Clock): Backend | undefined => {
   const { views } = store
-  const { family, isOnlyCopy } = views.root.entries
+  const { family } = views.root.entries
   if (family === undefined) return undefined
   if (!views.expectsNamespace(client.context) && !KnownTenants.of(client.context, family).isOutdated(client, clock))
     return undefined
-  const loaded = loadedOf(store)
-  const staysOutside = loaded === "plain" && (isOnlyCopy === true || client.wrapper !== undefined)
-  return staysOutside ? client : OutsideEntries.endingTenants(client, views, loaded)
+  return staysApart(store, client) ? client : OutsideEntries.endingTenants(client, views, loadedOf(store))
 }
 
 /** The caller has probably forgotten its namespace, if the store has tenants. */

@@ -10,9 +10,10 @@ import type { Backend } from "../../core/backend/Backend.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as WithReadTimeout from "../../core/backend/WithReadTimeout.ts"
-import type { Json } from "../../core/model/Json.ts"
 import { illegal, shown } from "../../core/model/shown.ts"
-import { envelopes, type Format, holdsWritten } from "../entry/EntryFormat.ts"
+import * as Entries from "../entry/Entries.ts"
+import * as Freshness from "../entry/Freshness.ts"
+import * as PlainCopies from "../partitions/PlainCopies.ts"
 import * as Warnings from "../Warnings.ts"
 
 /** What a client has done with a store. */
@@ -40,42 +41,52 @@ export const useOf = (context: ClientContext.ClientContext, store: string): Use 
   return use
 }
 
-/** The entries that these keys of a tenant have outside any namespace, if they hold written values. */
-const writtenOutside = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<Json>> => {
-  const outside = keys.map((key) => ReservedKeys.outOfNamespace(String(key)).text)
-  // A near cache must not keep these misses, or a later read of such a key would be answered with the kept miss.
-  const options = { strict: true, skipsMemory: true, holdFor: 0 } as const
-  return Effect.map(WithReadTimeout.within(backend, readTimeout).getMany(outside, options), (reads) =>
-    reads
-      .map(Result.getOrUndefined)
-      .flatMap((read) => (read?._tag === "Hit" && holdsWritten(read.value) ? [read.value] : []))
-  )
+/** A store outside any namespace. */
+interface Outside<A, R> {
+  readonly client: Backend
+  readonly entries: Entries.Entries<A, R>
+  /** Whether the tenant's write ends the plain JSON that this client has loaded there. */
+  readonly endsCopies: boolean
 }
 
-const warn = ({ context }: Backend, store: string): Effect.Effect<void> => {
-  useOf(context, store).isWarned = true
-  return Warnings.missedOutside(context, store)
+const noTags = { named: [], guessed: [] }
+
+/** The written entries that a `get` outside any namespace would find under these keys of a tenant. */
+const writtenOutside = Effect.fnUntraced(function* <A, R>(
+  { client, endsCopies, entries }: Outside<A, R>,
+  keys: ReadonlyArray<string>
+) {
+  const outside = keys.map((key) => ReservedKeys.outOfNamespace(String(key)).text)
+  const isCopy = endsCopies && !entries.format.isExact ? PlainCopies.beforeRead(client.context, outside) : undefined
+  // A near cache must not keep these misses, or a later read of such a key would be answered with the kept miss.
+  const options = { strict: true, skipsMemory: true, holdFor: 0 } as const
+  const reads = yield* Entries.findMany(WithReadTimeout.within(client, readTimeout), entries, outside, noTags, options)
+  const now = yield* Clock.currentTimeMillis
+  return reads.map(Result.getOrUndefined).flatMap((found) => {
+    if (found?._tag !== "Found" || isCopy?.(found.key, found.json) === true) return []
+    const freshness = Freshness.of(found, now, Freshness.withoutReloads)
+    return freshness._tag === "Fresh" && !freshness.entry.isLoaded ? [freshness.entry] : []
+  })
+})
+
+const warn = <A, R>({ client: { context }, entries: { name } }: Outside<A, R>): Effect.Effect<void> => {
+  useOf(context, name.text).isWarned = true
+  return Warnings.missedOutside(context, name.text)
 }
 
 /** Warns if one of these keys of a tenant has a written entry outside any namespace too. */
-export const check = (backend: Backend, store: string, keys: ReadonlyArray<string>): Effect.Effect<void> =>
-  Effect.flatMap(writtenOutside(backend, keys), (found) => (found.length === 0 ? Effect.void : warn(backend, store)))
+export const check = <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>): Effect.Effect<void> =>
+  Effect.flatMap(writtenOutside(outside, keys), (found) => (found.length === 0 ? Effect.void : warn(outside)))
 
 /** This is {@link check} for a removal, which dies instead. An envelope without the time of a write may be a load's. */
-export const refuse = Effect.fnUntraced(function* (
-  backend: Backend,
-  store: string,
-  { isExact }: Format,
-  keys: ReadonlyArray<string>
-) {
-  const found = yield* writtenOutside(backend, keys)
+export const refuse = Effect.fnUntraced(function* <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>) {
+  const { format, name } = outside.entries
+  const found = yield* writtenOutside(outside, keys)
   if (found.length === 0) return
-  const now = yield* Clock.currentTimeMillis
-  const isPut = (json: Json) => envelopes.writtenAt(envelopes.writtenIn(json) ?? null, now) > -Infinity
-  if (isExact && !found.some(isPut)) return yield* warn(backend, store)
+  if (format.isExact && found.every(({ writtenAt }) => writtenAt === undefined)) return yield* warn(outside)
   return yield* Effect.die(
     illegal(
-      `a tenant invalidates a key of the store ${shown(store)}, whose entry outside any namespace may be an only copy, and stays: to end it, use GhostDB.withoutNamespace or give the store namespace: "common"; to leave it, namespace: "optional"`
+      `a tenant invalidates a key of the store ${shown(name.text)}, whose entry outside any namespace may be an only copy, and stays: to end it, use GhostDB.withoutNamespace or give the store namespace: "common"; to leave it, namespace: "optional"`
     )
   )
 })

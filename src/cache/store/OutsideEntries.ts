@@ -222,6 +222,9 @@ export const endingLoaded = middleware(endMarked, toOutside)
 /** The back end for a tenant's writes to a store whose values can all be loaded again. */
 export const endingAll = middleware(deleteAll, toOutside)
 
+/** The back end for a tenant's writes to a store of plain JSON. */
+export const endingPlain = middleware(endPlain, toOutside)
+
 interface Tenants {
   readonly tenants: (backend: Backend) => Effect.Effect<KnownTenants.Names>
 }

@@ -60,6 +60,17 @@ export const knownTenantsContract = (
     assert.strictEqual(yield* service.load("globex", "new"), "new")
   })
 
+  test("ends a tenant's outer entry whose load has found no inner one", function* () {
+    const start = yield* processes
+    const [service, job] = yield* Effect.all([start, start])
+    const outer = GhostDB.store("page", Schema.String, { ttl: "30 days", readTimeout: "1 minute" })
+    const page = (row: string) =>
+      service.run(GhostDB.withNamespace(outer.getOrElse("a", Effect.as(service.store.get("a"), row)), "acme"))
+    assert.deepStrictEqual([yield* page("old"), yield* page("unused")], ["old", "old"])
+    yield* job.run(job.store.delete("a"))
+    assert.strictEqual(yield* page("new"), "new")
+  })
+
   test("reaches the tenants that have loaded after a flush, and those of a cached function", function* () {
     const start = yield* processes
     const [service, job] = yield* Effect.all([start, start])

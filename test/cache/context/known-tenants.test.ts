@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Layer, Logger, Schema } from "effect"
+import { Effect, Fiber, Layer, Logger, Schema } from "effect"
 import { TestClock } from "effect/testing"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { limits } from "../../../src/cache/entry/KnownTenants.ts"
@@ -60,6 +60,48 @@ it.effect("a later load restores a list that the server has lost", () =>
     yield* Effect.all([TestClock.adjust(limits.maxAge), load("globex", "b", "row"), service(GhostDB.awaitIdle)])
     yield* job(make().delete("a"))
     assert.strictEqual(yield* load("acme", "a", "new"), "new")
+  }).pipe(Effect.provide(Logger.layer([])))
+)
+
+it.effect("a load soon after another client's flush has the list restored, with no further load", () =>
+  Effect.gen(function* () {
+    const nodes = yield* cluster
+    const [service, job] = [inProcess(yield* apart(nodes)), inProcess(yield* apart(nodes))]
+    const store = make()
+    const load = (row: string) => service(GhostDB.withNamespace(store.getOrElse("a", Effect.succeed(row)), "acme"))
+    yield* load("older")
+    // The flush follows the client's first write of the list, and then a later look.
+    for (let round = 0; round < 2; round++) {
+      yield* Effect.all([job(GhostDB.flush), load("old"), TestClock.adjust(limits.maxAge), service(GhostDB.awaitIdle)])
+      assert.strictEqual(yield* load("unused"), "old")
+      yield* job(make().delete("a"))
+      assert.strictEqual(yield* load("new"), "new")
+    }
+  }).pipe(Effect.provide(Logger.layer([])))
+)
+
+it.effect("concurrent first loads lose no name on servers without fences", () =>
+  Effect.gen(function* () {
+    const nodes = yield* Effect.provide(TestCluster, yield* Layer.build(TestCluster.layer({ emulateQuirks: true })))
+    // The write of a list takes time, so that two of them overlap.
+    const start = Effect.map(apart(nodes), (client) => {
+      const backend = Service.backendOf(client)
+      const put: typeof backend.put = (entries, options) =>
+        entries.some(({ key }) => key.startsWith(ReservedKeys.tenants("")))
+          ? Effect.delay(backend.put(entries, options), "5 millis")
+          : backend.put(entries, options)
+      return { run: inProcess(Service.make({ ...backend, put })), store: make() }
+    })
+    const [one, other, job] = yield* Effect.all([start, start, start])
+    const loads = (row: string) =>
+      Effect.forEach(
+        [one, other, one, other, one, other],
+        ({ run, store }, tenant) => run(GhostDB.withNamespace(store.getOrElse("a", Effect.succeed(row)), tenant)),
+        { concurrency: "unbounded" }
+      )
+    const first = yield* Effect.forkChild(loads("old"))
+    yield* Effect.all([TestClock.adjust("1 second"), Fiber.join(first), job.run(job.store.delete("a"))])
+    assert.deepStrictEqual(yield* loads("new"), Array(6).fill("new"))
   }).pipe(Effect.provide(Logger.layer([])))
 )
 

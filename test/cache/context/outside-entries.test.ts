@@ -89,6 +89,38 @@ test("the plain JSON of forSchema counts as written", function* () {
   assert.deepStrictEqual(yield* shared.get("a"), Option.some("cart"))
 })
 
+describe("plain JSON that this client has loaded outside any namespace", () => {
+  const make = (more: { readonly transactional?: false } = {}) =>
+    GhostDB.forSchema(Schema.String, { prefix: "loaded:", ...more })
+  const inAcme = GhostDB.withNamespace("acme")
+  const json = make()
+
+  for (const [name, write] of Object.entries<Effect.Effect<unknown, unknown, GhostDB>>({
+    delete: json.delete("a"),
+    "concurrent deletes": Effect.all([json.delete("a"), json.delete("a"), json.expire("a")], { concurrency: 3 }),
+    invalidating: json.invalidating("a")(Effect.void),
+    "invalidating in a transaction": Transactions.around(json.invalidating("a")(Effect.void)),
+    put: json.put("a", "own")
+  })) {
+    test(`ends by a tenant's ${name}`, function* () {
+      for (const row of ["first", "second"]) {
+        assert.strictEqual(yield* make().getOrElse("a", Effect.succeed(row)), row)
+        yield* inAcme(write)
+        assert.deepStrictEqual(yield* json.get("a"), Option.none())
+      }
+    })
+  }
+
+  test("stays if somebody has replaced it, or if it is an only copy", function* () {
+    const [other, only] = [yield* (yield* TestCluster).client(), make({ transactional: false })]
+    yield* Effect.all([json.getOrElse("a", Effect.succeed("row")), only.getOrElse("b", Effect.succeed("cart"))])
+    yield* Effect.provideService(json.put("a", "cart"), GhostDB, other)
+    for (const removal of [json.delete("a"), only.delete("b")])
+      assert.include(yield* refusalOf(inAcme(removal)), "may be an only copy")
+    assert.deepStrictEqual([yield* json.get("a"), yield* json.get("b")], [Option.some("cart"), Option.some("cart")])
+  })
+})
+
 describe("a tenant's removal of a key that was put outside any namespace", () => {
   const inAcme = GhostDB.withNamespace("acme")
 
@@ -98,6 +130,26 @@ describe("a tenant's removal of a key that was put outside any namespace", () =>
     assert.include(yield* refusalOf(inAcme(sessions.delete("a"))), "may be an only copy")
     assert.deepStrictEqual([yield* inAcme(load("new")), yield* load("new")], ["new", "session"])
   })
+
+  const make = (version = 1) =>
+    GhostDB.store("ended", Schema.String, { ...options, tags: ["all"], clearable: true, version })
+
+  for (const [name, end] of Object.entries<Effect.Effect<unknown, unknown, GhostDB>>({
+    clear: make().clear,
+    expireTags: GhostDB.expireTags(["all"]),
+    "a tag with keepStale": GhostDB.expireTags(["all"], { keepStale: true }),
+    "a key with keepStale": make().expire("a", { keepStale: true }),
+    "a put of another version": make(2).put("a", "session")
+  })) {
+    test(`is refused only until ${name} has ended that entry`, function* () {
+      yield* make().put("a", "session")
+      assert.include(yield* refusalOf(byTenant(make().delete("a"))), "may be an only copy")
+      yield* Effect.provide(end, Logger.layer([]))
+      assert.deepStrictEqual(yield* make().get("a"), Option.none())
+      for (const removal of [make().invalidating("a")(Effect.void), make().delete("a")])
+        assert.strictEqual(yield* refusalOf(byTenant(removal)), "")
+    })
+  }
 
   test("passes if tenants put too, if the store allows both, or if that entry has expired or may be a load's", function* () {
     const optional = GhostDB.store("session", Schema.String, { ...options, namespace: "optional" })
