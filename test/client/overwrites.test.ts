@@ -110,7 +110,7 @@ describe.concurrent("a put on a published server", () => {
           sent()
             .slice(3)
             .map((one) => one.split(" ")[0]),
-          ["get", "delete", "put"]
+          ["get", "delete", "put", "get"]
         )
       }).pipe(Effect.provide(context))
     })
