@@ -60,10 +60,11 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
       return Effect.zipWith(loaded, EnclosingLoads.current, (value, loads) => {
         if (!isRead || Option.isNone(previous)) return value
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
-        const kept = one.compared?.entry?.tagKeys.filter((key) => !ofOptions.has(key)) ?? []
+        const { shared, tagKeys = [] } = one.compared?.entry ?? {}
+        const kept = tagKeys.filter((key) => !ofOptions.has(key)).concat(shared?.tagKeys ?? [])
         // A load that has gained tags of its own, and kept nothing of the previous value, has made a wholly new value.
-        for (const { gained, tagCount } of loads.filter(EnclosingLoads.isOfStore)) {
-          const [hasTags, hasKeys] = [tagCount > 0, gained.size > tagCount]
+        for (const { gained, parts } of loads.filter(EnclosingLoads.isOfStore)) {
+          const [hasTags, hasKeys] = [parts.tagKeys.length > 0, parts.innerKeys.length > 0]
           const hasPart = gained.size > 0 && hasPartOf(previous.value, value)
           for (const key of kept) if (hasPart || !(KeyVersion.is(key) ? hasKeys : hasTags)) gained.add(key)
         }

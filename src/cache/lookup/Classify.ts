@@ -113,13 +113,18 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
 }
 
 /** Whether an entry was loaded from data that the caller is changing. A written one has no other source, and is served. */
-const isChanging = <A, E, R>(call: Call<A, E, R>, { changes, side }: Changing, found: Found): boolean => {
+const isChanging = <A, E, R>(call: Call<A, E, R>, changing: Changing, found: Found): boolean => {
   const { compared, entry, key } = found
   const { areCopies, format, origins } = call.entries
   if (Result.isFailure(entry) || !(format.isExact ? entry.success.isLoaded || areCopies === true : origins.areLoaded))
     return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  return keys.some((one) => Changes.include(changes, KeyVersion.ownerOf(one), side))
+  const concern = (keys: ReadonlyArray<string>) =>
+    keys.some((one) => Changes.include(changing.changes, KeyVersion.ownerOf(one), changing.side))
+  const shared = compared?.entry?.shared
+  if (shared === undefined) return concern(keys)
+  changing.batches ??= new Map()
+  return concern(keys) || changing.batches.getOrInsertComputed(shared.tagKeys, concern)
 }
 
 /** Whether a loaded entry may have missed a write in a partial partition. */
@@ -127,6 +132,8 @@ const isDoubted = <A, E, R>({ backend: { context }, entries }: Call<A, E, R>, fo
   if (Result.isFailure(found.entry) || entries.isOnlyCopy === true) return false
   const entry = found.entry.success
   const tagKeys = found.compared?.entry?.tagKeys
+  const shared = found.compared?.entry?.shared
+  if (shared !== undefined && Doubts.concern(context, found, shared.tagKeys, entry)) return true
   if (entries.format.isExact) return entry.isLoaded && Doubts.concern(context, found, tagKeys, entry)
   return PlainCopies.isOfLoad(context, found.key, found.json, (loaded) =>
     Doubts.concern(context, found, tagKeys, loaded)

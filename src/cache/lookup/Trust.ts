@@ -40,6 +40,7 @@ export const isDistrusted = <A, E, R>(call: Call<A, E, R>, found: Found, era: nu
   const { compared, entry, key, origin } = found
   if (call.entries.isOnlyCopy === true && entry._tag === "Success" && entry.success._tag === "Value") return false
   const keys = () => [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  // A wrapper that renames keys does not show where the tags are.
-  return clientsOf(call, [found]).some((one) => one.distrusts(era, isElsewhere(origin?.name) ? undefined : keys))
+  // A wrapper that renames keys does not show where the tags are. A batch's many inner keys are not worth a search.
+  const isAnywhere = isElsewhere(origin?.name) || compared?.entry?.shared !== undefined
+  return clientsOf(call, [found]).some((one) => one.distrusts(era, isAnywhere ? undefined : keys))
 }

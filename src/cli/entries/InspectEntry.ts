@@ -10,6 +10,7 @@ import * as Owners from "../../cache/context/Owners.ts"
 import * as NodeKeeper from "../../cache/distrust/NodeKeeper.ts"
 import * as EntryFormat from "../../cache/entry/EntryFormat.ts"
 import * as Freshness from "../../cache/entry/Freshness.ts"
+import * as BatchRecords from "../../cache/tags/BatchRecords.ts"
 import * as SeenVersions from "../../cache/tags/SeenVersions.ts"
 import * as TagState from "../../cache/tags/TagState.ts"
 import * as TagUse from "../../cache/tags/TagUse.ts"
@@ -103,6 +104,14 @@ const stateOf = Effect.fnUntraced(function* (
     key: ReservedKeys.prefix(prefix),
     record
   })
+  const ofKey = (version: string, record: string | undefined) => ({
+    of: { key: ReservedKeys.outOfNamespace(KeyVersion.ownerOf(version)).text },
+    key: version,
+    record
+  })
+  const [ofBatch] = yield* BatchRecords.read(backend, [entry])
+  const shared = ofBatch && (yield* Effect.fromResult(ofBatch))
+  if (ofBatch !== undefined && shared === undefined) return { state: "ended", endedBy: [] } as const
   const versions = [
     ...entry.tags.map((tag, at) => ({
       of: { tag: ReservedKeys.outOfNamespace(tag).text },
@@ -111,11 +120,8 @@ const stateOf = Effect.fnUntraced(function* (
     })),
     ...prefixes.map((prefix, at) => ofStore(prefix, entry.seen[entry.tags.length + at])),
     ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record)),
-    ...Object.entries(entry.inner ?? {}).map(([key, record]) => ({
-      of: { key: ReservedKeys.outOfNamespace(key).text },
-      key: KeyVersion.of(key),
-      record
-    }))
+    ...Object.entries(entry.inner ?? {}).map(([key, record]) => ofKey(KeyVersion.of(key), record)),
+    ...(shared?.tagKeys.map((version, at) => ofKey(version, shared.seen[at])) ?? [])
   ]
   // The first item of `records` checks all the entry's tag versions together. Each further item checks one of them, to
   // find out which tag or store has invalidated the entry.

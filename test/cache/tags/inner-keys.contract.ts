@@ -4,6 +4,7 @@ import { Effect, Logger, Option, Request, Schema, type Scope } from "effect"
 import { GhostDB, type GhostDBService, Resolver } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.ts"
 import * as Requests from "../../support/Requests.ts"
+import { nestedBatchesContract } from "./nested-batches.contract.ts"
 
 /** The clients of two processes. */
 export type Processes = Effect.Effect<{ reader: GhostDBService; writer: GhostDBService }, unknown, Scope.Scope>
@@ -39,6 +40,8 @@ export const innerKeysContract = (processes: Processes, except?: string): void =
         Effect.provide(Logger.layer([]))
       )
     )
+
+  nestedBatchesContract(test)
 
   test("each write of an inner key ends the entries above it, even those that were loaded after their own removal", (_, writer) =>
     Effect.gen(function* () {

@@ -1,0 +1,74 @@
+/**
+ * The versions of a batch's inner keys, stored once for all its entries. Each entry depends on all of them, so a copy in
+ * each would cost the square of the batch's size. An entry names its **record** by key and digest, and is a miss
+ * without it.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { Backend, Entry, KeyResult, Read } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import { isRecord } from "../../core/model/JsonCodec.ts"
+import * as Sha256 from "../../core/model/Sha256.ts"
+import { ttlForServer } from "../../core/model/Ttl.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
+import type { RecordName, Tagged } from "./SeenVersions.ts"
+import * as TagVersions from "./TagVersions.ts"
+
+/** Whether a record is worth its round trips, for so many entries with so many inner keys. */
+export const isWorthIt = (entries: number, innerKeys: number): boolean =>
+  entries > 1 && innerKeys > 8 && entries * innerKeys > 256
+
+const digestOf = (value: unknown) => Sha256.hex(JSON.stringify(value)).slice(0, 32)
+
+/**
+ * Makes the record for the entries with these `keys` and this schema version. It lies beside one of them, so reloads
+ * replace records instead of piling them up. All keys choose that one, so different batches seldom meet there.
+ */
+export const make = (
+  keys: ReadonlyArray<string>,
+  version: string,
+  { seen, tagKeys }: Tagged,
+  lifetime: number
+): { readonly name: RecordName; readonly entry: Entry } => {
+  const sorted = keys.toSorted()
+  const beside = sorted[Number.parseInt(digestOf(sorted).slice(0, 8), 16) % sorted.length]
+  // Servers, near caches and listings then treat it as they do a version.
+  const key = KeyVersion.of(`${beside}\u0001batch:${version}`)
+  const pairs = tagKeys.map((tagKey, at) => [KeyVersion.ownerOf(tagKey), seen[at] ?? ""] as const)
+  const inner = Object.fromEntries(pairs.sort(([one], [other]) => (one < other ? -1 : 1)))
+  const digest = digestOf(inner)
+  return { name: [key, digest], entry: { key, value: { digest, inner }, ttl: ttlForServer(lifetime) } }
+}
+
+const parse = (read: Read, digest: string, loadedAt: number): Tagged | undefined => {
+  const { digest: found, inner } = read._tag === "Hit" && isRecord(read.value) ? read.value : {}
+  if (found !== digest || !isRecord(inner)) return undefined
+  const [tagKeys, seen] = [Object.keys(inner).map(KeyVersion.of), Object.values(inner).map(String)]
+  return { isLoaded: true, loadedAt, seen, tagKeys }
+}
+
+/**
+ * Gives a result for each entry that names a record, which is undefined if that is lost or replaced. A record is read
+ * once, and its entries get the same object.
+ */
+export const read = (
+  backend: Backend,
+  entries: ReadonlyArray<Pick<Tagged, "batch" | "loadedAt">>,
+  fresh = false
+): Effect.Effect<ReadonlyArray<KeyResult<Tagged | undefined> | undefined>> => {
+  const keys = [...new Set(entries.flatMap(({ batch }) => batch?.[0] ?? []))]
+  if (keys.length === 0) return Effect.succeed([])
+  const options = { fresh, trustsMemory: TagVersions.trustsMemory(backend, fresh) }
+  return Effect.flatMap(backend.getMany(keys, options), (results) => {
+    const reads = Batch.zip(keys, results)
+    const parsed = new Map<string, KeyResult<Tagged | undefined>>()
+    const records = entries.map(({ batch, loadedAt }) => {
+      const result = batch && reads.get(batch[0])
+      if (batch === undefined || result === undefined) return undefined
+      return parsed.getOrInsertComputed(batch.join(), () => Result.map(result, (one) => parse(one, batch[1], loadedAt)))
+    })
+    // An entry may be newer than the record that a near cache holds.
+    const isDisputed = !fresh && backend.isNear && parsed.values().some((one) => !Result.getOrUndefined(one))
+    return isDisputed ? read(backend, entries, true) : Effect.succeed(records)
+  })
+}
