@@ -1,7 +1,7 @@
 /** Judges whether a load was needed: by R9, a stored value is served until a commit invalidates it. */
 import type { Finding } from "../../judges/Finding.ts"
 import type { Commit, Load, Read, Touch } from "../History.ts"
-import { isSelected, type Row, type Selection, schemaOf, selectionOf } from "../Program.ts"
+import { columnOfRule, isSelected, type Row, type Selection, type Source, schemaOf, selectionOf } from "../Program.ts"
 import { shown } from "./oldValues.ts"
 import { declaresMore, mayMeet, pathOf, settling } from "./queries.ts"
 import { changesNothing, mayHaveExpired, storedBy } from "./reloads.ts"
@@ -37,7 +37,13 @@ const dependenciesOf = (timeline: Timeline, { batch, parts, read }: Load): Reado
   const plan = timeline.planOf(read.life.process)
   const hasSecrets = timeline.history.program.processes.some(({ hasSecret, isEarlier }) => hasSecret && !isEarlier)
   const store = timeline.history.program.stores[read.store]
-  const own = (store?.sources ?? []).flatMap((source, place) =>
+  const given = store?.sources ?? []
+  // A load that declares any table also gets the derived rows of its statements for rules, which go by one column.
+  const derived = (given.some(({ rule }) => rule === undefined) ? given : [])
+    .filter(({ rule }) => rule !== undefined)
+    .map((source) => ({ table: source.table, by: columnOfRule(source) }))
+    .filter((source) => timeline.watches(read.life.process, { ...source, schema: schemaOf(plan) }))
+  const own = [...given, ...derived].flatMap((source: Source, place) =>
     batch.map((key) => {
       const selection = selectionOf(source, key, read.namespace)
       // L23: a column that the process has not declared stands for the whole table.
