@@ -102,12 +102,12 @@ type Entry = readonly [key: string, service: unknown]
 
 /** Makes the function that finds the services whose keys have a prefix. Each load asks that, so no context is copied. */
 const finder = (prefix: string) => {
-  const ofBases = new WeakMap<object, ReadonlyArray<Entry>>()
-  const inMap = (services: ReadonlyMap<string, unknown>): ReadonlyArray<Entry> => {
-    const found: Array<Entry> = []
-    for (const key of services.keys()) if (key.startsWith(prefix)) found.push([key, services.get(key)])
-    return found
-  }
+  // It has only keys. A service may lead back to its map, and both would then last until a full collection.
+  const ofBases = new WeakMap<object, ReadonlyArray<string>>()
+  const inMap = (services: ReadonlyMap<string, unknown>): ReadonlyArray<Entry> =>
+    ofBases
+      .getOrInsertComputed(services, () => [...services.keys()].filter((key) => key.startsWith(prefix)))
+      .map((key) => [key, services.get(key)])
   const find = (context: Context.Context<never>): ReadonlyArray<Entry> => {
     const behind = Context.getOrUndefined(context, Lister)?.behind
     const layered = EffectInternals.layered(context)
@@ -116,7 +116,7 @@ const finder = (prefix: string) => {
     for (let one = layered.overlay; one !== undefined; one = one.parent)
       if (one.key.startsWith(prefix)) added.unshift([one.key, one.value])
     const { base } = layered
-    const below = behind === undefined ? ofBases.getOrInsertComputed(base, () => inMap(base)) : find(behind)
+    const below = behind === undefined ? inMap(base) : find(behind)
     return added.length === 0 ? below : below.length === 0 ? added : [...below, ...added]
   }
   return find
