@@ -1,6 +1,7 @@
 /** The keys of a batch that go to one node together. */
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { JsonText, Reply } from "../../core/model/Wire.ts"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { NodeState } from "../cluster/ClusterState.ts"
 import type { Protocol } from "../protocol/Protocol.ts"
 import type { Exchanges } from "../transport/Transport.ts"
@@ -37,21 +38,21 @@ export class Group implements Exchanges {
   constructor(batch: GroupOwner, to: NodeState, protocol: Protocol) {
     this.to = to
     this.protocol = protocol
-    this.body = (at) => {
+    this.body = shortLived((at) => {
       const body = this.#onOutcome === undefined ? batch.encode(this, this.indices[at] ?? 0) : undefined
       if (body === undefined && ++this.#ended === this.size) this.#onOutcome?.()
       return body
-    }
-    this.onReply = (at, reply) => {
+    })
+    this.onReply = shortLived((at, reply) => {
       this.#ended++
       if (this.#onOutcome === undefined) batch.onReply(this, this.indices[at] ?? 0, reply)
       else this.#onOutcome(reply)
-    }
-    this.onFault = (at, fault) => {
+    })
+    this.onFault = shortLived((at, fault) => {
       this.#ended++
       if (this.#onOutcome === undefined) batch.onFault(this, this.indices[at] ?? 0, fault)
       else this.#onOutcome(fault)
-    }
+    })
   }
 
   /** Ends the requests that have no outcome yet. */

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import { StampedWrite } from "../../core/backend/Stamps.ts"
 import * as Stamp from "../../core/model/Stamp.ts"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { NodeState } from "../cluster/ClusterState.ts"
 import { type Decoded, type Request, withMembers } from "../protocol/Protocol.ts"
 import type { ManyCommand } from "./Batches.ts"
@@ -32,19 +33,19 @@ export class StampedRequest<A> implements Request<A> {
     this.command = request.command
     this.whenTooLarge = request.whenTooLarge
     this.#request = request
-    this.encode = () => {
+    this.encode = shortLived(() => {
       const [body, to] = [request.encode(), nodeOf()]
       if (to?.fences === false) return body
       return withMembers(body, `"Stamp":"${Stamp.encode(write.attempt(to?.node ?? "", withinOn(env, to)))}"`)
-    }
-    this.decode = (reply) => {
+    })
+    this.decode = shortLived((reply) => {
       const decoded = request.decode(reply)
       if (decoded.ok) write.end()
       else if (decoded.fault.reason === "Redirected" && decoded.fault.redirect._tag === "Late") {
         return write.refused(nodeOf()?.node ?? "", decoded.fault.redirect.time) ? decoded : tooLate
       }
       return decoded
-    }
+    })
   }
 
   /** A repeat of the `delete` before a `put` would remove the value, which the repeat of the `put` does not store. */

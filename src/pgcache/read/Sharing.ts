@@ -36,6 +36,7 @@ import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import type { Call } from "./Call.ts"
 import { Flight, isLasting, type Outcome, type Tags } from "./Flight.ts"
@@ -193,11 +194,11 @@ export class Caller<A, E, R> implements Waiting {
         this.#resume = undefined
         for (const frame of frames) frame.waiters?.delete(flights)
       }
-      this.#resume = () => {
+      this.#resume = shortLived(() => {
         stop()
         resume(Effect.void)
         ReadGroups.endTurn()
-      }
+      })
       const timer = millis === undefined ? undefined : setTimeout(this.#resume, Math.ceil(millis))
       for (const frame of frames) frame.waiters = (frame.waiters ?? new Set()).add(flights)
       return Effect.sync(stop)
@@ -258,13 +259,13 @@ export class Caller<A, E, R> implements Waiting {
     const [{ call }, key, habits, now] = [this, this.#key, habitsOf(this.call), RealTime.now()]
     const dueAt = now + Math.min(habits.patience(key.running, now), call.cache.timeout)
     const flight = new Flight(call.hasPosition, this.surroundings, now, dueAt, () => this.isBacked())
-    flight.answer = (value) => {
+    flight.answer = shortLived((value) => {
       if (this.#hasLeft || flight.hasEnded) return
       flight.hasAnswered = true
       // It is the value of this call's load.
       this.#exit = Exit.succeed(value as A)
       this.#resume?.()
-    }
+    })
     this.#own = flight
     key.running = [...key.running, flight]
     habits.onStart(call.isConfirmed, now)
@@ -344,7 +345,7 @@ export class Caller<A, E, R> implements Waiting {
     if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load)
     this.#hasLeft = true
     departed.set(own, this)
-    own.onRead = () => EventLoop.inMicrotask(() => this.checkBacking())
+    own.onRead = shortLived(() => EventLoop.inMicrotask(() => this.checkBacking()))
     this.checkBacking()
     return this.#hasDropped && own.fiber !== undefined ? Effect.asVoid(Fiber.await(own.fiber)) : Effect.void
   }

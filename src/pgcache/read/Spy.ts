@@ -16,6 +16,7 @@ import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Probes from "../../core/runtime/Probes.ts"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
 import { Recording } from "../../tables/observe/Recording.ts"
 import * as Stores from "../../tables/observe/Stores.ts"
@@ -154,12 +155,12 @@ export class Spy implements Waits.Reader {
 
   /** Also notes the stores of `AsyncLocalStorage` that the load reads. Call it in the load's async context. */
   watchStores(): void {
-    this.#waits.recording.onStore = (storage) => {
+    this.#waits.recording.onStore = shortLived((storage) => {
       if (muted > 0) return
       const name = Services.nameOfStorage(storage)
       if (this.read.has(name) || Services.isOfTracing(quietly(() => storage.getStore()))) return
       quietly(() => this.#note(Services.keyOf(name)))
-    }
+    })
     Stores.watch()
   }
 
@@ -171,10 +172,10 @@ export class Spy implements Waits.Reader {
     if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.#sees(fiber.context))) this.#followGuest(fiber)
     if (this.#waits.onFiber !== undefined) return
     for (const one of this.#waits.fibers) this.#follow(one)
-    this.#waits.onFiber = (one) => {
+    this.#waits.onFiber = shortLived((one) => {
       this.#follow(one)
       one.setContext(one.context)
-    }
+    })
   }
 
   readAll(): void {
@@ -242,11 +243,11 @@ export class Spy implements Waits.Reader {
 
   #follow(fiber: AnyFiber): void {
     const { setContext } = fiber
-    fiber.setContext = (context) => {
+    fiber.setContext = shortLived((context) => {
       const isSeen = !this.#waits.recording.isOpen || this.#sees(context)
       if (!isSeen && this.#isCopying()) this.#copy = undefined
       setContext.call(fiber, isSeen ? context : Observe.instrumented(this.around(context)))
-    }
+    })
   }
 }
 

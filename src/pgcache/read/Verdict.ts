@@ -12,6 +12,7 @@ import * as Exit from "effect/Exit"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import { shown } from "../../core/model/shown.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Derived } from "../../tables/derive/Derive.ts"
 import * as Callers from "../../tables/observe/Callers.ts"
@@ -129,10 +130,10 @@ export const observed = <A, E, R>(
   const run = Observe.inOwnFiber(load, recording, effect, (context) => {
     const spy = new Spies.Spy(context, waits)
     load.spy = spy
-    spy.onRead = (name) => {
+    spy.onRead = shortLived((name) => {
       query.services.learn([name], context)
       load.onRead?.()
-    }
+    })
     spy.watchStores()
     if (!Spies.works()) spy.readAll()
     return Observe.instrumented(Spies.works() ? spy.around(context) : context)

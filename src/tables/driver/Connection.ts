@@ -5,6 +5,7 @@
 
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { InFlight } from "../connection/InFlight.ts"
 import { markerComment } from "../connection/Pool.ts"
 import * as Callers from "../observe/Callers.ts"
@@ -305,10 +306,10 @@ export const inCallback = <A>(
   const line = { transaction: new Transaction(recordings) }
   // The driver's own BEGIN and COMMIT explain the waits before and after the body.
   let endWait = Waits.onDriver(recordings)
-  open.onBody = (isRunning) => {
+  open.onBody = shortLived((isRunning) => {
     endWait()
     if (!isRunning) endWait = Waits.onDriver(recordings)
-  }
+  })
   const sender = directSender((statement) => {
     const steps = stepsOf(statement)
     const isRead = onlyRead(writer, steps)

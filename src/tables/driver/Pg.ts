@@ -1,6 +1,7 @@
 /** The hook for a `Pool` or a `Client` of node-postgres. */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import { InFlight } from "../connection/InFlight.ts"
 import * as Callers from "../observe/Callers.ts"
 import * as Waits from "../observe/Waits.ts"
@@ -165,10 +166,10 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       }
       connection.hold(isTracked)
       begin()
-      own = client.release = (...parts: Array<unknown>) => {
+      own = client.release = shortLived((...parts: Array<unknown>) => {
         if (releasedBy === undefined) return releaseBy("user", parts)
         return releasedBy === "user" && !connection.isLent ? Reflect.apply(current, client, parts) : undefined
-      }
+      })
       // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
       discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))
     }

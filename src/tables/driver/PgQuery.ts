@@ -1,5 +1,6 @@
 /** Hooks node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. */
 import * as Predicate from "effect/Predicate"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as Callers from "../observe/Callers.ts"
 import * as Outputs from "../observe/Outputs.ts"
 import { type Sender, type Statement, send } from "./Sender.ts"
@@ -38,7 +39,7 @@ export const hook =
     const isText = typeof query === "string"
     if (!isText && !Predicate.isObject(query)) return self.query(...parts)
     const statement = statementOf(query, values)
-    statement.outputOf = (result) => outputOf(result, Object(query).types ?? clientOf())
+    statement.outputOf = shortLived((result) => outputOf(result, Object(query).types ?? clientOf()))
     const isClientsObject = !isText && !isPool
     if (isClientsObject && Predicate.hasProperty(query, "submit")) {
       const wasHeld = sender.isLent

@@ -14,6 +14,7 @@ import * as Tracer from "effect/Tracer"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import { perProcess } from "../../core/model/perProcess.ts"
 import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as Pool from "../connection/Pool.ts"
 import * as ParameterTypes from "../text/ParameterTypes.ts"
 import * as Steps from "../text/Steps.ts"
@@ -102,10 +103,10 @@ const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: Re
 /** Calls `onEnd` when a span ends. */
 const after = (span: Tracer.Span, onEnd: (exit: Exit.Exit<unknown, unknown>) => void): void => {
   const { end } = span
-  span.end = (time, exit) => {
+  span.end = shortLived((time, exit) => {
     onEnd(exit)
     end.call(span, time, exit)
-  }
+  })
 }
 
 const onCompiled = (

@@ -4,6 +4,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as References from "effect/References"
+import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { Recording } from "./Recording.ts"
 import * as Waits from "./Waits.ts"
 
@@ -16,7 +17,7 @@ const lastReads = new WeakMap<AnyFiber, { time: unknown }>()
 const watchLogSpans = (fiber: AnyFiber, recording: Recording) => {
   const last: { time: unknown } = { time: undefined }
   const { setContext } = fiber
-  fiber.setContext = (context) => {
+  fiber.setContext = shortLived((context) => {
     if (last.time !== undefined) {
       const [added, ...outer] = Context.get(context, References.CurrentLogSpans)
       const before = fiber.getRef(References.CurrentLogSpans)
@@ -24,7 +25,7 @@ const watchLogSpans = (fiber: AnyFiber, recording: Recording) => {
       last.time = undefined
     }
     setContext.call(fiber, context)
-  }
+  })
   return last
 }
 
