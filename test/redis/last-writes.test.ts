@@ -1,7 +1,9 @@
 /** The keys that a server may have lost the last writes of. */
+
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
 import type { Fault } from "../../src/core/model/GhostDBError.ts"
+import * as KeyVersion from "../../src/core/ring/KeyVersion.ts"
 import * as Deadlines from "../../src/core/runtime/Deadlines.ts"
 import * as Fibers from "../../src/core/runtime/Fibers.ts"
 import type { OnReply } from "../../src/redis/connection/Connection.ts"
@@ -58,7 +60,8 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
       seen.gets++
       open.push([key, onReply])
     },
-    send: (_: string, __: unknown, onReply: OnReply) => {
+    send: (_: string, [key]: ReadonlyArray<string>, onReply: OnReply) => {
+      if (key?.includes(KeyVersion.suffix)) return onReply(undefined, 0)
       const refusal = refusals.shift()
       if (refusal === undefined) seen.removed++
       if (removals.areSlow) removals.open.push(onReply)
