@@ -72,10 +72,14 @@ export const generate = (seed: number): Program => {
   const job = (isOnly: boolean, drops: boolean): Job => {
     // The drivers' streams may hang or throw when their connection drops, and pg's do not stop its timer.
     const hasStreams = !drops && queryTimeout === 0
-    const held = { isAlone: true, hasStreams }
+    const held = { isAlone: true, hasStreams, isOnly }
     // postgres.js crashes on a reserved connection that has closed, and opens a new one in the middle of a plain BEGIN.
     const mayHold = !(isPostgresJs && drops)
-    const free = { isAlone: driver === "client" || (isPostgresJs && isOnly && size === 1 && !drops), hasStreams }
+    const free = {
+      isAlone: driver === "client" || (isPostgresJs && isOnly && size === 1 && !drops),
+      hasStreams,
+      isOnly
+    }
     const inSession = () =>
       unit((sql) => (driver !== "effect" && random.chance(0.4) ? sql.transaction(held) : sql.statement(held)))
     const mayBeginOnPool = driver === "pool" && setUp === "own" && isOnly && !drops && !hasTimeouts(setting)

@@ -44,6 +44,8 @@ export interface Leeway {
   readonly isAlone: boolean
   /** Whether it may use the driver's streams: `COPY` and cursors. */
   readonly hasStreams: boolean
+  /** Whether its phase has no other caller. */
+  readonly isOnly: boolean
 }
 
 /** The ways to draw the SQL of the unit `id`. */
@@ -99,9 +101,9 @@ export const sqlOf = (random: Random, setting: Setting, id: number) => {
     )
   const atomic = () => query(`create function f${id}_${++last}() returns int language sql begin atomic select 1; end`)
 
-  const stream = (isAlone: boolean) => {
-    // postgres.js would send another caller's query into a COPY on its pool. Effect SQL has no COPY.
-    const mayCopy = driver !== "effect" && isAlone
+  const stream = ({ isAlone, isOnly }: Omit<Leeway, "hasStreams">) => {
+    // postgres.js refuses the other callers' queries while all its connections are in a COPY. Effect SQL has no COPY.
+    const mayCopy = driver !== "effect" && isAlone && (isOnly || driver !== "postgres.js")
     const rows = `select n, note from ${table} ${own} order by n`
     const lines = () => Array.from({ length: random.int(1, 3) }, () => `${id}\t${++last}\tcopied\n`)
     return oneOf<Step>(
@@ -112,7 +114,7 @@ export const sqlOf = (random: Random, setting: Setting, id: number) => {
   }
   const burst = (): Step => ({ kind: "burst", queries: [read(), write(), read()].slice(random.int(0, 1)) })
 
-  const body = (hasStreams: boolean, depth: number): ReadonlyArray<Step> =>
+  const body = (leeway: Leeway, depth: number): ReadonlyArray<Step> =>
     Array.from({ length: random.int(1, 3) }, () =>
       oneOf<ReadonlyArray<Step>>(
         [8, () => [write()]],
@@ -123,11 +125,8 @@ export const sqlOf = (random: Random, setting: Setting, id: number) => {
         [2, () => [single(`set local work_mem = ${1000 + id}`), write(), single(select)]],
         [0.5, () => [query("set local statement_timeout = 20"), query("select pg_sleep(3600)")]],
         [1, () => [query(`declare c${++last} cursor for ${select}`), query(`fetch 2 from c${last}`)]],
-        [hasStreams && 2, () => [stream(true)]],
-        [
-          depth < 2 && 3,
-          () => [{ kind: "transaction", steps: body(hasStreams, depth + 1), commits: random.chance(0.5) }]
-        ]
+        [leeway.hasStreams && 2, () => [stream({ ...leeway, isAlone: true })]],
+        [depth < 2 && 3, () => [{ kind: "transaction", steps: body(leeway, depth + 1), commits: random.chance(0.5) }]]
       )
     ).flat()
 
@@ -140,7 +139,7 @@ export const sqlOf = (random: Random, setting: Setting, id: number) => {
     return { ...transaction, texts: { begin, end } }
   }
 
-  const transaction = ({ hasStreams, isAlone }: Leeway): Transaction => {
+  const transaction = (leeway: Leeway): Transaction => {
     // All callers want these locks. A transaction takes at most one, so that none is in a deadlock.
     const first = oneOf<ReadonlyArray<Step>>(
       [5, () => []],
@@ -150,10 +149,12 @@ export const sqlOf = (random: Random, setting: Setting, id: number) => {
     )
     const drawn = {
       kind: "transaction",
-      steps: [...first, ...body(hasStreams, 0)],
+      steps: [...first, ...body(leeway, 0)],
       commits: random.chance(0.75)
     } as const
-    return driver === "pool" || driver === "client" || (driver === "postgres.js" && isAlone) ? spelled(drawn) : drawn
+    return driver === "pool" || driver === "client" || (driver === "postgres.js" && leeway.isAlone)
+      ? spelled(drawn)
+      : drawn
   }
 
   return {
@@ -161,14 +162,14 @@ export const sqlOf = (random: Random, setting: Setting, id: number) => {
     write,
     transaction,
     state: () => single(select),
-    copy: () => stream(true),
+    copy: () => stream({ isAlone: true, isOnly: true }),
     /** A write that is sure to be confirmed, with its {@link receipt}. */
     confirmed: (): Query => query(`insert into items values (${id}, ${++last}, '${receipt(id)}') returning note`),
     /** A transaction that the pool of pg can run by `pool.query`, which closes a connection after any error. */
     plainTransaction: () =>
       spelled({ kind: "transaction", steps: [write(), write(), read()], commits: random.chance(0.5) }),
     /** Any step but a transaction. */
-    statement: ({ hasStreams, isAlone }: Leeway): Step =>
+    statement: ({ hasStreams, isAlone, isOnly }: Leeway): Step =>
       oneOf<Step>(
         [6, write],
         [3, read],
@@ -176,7 +177,7 @@ export const sqlOf = (random: Random, setting: Setting, id: number) => {
         [0.5, atomic],
         [(driver !== "postgres.js" || size === 1) && 1, () => query(`begin read write; ${insert()}; commit`)],
         [isAlone && driver !== "effect" && 2, burst],
-        [hasStreams && (isAlone || driver !== "pool") && 3, () => stream(isAlone)]
+        [hasStreams && (isAlone || driver !== "pool") && 3, () => stream({ isAlone, isOnly })]
       )
   }
 }
