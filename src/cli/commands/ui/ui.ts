@@ -91,7 +91,7 @@ export const ui = Effect.fnUntraced(
       Effect.scoped(Effect.flatMap(source, (source) => serve(options, source)))
     if (store !== undefined) return yield* withRedis(connection, store, serving(Redis.make(options)))
     yield* refuseRedisOptions(connection)
-    yield* withCluster(connection, { interval }, (cluster) => serving(Nodes.make(options, cluster)))
+    return yield* withCluster(connection, { interval }, (cluster) => serving(Nodes.make(options, cluster)))
   },
   Effect.raceFirst(signal),
   Effect.flatMap(() => printNote("ended"))
