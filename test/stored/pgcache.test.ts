@@ -5,6 +5,7 @@ import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Service from "../../src/core/backend/Service.ts"
 import { isolated, run, serverLayer, value } from "../outbox/support.ts"
+import { bare, isHit, rename } from "../pgcache/bare.ts"
 import { findName, names, start, users } from "../pgcache/support.ts"
 import { inOwnProcess } from "../support/inOwnProcess.ts"
 import { isInstalled } from "../support/postgres.ts"
@@ -41,6 +42,17 @@ const restore = (file: string, version?: number) =>
     )
     return inProcess(Effect.forEach([1, 2], (id) => nameOf(id)))
   })
+
+/** What the release's migration cannot serve: a layer's table, a query, and the warning that they get. */
+const unserved = {
+  "a query without options": [users, () => bare(findName), /lacks the function .*run the SQL of PgCache.migration/],
+  "a table by name": ["users", () => bare(findName), /triggers of .*users.*run the SQL of PgCache.migration/],
+  "a table by name, and a query with reads": [
+    "users",
+    () => names().nameOf,
+    /triggers of .*users.*run the SQL of PgCache.migration/
+  ]
+} as const
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })((it) => {
@@ -80,6 +92,29 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
           assert.match(lines.map(({ text }) => text).join(), /run the SQL of PgCache.migration/)
         }).pipe(isolated())
     )
+
+    for (const [what, [table, define, warning]] of Object.entries(unserved)) {
+      it.effect(`the release's functions give no old value to ${what}, which asks for the migration`, () => {
+        const { layer: logger, lines } = recorder()
+        return Effect.gen(function* () {
+          yield* run("insert into users values (1, 'row', 'a')", recordedSql)
+          const [inProcess, read] = [yield* start(PgCache.layer([table])), define()(1)]
+          const twice = inProcess(Effect.all([read, read]))
+          assert.deepStrictEqual(yield* twice, ["row", "row"])
+          for (const [write, name] of [
+            ["update users set name = 'updated'", "updated"],
+            ["delete from users", null],
+            ["insert into users values (1, 'inserted', 'a')", "inserted"]
+          ] as const)
+            assert.deepStrictEqual(yield* Effect.andThen(run(write), twice), [name, name])
+          assert.match(lines.map(({ text }) => text).join("\n"), warning)
+
+          yield* run(PgCache.migration([table]))
+          yield* until("the migration brings hits", inProcess(isHit(read)))
+          assert.deepStrictEqual(yield* Effect.andThen(rename("migrated"), twice), ["migrated", "migrated"])
+        }).pipe(Effect.provide(logger), isolated())
+      })
+    }
 
     it.effect("the migration's function gives the release's processes the answers that their own gave", () =>
       Effect.gen(function* () {

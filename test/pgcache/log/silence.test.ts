@@ -8,6 +8,7 @@ import postgres from "postgres"
 import { vi } from "vitest"
 import * as Clocks from "../../../src/core/runtime/Clocks.ts"
 import { Patience } from "../../../src/pgcache/log/Patience.ts"
+import * as Options from "../../../src/pgcache/Options.ts"
 import { noAnswerIn } from "../../../src/tables/connection/Session.ts"
 import * as SlowProxy from "../../drill/SlowProxy.ts"
 import { until } from "../../support/until.ts"
@@ -84,6 +85,23 @@ suite("a silent connection", (test) => {
     yield* Effect.andThen(w.sql(`alter role ${user} connection limit -1`), one.warm(1))
   })
 })
+
+it.live("by default, a connection counts as silent after a second, and reads wait for a second and a half", () =>
+  Effect.gen(function* () {
+    // The tests' set-up has changed the limit, so this takes a new instance of the module.
+    const url = new URL("../../../src/pgcache/log/Patience.ts?defaults", import.meta.url)
+    const fresh: { Patience: typeof Patience } = yield* Effect.promise(() => import(url.href))
+    const patience = new fresh.Patience(Options.resolve([], {}).timeout)
+    const timeouts: Array<number> = []
+    const silent = () => {
+      timeouts.push(patience.forAttempt)
+      return Effect.fail(noAnswerIn(patience.forAttempt))
+    }
+    const before = patience.forReads()
+    yield* Effect.flip(patience.attempts(silent))
+    assert.deepStrictEqual([before, timeouts, patience.forReads()], [1500, [1000, 1000, 30_000], 1500])
+  })
+)
 
 it.live("a slow database gets a patient attempt, and then no short ones until it is quick again", () =>
   Effect.gen(function* () {
