@@ -134,6 +134,18 @@ const changes = {
   "0.11.0-68d9281": [
     ["a value with dates, a bigint, bytes and undefined", '"9223372036854775809"', "9223372036854775809"],
     ["keys that are dates of a driver", ".678Z", "Z"]
+  ],
+  "0.13.0-a6505fa": [
+    ["a loaded and a written value, of which a tenant's delete ends one", '"loaded":', '"isLoaded":'],
+    ["written values, of which a repeated expiry spares the later", '"writtenAt"', '"putAt"'],
+    ["values after a mark for all loads", '"loads":', '"mark":'],
+    ["values under a version that a tenant has closed", '"outside"', '"mark"'],
+    ["values under a version that a load has opened again", " |", " /"],
+    ["a value with the version of an inner key", '"inner"', '"parts"'],
+    ["values of a batch with a record", '"batch"', '"record"'],
+    ["a tenant's value, which a delete outside finds by the list of tenants", '"tenants"', '"owners"'],
+    ["a value with undefined beside null", '"undefined"', '"paths"'],
+    ["results of a function for two orders of its argument", '"1~', '"1+']
   ]
 } as const
 

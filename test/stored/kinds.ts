@@ -5,7 +5,11 @@ import { GhostDB, Resolver, Stats } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
+import * as WriteTimes from "../../src/cache/context/WriteTimes.ts"
 import * as Reports from "../../src/cache/stats/Reports.ts"
+import * as Marking from "../../src/cache/tags/Marking.ts"
+import * as TagVersions from "../../src/cache/tags/TagVersions.ts"
+import * as Service from "../../src/core/backend/Service.ts"
 import { settle } from "../support/cache.ts"
 import * as Requests from "../support/Requests.ts"
 import * as TestClock from "../support/TestClock.ts"
@@ -666,6 +670,132 @@ const since68d9281: Kinds = {
   }
 }
 
+/** A named store whose entries have its name as their tag. */
+const named = (name: string, namespace?: "optional") =>
+  GhostDB.store(name, Schema.String, { ...patient, version: 1, tags: [name], namespace })
+
+const loadKeys = (name: string, ...keys: ReadonlyArray<string>) =>
+  Effect.forEach(keys, (key) => named(name, "optional").getOrElse(key, Effect.succeed(key)))
+
+const putKey = (name: string, key: string) => named(name, "optional").put(key, key)
+
+/** Those of the keys that have a value. */
+const keptOf = (name: string, ...keys: ReadonlyArray<string>) =>
+  Effect.filter(keys, (key) => Effect.map(named(name, "optional").get(key), Option.isSome))
+
+const byAcme = <A, E, R>(effect: Effect.Effect<A, E, R>) => GhostDB.withNamespace(effect, "acme")
+
+/** Something ends the first loaded value by a mark on its tag's version. */
+const marked = (name: string, end: () => ReturnType<Kind["read"]>, ...later: ReadonlyArray<string>): Kind => ({
+  write: () => Effect.all([loadKeys(name, "before"), putKey(name, "written")]),
+  end: () => Effect.andThen(end(), loadKeys(name, ...later)),
+  read: () => keptOf(name, "before", "written", ...later),
+  expected: ["written", ...later]
+})
+
+const backend = Effect.map(GhostDB, Service.backendOf)
+
+const parts = () => GhostDB.store("part", Schema.String, { ...patient, version: 1 })
+const wholes = () => GhostDB.store("whole", Schema.String, { ...patient, version: 1 })
+
+/** Reads an outer value before and after the removal of one of its parts. */
+const aroundRemoval = (whole: string, part: string) =>
+  Effect.all([wholes().get(whole), Effect.andThen(parts().delete(part), wholes().get(whole))])
+
+/** The smallest batch that gets a record, if each key has one part. */
+const batchKeys = Array.from({ length: 17 }, (_, at) => `${at}`)
+
+const loadBatch = (keys: ReadonlyArray<string>) => Effect.succeed(keys.map((key) => [key, key] as const))
+
+const nullish = () =>
+  GhostDB.store("nullish", Schema.Array(Schema.NullishOr(Schema.Number)), { ...patient, version: 1 })
+
+/** Calls a function with the same members in two orders. Only one that has a parameter can see those. */
+const inBothOrders = (f: (members: object) => Effect.Effect<string>) =>
+  Effect.forEach(
+    [
+      { a: 1, b: 2 },
+      { b: 2, a: 1 }
+    ],
+    (members) =>
+      GhostDB.memoize("ordered", f, {
+        ...patient,
+        version: 1,
+        args: Schema.Record(Schema.String, Schema.Number),
+        schema: Schema.String
+      })(members)
+  )
+
+const sinceA6505fa: Kinds = {
+  "a loaded and a written value, of which a tenant's delete ends one": {
+    write: () => Effect.all([loadKeys("origin", "loaded"), putKey("origin", "written")]),
+    read: () =>
+      Effect.all([
+        keptOf("origin", "loaded", "written"),
+        Effect.andThen(
+          byAcme(Effect.forEach(["loaded", "written"], (key) => named("origin", "optional").delete(key))),
+          keptOf("origin", "loaded", "written")
+        )
+      ]),
+    expected: [["loaded", "written"], ["written"]]
+  },
+  "written values, of which a repeated expiry spares the later": {
+    write: () => putKey("repeat", "before"),
+    end: () =>
+      Effect.gen(function* () {
+        const since = WriteTimes.next(yield* Clock.Clock)
+        yield* putKey("repeat", "after")
+        yield* TagVersions.expireAgain(yield* backend, ["\u0001tag:repeat"], () => since)
+      }),
+    read: () => keptOf("repeat", "before", "after"),
+    expected: ["after"]
+  },
+  "values after a mark for all loads": marked(
+    "loads",
+    () => Effect.flatMap(backend, (servers) => Marking.endLoads(servers, ["\u0001tag:loads"])),
+    "after"
+  ),
+  "values under a version that a tenant has closed": marked("closed", () => byAcme(GhostDB.expireTags(["closed"]))),
+  "values under a version that a load has opened again": marked(
+    "opened",
+    () => byAcme(GhostDB.expireTags(["opened"])),
+    "after"
+  ),
+  "a value with the version of an inner key": {
+    write: () => wholes().getOrElse("one", parts().getOrElse("one", Effect.succeed("part"))),
+    read: () => aroundRemoval("one", "one"),
+    expected: [Option.some("part"), Option.none()]
+  },
+  "values of a batch with a record": {
+    write: () => wholes().getOrElseMany(batchKeys, (keys) => parts().getOrElseMany(keys, loadBatch)),
+    read: () => aroundRemoval("1", "2"),
+    expected: [Option.some("1"), Option.none()]
+  },
+  "a tenant's value, which a delete outside finds by the list of tenants": {
+    write: () => byAcme(named("listed").getOrElse("1", Effect.succeed("row"))),
+    read: () =>
+      Effect.all([
+        byAcme(named("listed").get("1")),
+        // A delete leaves the list to a retry if its server is slow.
+        Effect.ignore(named("listed").delete("1")).pipe(
+          Effect.andThen(byAcme(named("listed").get("1"))),
+          Effect.repeat({ until: Option.isNone, times: 20 })
+        )
+      ]),
+    expected: [Option.some("row"), Option.none()]
+  },
+  "a value with undefined beside null": {
+    write: () => nullish().put("1", [null, undefined, 1]),
+    read: () => nullish().getOrElse("1", never),
+    expected: [null, undefined, 1]
+  },
+  "results of a function for two orders of its argument": {
+    write: () => inBothOrders((members) => Effect.succeed(Object.keys(members).join())),
+    read: () => inBothOrders((_members) => never),
+    expected: ["a,b", "b,a"]
+  }
+}
+
 export const kinds: Kinds = {
   ...sinceFirst,
   ...since7e3bb5f,
@@ -675,5 +805,6 @@ export const kinds: Kinds = {
   ...since1e3acdd,
   ...sinceF53ebfb,
   ...sinceC0bb0de,
-  ...since68d9281
+  ...since68d9281,
+  ...sinceA6505fa
 }

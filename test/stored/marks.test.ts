@@ -8,11 +8,12 @@ import { Effect, Layer, Option, Schema } from "effect"
 import { CacheNode, Client, GhostDB, GhostDBMemory } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import { isolated, isStarted, notes, run, Server, value } from "../outbox/support.ts"
+import { isolated, isStarted, notes, ofUsers, run, Server, value } from "../outbox/support.ts"
 import { isInstalled } from "../redis/programs.ts"
 import * as Servers from "../redis/servers.ts"
 import * as FakeTransport from "../support/FakeTransport.ts"
 import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
 import { migration, schemas, startLayers, tables } from "./declaredTables.ts"
 import { type Entry, fixture, limits, patient, putOn } from "./places.ts"
 import { factsSql, filledIn, wordsOf } from "./words.ts"
@@ -119,6 +120,25 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           Outbox.query("pair", load, { ...options, args: Schema.Tuple([Schema.Number, Schema.String]) })(1, "a")
         ])
         assert.deepStrictEqual<unknown>(yield* inProcess(results), Array(7).fill("stored"))
+      }).pipe(isolated())
+    )
+
+    it.effect.each([
+      ["ends the values that were loaded before its era", {}, ["after", "written"]],
+      ["of another state of the database ends all loaded values", { rule: "other" }, ["written"]]
+    ] as const)("a rule's mark %s", ([, spoiled, expected]) =>
+      Effect.gen(function* () {
+        yield* run(...schemas.plain, Outbox.migration([ofUsers()]))
+        const [cache, words] = [yield* twoNodes, { ...wordsOf(yield* value(factsSql)), ...spoiled }]
+        const stored: { entries: Array<Entry> } = filledIn(fixture("0.13.0-a6505fa/marks.json"), words)
+        yield* Effect.forEach(stored.entries, cache.write)
+        const inProcess = yield* startLayers(cache.client, [ofUsers()])
+        const store = GhostDB.store("row", Schema.String, { ...patient, version: 1 })
+        const kept = inProcess(
+          Effect.filter(["before", "after", "written"], (key) => Effect.map(store.get(key), Option.isSome))
+        )
+        // A layer doubts all loaded values until it has compared its marks, which a slow start leaves for later.
+        assert.deepStrictEqual<unknown>(yield* poll(kept, ({ length }) => length >= expected.length), expected)
       }).pipe(isolated())
     )
 

@@ -1,17 +1,19 @@
-/** The log, the triggers and the shared entries of `PgCache` in 0.12.0. */
+/** The log, the triggers and the shared entries of `PgCache` in 0.12.0 and 0.13.0. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Schema } from "effect"
+import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Service from "../../src/core/backend/Service.ts"
-import { isolated, run, serverLayer, value } from "../outbox/support.ts"
+import { isolated, run, Server, serverLayer, value } from "../outbox/support.ts"
 import { bare, isHit, rename } from "../pgcache/bare.ts"
 import { findName, names, start, users } from "../pgcache/support.ts"
 import { inOwnProcess } from "../support/inOwnProcess.ts"
-import { isInstalled } from "../support/postgres.ts"
+import { isInstalled, startCopy } from "../support/postgres.ts"
 import { recorder } from "../support/recorder.ts"
 import { until } from "../support/until.ts"
+import { expectDerivedRows } from "./derivedRows.ts"
 import { type Entry, fixture } from "./places.ts"
+import { inRecordedDatabase, sharedWords, startViewing } from "./sharedEntries.ts"
 import { filledIn, logFactsSql, logWordsOf } from "./words.ts"
 
 const recordedSql = fixture("0.12.0-1e84336/pgcache.sql")
@@ -148,6 +150,48 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
         yield* run(recordedSql, ...writes, PgCache.migration([users]), ...writes)
         assert.deepStrictEqual(yield* log, [...notes, ...notes])
       }).pipe(isolated())
+    )
+  })
+)
+
+const byNameSql = fixture("0.13.0-a6505fa/pgcache.sql")
+
+/** The end of a transaction that was open at a layer's start drops all entries, so the server begins none by itself. */
+const quietServer = Layer.effect(Server, startCopy({ autovacuum: "off" }))
+
+describe.skipIf(!isInstalled)("with PostgreSQL, and a table that 0.13.0 has migrated by its name", () =>
+  layer(quietServer, { excludeTestServices: true })((it) => {
+    it.effect("a query gets its rows, and no warning asks for the migration, before and after that", () =>
+      Effect.gen(function* () {
+        const { layer: logger, lines } = recorder()
+        for (const sql of [byNameSql, PgCache.migration(["users"])]) {
+          yield* Effect.all([
+            run(sql),
+            expectDerivedRows((load) => inOwnProcess(() => PgCache.query("name", load))(1))
+          ]).pipe(Effect.provide(PgCache.layer(["users"], { timeout: "1 minute" })), Effect.provide(logger))
+        }
+        assert.notMatch(lines.map(({ text }) => text).join(), /PgCache.migration/)
+      }).pipe(isolated())
+    )
+
+    it.effect.each([
+      ["is a hit, unless its row was written since", {}, "stored"],
+      ["is a miss for another release", { release: "2" }, "row"],
+      ["is a miss for a caller with another service", { role: "guest" }, "row"],
+      ["is a miss if it has another definition of its table", { definition: "other" }, "row"]
+    ] as const)("a shared entry %s", ([, other, expected]) =>
+      Effect.gen(function* () {
+        const { release, role, ...spoiled } = { release: "1", role: "admin", ...other }
+        yield* run("insert into users values (1, 'row'), (2, 'row')", byNameSql)
+        const read = yield* startViewing(release)
+        const words = { ...(yield* sharedWords), ...spoiled }
+        const { entries }: { entries: Array<Entry> } = filledIn(fixture("0.13.0-a6505fa/pgcache.json"), words)
+        yield* Service.backendOf(yield* GhostDB).put(
+          entries.map(({ key, value }) => ({ key, value: JSON.parse(value), ttl: 3600 }))
+        )
+        yield* run("update users set name = 'new' where id = 2")
+        assert.deepStrictEqual([yield* read(1, role), yield* read(2, role)], [expected, "new"])
+      }).pipe(inRecordedDatabase, isolated())
     )
   })
 )

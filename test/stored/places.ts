@@ -90,12 +90,12 @@ export const since = (at: number, start: typeof nodes) =>
 
 /**
  * The entries that empty servers have after a write at the time `at`, and the step that ends it a second later. The
- * ledger is left out: it names these servers, so on others it would rightly say that the keys have moved.
+ * ledger of faults is left out: it names these servers, so on others it would rightly say that the keys have moved.
  */
 export const storedBy = (start: typeof nodes, at: number, { end, write }: Kind) =>
   Effect.gen(function* () {
     const { entries, join } = yield* Effect.andThen(TestClock.setTime(at), start)
     const steps = Effect.all([write(), TestClock.adjust("1 second"), end?.() ?? Effect.void])
     const stored = yield* Effect.andThen(inProcess(yield* join)(steps), entries)
-    return stored.filter(({ key }) => !key.startsWith(Ledger.key))
+    return stored.filter(({ key }) => key !== Ledger.key)
   }).pipe(Effect.scoped, Effect.provide(TestClock.layer()))

@@ -1,12 +1,13 @@
 /** The triggers, notes and tags of declared tables, also with secret and with ignored columns. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Record } from "effect"
+import { Effect, Layer, Record, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { count, isolated, notes, run, serverLayer, value } from "../outbox/support.ts"
+import { count, isolated, isStarted, noPolls, notes, pollingOnce, run, serverLayer, value } from "../outbox/support.ts"
 import * as Postgres from "../support/postgres.ts"
 import * as Declared from "./declaredTables.ts"
+import { expectDerivedRows } from "./derivedRows.ts"
 import * as Ignored from "./ignoredColumns.ts"
-import { fixture } from "./places.ts"
+import { fixture, patient } from "./places.ts"
 import * as Secret from "./secretColumns.ts"
 
 type Tags = Readonly<Record<string, Array<string>>>
@@ -35,6 +36,28 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         Effect.andThen(run(...schemas[shape], sql), expectUpgrade).pipe(isolated())
       )
     }
+
+    it.effect(
+      "the plan function of 0.13.0 finds the rows that a query does not name, before and after the migration",
+      () =>
+        Effect.gen(function* () {
+          const [orgs, users] = [Outbox.table("orgs", {}), Outbox.table("users", { id: "integer" })]
+          const options = { ...patient, args: Schema.Number, schema: Schema.NullOr(Schema.String) }
+          yield* run("create table orgs (id int)")
+          for (const sql of [fixture("0.13.0-a6505fa/tables.sql"), Outbox.migration([orgs, users])]) {
+            yield* Effect.all([
+              run(sql),
+              pollingOnce(Layer.build(Outbox.layer([orgs, users], noPolls))),
+              Outbox.awaitApplied,
+              isStarted,
+              expectDerivedRows((load) => {
+                const nameOf = Outbox.query("name", load, { ...options, reads: () => [orgs.all] })
+                return Effect.andThen(Outbox.awaitApplied, nameOf(1))
+              })
+            ]).pipe(Effect.scoped)
+          }
+        }).pipe(isolated())
+    )
 
     it.effect("declared tables get the tags and trigger functions that are on record", () =>
       Effect.gen(function* () {

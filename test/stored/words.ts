@@ -4,7 +4,9 @@
  */
 import { createHash } from "node:crypto"
 
-const hash = (parts: unknown) => createHash("sha256").update(JSON.stringify(parts)).digest("hex").slice(0, 32)
+const sha256 = (text: string) => createHash("sha256").update(text).digest("hex")
+
+const hash = (parts: unknown) => sha256(JSON.stringify(parts)).slice(0, 32)
 
 /** A query for the facts of the table `orgs` and its server, as JSON. */
 export const factsSql = `select json_build_object(
@@ -27,6 +29,7 @@ export const wordsOf = (facts: string): Readonly<Record<string, string>> => {
   return {
     history: hash([` ${start} ${recovery} ${database} ${file}`, null, [members]]),
     lineage: hash([`${system} ${timeline} ${database}  ${file}`, null, [members]]),
+    rule: hash([` ${start} ${recovery} ${database} ${file}`, null, null, null, false]),
     recovery: hash([recovery, start]),
     triggers: hash([triggers, [], true]),
     columns,
@@ -48,5 +51,19 @@ export const logFactsSql = (rule: string) =>
 
 export const logWordsOf = (facts: string, rule: string): Readonly<Record<string, string>> => {
   const { epoch, snapshot, stamps } = JSON.parse(facts)
-  return { epoch: createHash("sha256").update(`${epoch},${rule} ${stamps[0]}`).digest("hex").slice(0, 16), snapshot }
+  return { epoch: sha256(`${epoch},${rule} ${stamps[0]}`).slice(0, 16), snapshot }
+}
+
+const sumOf = (rows: string, text = "xmin::text") => `(select sum(hashtextextended(${text}, 0)) from ${rows})`
+
+/** A query for what the definition of `users` depends on, in a database that has no types or operators of its own. */
+export const definitionFactsSql = `select json_build_object(
+  'common', concat_ws(' ', (extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint, current_database(), 0,
+    ${sumOf("pg_auth_members")}, ${sumOf("pg_roles where rolsuper", "concat(oid, rolsuper, rolbypassrls, rolinherit)")}),
+  'version', concat_ws(' ', c.oid, c.xmin, nspname, nspacl, ${sumOf("pg_attribute where attrelid = c.oid")})
+) from pg_class as c join pg_namespace as n on n.oid = relnamespace where c.oid = 'users'::regclass`
+
+export const definitionOf = (facts: string): string => {
+  const { common, version } = JSON.parse(facts)
+  return sha256(`${sha256(common)},users,${version}`).slice(0, 16)
 }

@@ -1,0 +1,39 @@
+/** The query whose shared entries 0.13.0 has recorded. It names no rows, and reads a service. */
+import { Context, Effect, Schema } from "effect"
+import { SqlClient } from "effect/sql"
+import * as PgCache from "effect-ghostdb/PgCache"
+import * as NamedTable from "../../src/tables/declare/NamedTable.ts"
+import { connect, run, Server, value } from "../outbox/support.ts"
+import { findName, start } from "../pgcache/support.ts"
+import { inOwnProcess } from "../support/inOwnProcess.ts"
+import { definitionFactsSql, definitionOf, logFactsSql, logWordsOf } from "./words.ts"
+
+class Viewer extends Context.Service<Viewer, { readonly role: string }>()("Viewer") {}
+
+/** Runs a test in a new database with a fixed name, since an entry holds a hash of its client's options. */
+export const inRecordedDatabase = <A, E, R>(test: Effect.Effect<A, E, R>) =>
+  Effect.gen(function* () {
+    yield* run("drop database if exists recorded with (force)", "create database recorded")
+    const sql = yield* connect(yield* Server, "recorded")
+    const created = run("create table users (id int primary key, name text)")
+    return yield* Effect.provideService(Effect.scoped(Effect.andThen(created, test)), SqlClient.SqlClient, sql)
+  })
+
+/** Starts a process, and gives the function by which a viewer reads a name there. */
+export const startViewing = (release: string) =>
+  Effect.gen(function* () {
+    const load = (id: number) => Effect.andThen(Viewer, findName(id))
+    const nameOf = inOwnProcess(() =>
+      PgCache.query("name", load, { args: Schema.Number, schema: Schema.NullOr(Schema.String), ttl: "1 hour" })
+    )
+    const inProcess = yield* start(PgCache.layerShared(["users"], { release, timeout: "1 minute" }))
+    const read = (id: number, role: string) => inProcess(Effect.provideService(nameOf(id), Viewer, { role }))
+    // By its first load, a process learns of the services, and begins to follow the log.
+    return yield* Effect.as(read(0, "guest"), read)
+  })
+
+export const sharedWords = Effect.gen(function* () {
+  const { name } = NamedTable.make("users")
+  const definition = definitionOf(yield* value(definitionFactsSql))
+  return { ...logWordsOf(yield* value(logFactsSql(name)), name), definition }
+})
