@@ -16,6 +16,7 @@ class User extends Context.Service<User, { readonly id: number }>()("test/first-
 class Folder extends Context.Service<Folder, string>()("test/first-caller/Folder") {}
 
 const storage = new AsyncLocalStorage<{ isOpen: boolean }>()
+const requests = new AsyncLocalStorage<AbortController>()
 
 type Read = Effect.Effect<unknown, unknown, PgCache.PgCache>
 
@@ -30,20 +31,23 @@ const connected =
 
 const asService = (read: Read, own: { isOpen: boolean }) => Effect.provideService(read, Connection, own)
 
+/** Runs a read with a store of an `AsyncLocalStorage`. */
+const inStore = <Store>(storage: AsyncLocalStorage<Store>, store: Store, read: Read) =>
+  Effect.flatMap(Effect.context<PgCache.PgCache>(), (context) =>
+    Effect.acquireUseRelease(
+      Effect.sync(() => storage.run(store, () => Effect.runForkWith(context)(read))),
+      Fiber.join,
+      Fiber.interrupt
+    )
+  )
+
 /** The ways in which a caller has a connection of its own. */
 const closing = {
   "a service": connected(() => ({ isOpen: true, query: () => {} }), asService),
   "a service of plain data": connected(() => ({ isOpen: true }), asService),
   "a store of AsyncLocalStorage": connected(
     () => ({ isOpen: true, query: () => {} }),
-    (read, own) =>
-      Effect.flatMap(Effect.context<PgCache.PgCache>(), (context) =>
-        Effect.acquireUseRelease(
-          Effect.sync(() => storage.run(own, () => Effect.runForkWith(context)(read))),
-          Fiber.join,
-          Fiber.interrupt
-        )
-      )
+    (read, own) => inStore(storage, own, read)
   )
 }
 
@@ -59,6 +63,7 @@ const unread = {
   "a user's record": (read: Read) => Effect.provideService(read, User, { id: 1 }),
   "a proxy": (read: Read) => Effect.provideService(read, User, new Proxy({ id: 1 }, {})),
   "the name of a folder": (read: Read) => Effect.provideService(read, Folder, crypto.randomUUID()),
+  "a store of AsyncLocalStorage": (read: Read) => inStore(requests, new AbortController(), read),
   "an HTTP request": (read: Read) =>
     Effect.gen(function* () {
       const router = yield* HttpRouter.make
@@ -137,6 +142,24 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       const read = () => Effect.provideService(nameOf(1), Folder, folders.shift()!)
       assert.deepStrictEqual(yield* handOver(query, read), ["2", "2"])
     })
+
+    for (const where of ["itself", "a query inside it"]) {
+      test(`gives nobody a fallback if ${where} reads that caller's store only after that`, function* () {
+        const query = yield* gated
+        const late = () => Effect.sync(() => (requests.getStore()?.signal.aborted ? "fallback" : "Ada"))
+        const inner = PgCache.query("inner", (_: number) => late(), ofUser)
+        const load = (id: number) => Effect.flatMap(query.load(id), where === "itself" ? late : () => inner(id))
+        const nameOf = PgCache.query("late store", load, ofUser)
+        const read = () => {
+          const request = new AbortController()
+          return Effect.ensuring(
+            inStore(requests, request, nameOf(1)),
+            Effect.sync(() => request.abort())
+          )
+        }
+        assert.deepStrictEqual(yield* handOver(query, read), ["Ada", "Ada"])
+      })
+    }
 
     test("gives nobody its failure", function* () {
       const query = yield* gated

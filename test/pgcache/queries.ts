@@ -24,7 +24,7 @@ export const gatedNames = Effect.gen(function* () {
       yield* gate.await
       return state.fails ? yield* Effect.fail("refused") : name
     })
-  return { gate, state, nameOf: PgCache.query("name", load, ofUser) }
+  return { gate, state, load, nameOf: PgCache.query("name", load, ofUser) }
 })
 
 /** Forks a read, and waits until it has got its confirmation. */

@@ -21,7 +21,7 @@ class Own extends Context.Service<Own, () => void>()("test/sharing/Own") {}
 
 const storage = new AsyncLocalStorage<object>()
 
-/** Gives a read a store of its own, so that its load must end with it. */
+/** Gives a read a store of its own. */
 const withOwn = <A, E, R>(read: Effect.Effect<A, E, R>) =>
   Effect.flatMap(Effect.context<R>(), (context) =>
     Effect.acquireUseRelease(
@@ -30,6 +30,17 @@ const withOwn = <A, E, R>(read: Effect.Effect<A, E, R>) =>
       Fiber.interrupt
     )
   )
+
+/** A query that reads each caller's own store, so that its load must end with its first caller. */
+const namesOfOwn = Effect.map(gatedNames, ({ gate, load, state }) => {
+  const reading = (id: number) =>
+    Effect.flatMap(
+      Effect.sync(() => storage.getStore()),
+      () => load(id)
+    )
+  const query = PgCache.query("own name", reading, ofUser)
+  return { gate, state, nameOf: (id: number) => withOwn(query(id)) }
+})
 
 /** A query whose loads read the row, and then end as `ends` says. `state.ended` lists the interrupted ones. */
 const scripted = (...ends: ReadonlyArray<Effect.Effect<unknown, string>>) => {
@@ -100,8 +111,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         inLayer(() =>
           Effect.gen(function* () {
             yield* withLimits({ loads: 1 })
-            const { gate, nameOf: plain, state } = yield* gatedNames
-            const nameOf = (id: number) => withOwn(plain(id))
+            const { gate, nameOf, state } = yield* namesOfOwn
             const first = yield* Effect.forkChild(nameOf(1))
             yield* until(() => state.loads === 1)
             if (event === "a write") yield* run("update users set name = 'Ann' where id = 1")
@@ -121,8 +131,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       inLayer(
         () =>
           Effect.gen(function* () {
-            const { gate, nameOf: plain, state } = yield* gatedNames
-            const nameOf = (id: number) => withOwn(plain(id))
+            const { gate, nameOf, state } = yield* namesOfOwn
             const first = yield* Effect.forkChild(nameOf(1))
             yield* until(() => state.loads === 1)
             const [patient, second] = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]

@@ -37,7 +37,7 @@ export const nameOfStorage = (storage: Storage): string =>
     return name
   })
 
-export const isOfStorage = (name: string): boolean => storages.has(name)
+export const storageOf = (name: string): Storage | undefined => storages.get(name)
 
 /** Whether a store is a context of OpenTelemetry, which each traced statement reads. */
 export const isOfTracing = (store: unknown): boolean =>

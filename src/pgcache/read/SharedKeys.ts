@@ -71,7 +71,7 @@ export class SharedKeys {
   of(names: ReadonlyArray<string>, context: Context.Context<never>): SharedKey | string {
     const [data, all]: [Array<string>, Array<string>] = [[], []]
     for (const name of [...names].sort()) {
-      if (name === Services.all || Services.isOfStorage(name)) return name
+      if (name === Services.all || Services.storageOf(name) !== undefined) return name
       const value = Services.valueOf(context, Services.keyOf(name))
       if (value === undefined) continue
       let [hasClient, isOpaque] = [false, false]

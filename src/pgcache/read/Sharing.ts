@@ -317,7 +317,7 @@ export class Caller<A, E, R> implements Waiting {
     this.#isAsking = true
     const backs = ({ call, claims, surroundings }: Waiting) =>
       claims.has(own) &&
-      this.surroundings.storesAreHeldBy(surroundings) &&
+      this.surroundings.storesAreHeldBy(surroundings, own.load?.spy?.storages ?? []) &&
       own.load?.spy?.differenceTo(call.context) === undefined &&
       call.isBacked()
     const isBacked = this.#key.callers.values().some(backs)

@@ -153,10 +153,17 @@ export class Spy implements Waits.Reader {
     if (callers === undefined || Object.is(callers, value)) this.#note(key)
   }
 
-  /** Also notes the stores of `AsyncLocalStorage` that the load reads. Call it in the load's async context. */
+  /** The instances of `AsyncLocalStorage` that the load has read. */
+  get storages(): ReadonlyArray<Stores.Storage> {
+    return [...this.read.keys()].flatMap((name) => Services.storageOf(name) ?? [])
+  }
+
+  /** Also notes the stores that the load reads, as do the loads around it. Call it in the load's async context. */
   watchStores(): void {
-    this.#waits.recording.onStore = shortLived((storage) => {
+    const { recording } = this.#waits
+    recording.onStore = shortLived((storage) => {
       if (muted > 0) return
+      for (const outer of recording.outer) if (outer.isOpen) outer.onStore?.(storage)
       const name = Services.nameOfStorage(storage)
       if (this.read.has(name) || Services.isOfTracing(quietly(() => storage.getStore()))) return
       quietly(() => this.#note(Services.keyOf(name)))

@@ -1,7 +1,7 @@
 /**
  * What a load gets from its first caller: the services of its context, and the stores of its `AsyncLocalStorage`. Once
  * that caller has left, any of them may close. A load that uses one may then catch the failure and give a fallback, which
- * looks like any other result. `Spy.ts` shows which services it uses. Any store may hold a connection, so all count.
+ * looks like any other result. `Spy.ts` shows which of them it uses.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -37,13 +37,13 @@ export class Surroundings {
     return this.#held
   }
 
-  /** Whether another caller has all these stores too. They are then open for as long as that one waits. */
-  storesAreHeldBy(other: Surroundings): boolean {
-    return this.#stores.entries().every(([storage, store]) => Object.is(other.#stores.get(storage), store))
+  /** Whether another caller has the same stores in these storages. They are then open for as long as that one waits. */
+  storesAreHeldBy(other: Surroundings, storages: Iterable<unknown>): boolean {
+    return Iterator.from(storages).every((storage) => Object.is(other.#stores.get(storage), this.#stores.get(storage)))
   }
 
   hasSameStores(other: Surroundings): boolean {
-    return this.storesAreHeldBy(other) && other.storesAreHeldBy(this)
+    return this.storesAreHeldBy(other, [...this.#stores.keys(), ...other.#stores.keys()])
   }
 
   /** Whether these lack something that all of the others have. */

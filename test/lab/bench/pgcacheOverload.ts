@@ -3,8 +3,9 @@
  * twice as fast as the pool can answer. Half of them allow less than one load's time, and half twice that time. An
  * argument may name the module `PgCache` of another release, which is then run too.
  */
+import { AsyncLocalStorage } from "node:async_hooks"
 import { pathToFileURL } from "node:url"
-import { Context, Effect, Exit, Fiber, Schema, Semaphore } from "effect"
+import { type Context, Effect, Exit, Fiber, Schema, Semaphore } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
 import * as Postgres from "../../support/postgres.ts"
@@ -14,13 +15,19 @@ import { table } from "./report.ts"
 const [loadTime, connections, keys, callers, interval] = [1000, 10, 2, 160, 50]
 const timeouts = { hasty: 0.8 * loadTime, patient: 2 * loadTime }
 
-class Own extends Context.Service<Own, () => void>()("test/bench/Own") {}
+const requests = new AsyncLocalStorage<object>()
+
+/** Runs a call with a store of its own, as tracers and loggers give one to each request. */
+const inRequest = <A, E, R>(call: Effect.Effect<A, E, R>) =>
+  Effect.contextWith((context: Context.Context<R>) =>
+    Fiber.join(requests.run({}, () => Effect.runForkWith(context)(call)))
+  )
 
 const cases = {
-  "no writes": { isWritten: false, hasOwnService: false },
-  "steady writes": { isWritten: true, hasOwnService: false },
-  "no writes, a service for each caller": { isWritten: false, hasOwnService: true },
-  "steady writes, a service for each caller": { isWritten: true, hasOwnService: true }
+  "no writes": { isWritten: false, hasOwnStore: false },
+  "steady writes": { isWritten: true, hasOwnStore: false },
+  "no writes, a store for each caller": { isWritten: false, hasOwnStore: true },
+  "steady writes, a store for each caller": { isWritten: true, hasOwnStore: true }
 }
 
 let tables = 0
@@ -29,7 +36,7 @@ const measure = Effect.fnUntraced(function* (
   url: string,
   Cache: typeof PgCache,
   isCached: boolean,
-  { hasOwnService, isWritten }: (typeof cases)[keyof typeof cases]
+  { hasOwnStore, isWritten }: (typeof cases)[keyof typeof cases]
 ) {
   const driver = yield* Effect.acquireRelease(
     Effect.sync(() => new pg.Pool({ connectionString: url, max: 3 })),
@@ -57,8 +64,8 @@ const measure = Effect.fnUntraced(function* (
     yield* Effect.sleep(at * interval)
     if (isWritten && at % 4 === 0) yield* run(`update ${name} set n = n + 1`)
     const [read, kind] = [itemOf(at % keys), Math.floor(at / keys) % 2 === 0 ? "hasty" : "patient"] as const
-    const own = hasOwnService ? Effect.provideService(read, Own, () => {}) : read
-    if (Exit.isFailure(yield* Effect.exit(Effect.timeout(own, timeouts[kind])))) counts[kind]++
+    const timed = Effect.exit(Effect.timeout(read, timeouts[kind]))
+    if (Exit.isFailure(yield* hasOwnStore ? inRequest(timed) : timed)) counts[kind]++
   })
   const all = Effect.all(
     Array.from({ length: callers }, (_, at) => call(at)),
