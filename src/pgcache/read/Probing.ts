@@ -16,7 +16,7 @@ import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { limits } from "../../tables/derive/Planner.ts"
 import { type Log, tagsOf } from "../log/Log.ts"
-import type { Entry, Memory, Unprobed } from "../memory/Memory.ts"
+import { type Entry, type Memory, tagsOfJoins, type Unprobed } from "../memory/Memory.ts"
 import type { Call } from "./Call.ts"
 import type { Tally } from "./Tally.ts"
 
@@ -35,15 +35,14 @@ const probe = Effect.fnUntraced(function* (
   const [deadline, found] = [RealTime.now() + limits.wait, new Set<string>()]
   for (const join of joins)
     for (const rows of yield* join.probe.run(deadline)) for (const tag of tagsOf(log, rows) ?? join.tags) found.add(tag)
-  const probed = [...found]
-  tally.onLoaded(probed)
+  const [probed, tags] = [[...found], [...found.union(new Set(entry.tags.keys))]]
+  tally.onProbed(tagsOfJoins(joins), tags)
   const isUnchanged = () => {
     const changed = probed.find((tag) => !memory.history.isUnchangedSince(asOf, [tag]))
     tally.onEnded(changed)
     return changed === undefined && !entry.tags.isWritten() && memory.find(slot) === entry
   }
   if (!isUnchanged() || !(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchanged()) return undefined
-  const tags = [...found.union(new Set(entry.tags.keys))]
   memory.keep(slot, entry.content, tags)
   return tags
 })

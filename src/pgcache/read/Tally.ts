@@ -76,6 +76,12 @@ export class Tally {
     }
   }
 
+  /** A probe that has narrowed the tags `joined` outdates an earlier one that had no answer. `all` are its entry's tags. */
+  onProbed(joined: ReadonlyArray<string>, all: ReadonlyArray<string>): void {
+    for (const tag of joined) this.#whole.delete(tableOf(tag) ?? "")
+    this.onLoaded(all)
+  }
+
   /** Counts a load whose entry has ended with this tag. */
   onEnded(tag: string | undefined): void {
     const table = tableOf(tag)
