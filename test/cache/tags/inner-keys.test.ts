@@ -1,7 +1,7 @@
 /** The versions of keys on nodes. `test/redis/inner-keys.test.ts` has them on Redis. */
 import { createHash } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Layer, Logger, Option, Schema } from "effect"
+import { Context, Effect, Fiber, Layer, Logger, Option, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, type GhostDBService, NearCache, Ring, TestCluster } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.ts"
 import * as TestClock from "../../support/TestClock.ts"
@@ -68,6 +68,57 @@ describe("an outer entry", () => {
     yield* names.delete("7")
     expect(yield* isCached).toBe(false)
   })
+
+  for (const how of ["getOrElse", "getOrElseMany", "get"] as const) {
+    test(`ends with a key whose ${how} it has given up for the row, and hits from its second load on`, function* () {
+      let [row, loads] = ["Ann", 0]
+      const find = Effect.sync(() => row)
+      const reads: Record<typeof how, Effect.Effect<unknown, unknown, GhostDB>> = {
+        getOrElse: names.getOrElse("7", find),
+        getOrElseMany: names.getOrElseMany(["7"], () => Effect.succeed([["7", row] as const])),
+        get: names.get("7")
+      }
+      const givenUp = Effect.flatMap(Effect.forkChild(reads[how], { startImmediately: true }), Fiber.interrupt)
+      const page = pages.getOrElse(
+        "7",
+        Effect.andThen(
+          Effect.sync(() => loads++),
+          Effect.andThen(givenUp, find)
+        )
+      )
+      yield* page
+      row = "Bea"
+      yield* names.delete("7")
+      expect([yield* page, yield* page, loads]).toEqual(["Bea", "Bea", 2])
+      row = "Cy"
+      yield* names.put("7", row)
+      expect([yield* page, yield* page, loads]).toEqual(["Cy", "Cy", 3])
+    })
+  }
+
+  for (const namespace of [undefined, "required"] as const) {
+    test(`of a tenant ends with a key that a plain resolver has read, with namespace ${namespace}`, function* () {
+      const users = GhostDB.store("user", Schema.String, { ttl: "1 minute", namespace })
+      let [row, loads] = ["Ann", 0]
+      const find = Effect.sync(() => `${row} ${++loads}`)
+      const context = yield* Effect.context<GhostDB>()
+      const resolver = RequestResolver.fromEffect<Request.Request<string, unknown>>(() =>
+        Effect.provide(users.getOrElse("7", find), context)
+      )
+      const page = pages.getOrElse("7", Effect.request(Request.of<Request.Request<string, unknown>>()(), resolver))
+      const [acme, other] = [GhostDB.withNamespace("acme"), GhostDB.withNamespace("other")]
+      yield* acme(page)
+      yield* other(users.delete("7"))
+      expect(yield* acme(page)).toBe("Ann 1")
+      row = "Bea"
+      yield* acme(users.delete("7"))
+      expect([yield* acme(page), yield* acme(page)]).toEqual(["Bea 2", "Bea 2"])
+      if (namespace === "required") return
+      row = "Cy"
+      yield* users.delete("7")
+      expect(yield* acme(page)).toBe("Cy 3")
+    })
+  }
 
   test("ends with a removal that the inner key's node has missed", function* () {
     const [cluster, node] = [yield* TestCluster, yield* owner]
