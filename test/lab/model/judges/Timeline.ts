@@ -42,12 +42,11 @@ export const isPrivate = (value: Value, ofGot: "every" | "some"): boolean =>
 
 /**
  * R17: whether a change is a tenant's write of a key whose entry outside any namespace is this one. It ends what was
- * loaded there, and nothing that was written.
+ * loaded there, and nothing that was written. An `add` does so only where it replaces a dead entry.
  */
-export const crossesTo = ({ entry: own, isAdd }: Change, entry: Entry): boolean =>
+export const crossesTo = ({ entry: own }: Change, entry: Entry): boolean =>
   own?.owner !== undefined &&
   own.owner !== "common" &&
-  isAdd !== true &&
   entry.owner === undefined &&
   own.tenant === entry.tenant &&
   own.store === entry.store &&

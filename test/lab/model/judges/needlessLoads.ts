@@ -12,8 +12,8 @@ import {
   threats
 } from "./Contents.ts"
 import { type Finding, shown } from "./Finding.ts"
-import { isOrderly } from "./oldValues.ts"
-import { isPrivate, latenessOf, type Timeline, within } from "./Timeline.ts"
+import { isOrderly, maySpare } from "./oldValues.ts"
+import { crossesFrom, isPrivate, latenessOf, type Timeline, within } from "./Timeline.ts"
 
 /** The bounds of the default pause after a failed reload (R12). */
 export const [shortestBackoff, longestBackoff] = [700, 6000]
@@ -50,17 +50,23 @@ const needlessWait = (time: Timeline, read: Read, load: Value): Objection => {
     const changes = threats(time, held, load.madeAt)
     const staleSince = Math.min(freshUntil(time, value, read), ...changes.map(({ began }) => began - 2))
     // L6: the `expire` of a key keeps only the value of its own version.
-    // R17: a tenant's tag keeps nothing outside its namespace.
+    // R17: nothing is kept across the border of a namespace, except by a tag from outside.
     const isOfOutside = within(value).some(({ entry }) => entry.owner === undefined)
+    const crosses = (change: Change) => within(value).some(({ entry }) => crossesFrom(change, entry))
     const keeps = ({ by, entry, keepsStale, namespace }: Change) =>
       keepsStale &&
       !(isOfOutside && namespace !== undefined) &&
       (entry === undefined || by === undefined || versionOf(by, entry) === value.version)
+    // R22: a value that the repeat of a tag's expiry has spared ends with the tag's next version.
+    const isSpared = time.history.changes.some((one) => one.tag !== undefined && maySpare(one, value))
     return (
       value.kind === "value" &&
+      !isSpared &&
       ofNamedTags(time, value, read, load.madeAt).length === 0 &&
       staleSince + staleFor > read.ended &&
-      changes.every((one) => keeps(one) && isOrderly(time, one, read.by) && one.began > time.storedBy(value))
+      changes.every(
+        (one) => keeps(one) && !crosses(one) && isOrderly(time, one, read.by) && one.began > time.storedBy(value)
+      )
     )
   }
   // R12: a caller who has found no value, and waits for a lock, takes only a fresh one.

@@ -95,7 +95,8 @@ export const isOrderly = (time: Timeline, change: Change, observer: Caller): boo
  */
 const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
   const { by, entry, isWritten } = value
-  const crosses = crossesTo(change, entry) || (entry.owner === undefined && names(asOutside(change), value))
+  const crosses =
+    (crossesTo(change, entry) && !change.isAdd) || (entry.owner === undefined && names(asOutside(change), value))
   if (isWritten || change.by === undefined || !crosses || entry.options.expiry === undefined) return false
   const { program } = time.history
   return (
