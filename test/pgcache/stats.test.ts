@@ -5,6 +5,7 @@ import type { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { inOwnProcess } from "../support/inOwnProcess.ts"
 import { isInstalled } from "../support/postgres.ts"
+import { withPlanning } from "../support/withLimits.ts"
 import { lastStats, withSql } from "./bare.ts"
 import { inLayer, ofUser } from "./queries.ts"
 import { isolated, run, serverLayer, start, users } from "./support.ts"
@@ -25,25 +26,33 @@ const writes = {
   otherTeam: "update teams set title = title || '!' where code = 'b'"
 }
 
+/** Reads a new query. Its result reads that again after each of some writes, and gives the query's numbers. */
+const watching = Effect.fnUntraced(function* (
+  name: string,
+  load: Effect.Effect<unknown, unknown, SqlClient.SqlClient>
+) {
+  yield* run(
+    "create table teams (code text primary key, title text)",
+    "insert into teams values ('a', 'A'), ('b', 'B')",
+    PgCache.migration([teams])
+  )
+  const inProcess = yield* start(PgCache.layer([users, teams]))
+  const read = inProcess(PgCache.query(name, () => load, { ttl: "1 hour" })())
+  yield* read
+  return (...statements: ReadonlyArray<string>) =>
+    Effect.andThen(
+      Effect.forEach(statements, (statement) => Effect.andThen(run(statement), read)),
+      inProcess(lastStats)
+    )
+})
+
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("the numbers of each query", (it) => {
-    for (const [way, load] of Object.entries<Effect.Effect<unknown, unknown, SqlClient.SqlClient>>(loads)) {
+    for (const [way, load] of Object.entries(loads)) {
       it.effect(`name the table of ${way} that has ended the most entries, and not the first or the last`, () =>
         Effect.gen(function* () {
-          yield* run(
-            "create table teams (code text primary key, title text)",
-            "insert into teams values ('a', 'A'), ('b', 'B')",
-            PgCache.migration([teams])
-          )
-          const inProcess = yield* start(PgCache.layer([users, teams]))
-          const read = inProcess(PgCache.query(way, () => load, { ttl: "1 hour" })())
-          const after = (...statements: ReadonlyArray<string>) =>
-            Effect.andThen(
-              Effect.forEach(statements, (statement) => Effect.andThen(run(statement), read)),
-              inProcess(lastStats)
-            )
+          const after = yield* watching(way, load)
           const { otherTeam, team, user } = writes
-          yield* read
           assert.include(yield* after(), { loads: 1, endedBy: undefined })
           assert.include(yield* after(team), { loads: 2, endedBy: "teams" })
           assert.include(yield* after(user, user), { loads: 4, endedBy: "users" })
@@ -52,6 +61,15 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         }).pipe(isolated)
       )
     }
+
+    it.effect("name a joined table as a whole after a probe without an answer, until another narrows it", () =>
+      Effect.gen(function* () {
+        const after = yield* watching("probed", loads["a join"])
+        const unanswered = Effect.scoped(Effect.andThen(withPlanning({ wait: 0 }), after(writes.otherTeam)))
+        assert.deepInclude(yield* unanswered, { loads: 2, wholeTables: ["teams"] })
+        assert.deepInclude(yield* after(writes.otherTeam), { loads: 2, wholeTables: [] })
+      }).pipe(isolated)
+    )
 
     it.effect("have 500 names, and one row for thousands of others", () =>
       inLayer(() =>
