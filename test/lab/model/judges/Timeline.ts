@@ -193,7 +193,9 @@ export class Timeline {
     return this.history.changes.some((change) => {
       const { began, by } = change
       if (by?.client !== client || by.tenant === tenant || until < began) return false
-      if (!this.mayWait(change) || this.retriedBy(by, change) < from) return false
+      // A write across the border of a namespace removes as a retry does, for as long as it runs.
+      const isCrossing = change.entry !== undefined && change.entry.owner !== entry.owner && change.ended >= from
+      if (!isCrossing && (!this.mayWait(change) || this.retriedBy(by, change) < from)) return false
       return change.entry === undefined
         ? this.needsOf(entry).some(({ tag }) => tag === change.tag)
         : change.entry.store === entry.store && change.entry.key === entry.key
