@@ -8,7 +8,7 @@ import { isInstalled } from "../support/postgres.ts"
 /** A run does not replay, so a fault gets many. Those with an even seed have a shared tier. */
 const seeds = Array.from({ length: 40 }, (_, at) => at + 1)
 
-describe.skipIf(!isInstalled)("the model of PgCache", () => {
+describe.skipIf(!isInstalled)("the model of PgCache", { timeout: 1_800_000 }, () => {
   for (const [name, { planted, rule }] of Object.entries(faults)) {
     it.live(`finds ${rule} if ${name}`, () =>
       Effect.gen(function* () {

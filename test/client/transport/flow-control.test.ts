@@ -139,7 +139,8 @@ describe("more requests than a node takes at once", () => {
       expect(
         Object.keys(counts).filter((reason) => !/^(AttemptTimeout|QueueTimeout|Deadline|Overloaded)$/.test(reason))
       ).toEqual([])
-      expect(made).toBeLessThan(4000)
+      // Each attempt has a connection, whose buffers in the kernel take about 400 of these requests.
+      expect(made).toBeLessThan(600 * server.accepted())
     })
   )
 })

@@ -42,16 +42,16 @@ const noteAudits = Effect.flatMap(GhostDB.storeStats, (stores) => {
   return note({ kind: "audited", count: audited - before })
 })
 
-// A busy machine must not look like an outage.
-const timeouts = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
+// A busy machine must not look like an outage, and the judge of alarms needs their keys.
+const usual = { attemptTimeout: "30 seconds", deadline: "1 minute", keysInLogs: true } as const
 // Clients that fail open give up soon, so that they drop their writes in an outage. They use no fallback nodes: when the
 // gates open one after another, those would make the exception that the guide lists for a partition.
 const onRedis = mode.failOpen ? ({ failOpen: true, deadline: "300 millis" } as const) : {}
 const onNodes = mode.failOpen ? ({ failOpen: true, retry: Schedule.recurs(0), failover: "none" } as const) : {}
 const cache =
   "redis" in assignment.cache
-    ? Redis.layer({ url: assignment.cache.redis, ...timeouts, ...onRedis })
-    : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...timeouts, ...onNodes }), SocketTransport.layer)
+    ? Redis.layer({ url: assignment.cache.redis, ...usual, ...onRedis })
+    : Layer.provide(Client.layer({ nodes: assignment.cache.nodes, ...usual, ...onNodes }), SocketTransport.layer)
 
 const untracked = PgClient.layer({ url: Redacted.make(assignment.databaseUrl), maxConnections: 10 })
 const track = Transactions.track(SqlClient.SqlClient, { singleWrites: mode.columns !== undefined })

@@ -121,9 +121,9 @@ export const faults = {
       Load.prototype,
       "run",
       (run) =>
-        function (this: Load, rowsOf, effect, flights) {
+        function (this: Load, rowsOf, effect, observe, flights) {
           this.aheadOf = undefined
-          return run.bind(this)(rowsOf, effect, flights)
+          return run.bind(this)(rowsOf, effect, observe, flights)
         }
     )
   },
@@ -144,7 +144,11 @@ export const faults = {
   },
   "a load outlives its first caller's services": {
     rule: "a fallback of a closed service",
-    planted: replacing(Spy.prototype, "differenceTo", () => () => undefined)
+    // Otherwise the key would keep the fallback from the callers with another connection.
+    planted: Effect.andThen(
+      replacing(Spy.prototype, "differenceTo", () => () => undefined),
+      replacing(Services.prototype, "prefixOf", () => () => "")
+    )
   },
   "callers take the first failure": {
     rule: "another caller's failure",
