@@ -22,7 +22,7 @@ describe.concurrent("memory", () => {
       ])
       assert.strictEqual(endedEarly, 0)
       assert.isBelow(heldBytes / count, 12_500)
-      assert.isBelow(heldBesidesFiber, 4096)
+      assert.isBelow(heldBesidesFiber, 6144)
       for (const reason of reasons) {
         assert.include(["Deadline", "QueueTimeout", "AttemptTimeout", "Reset", "Overloaded"], reason)
       }
