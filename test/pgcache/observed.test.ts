@@ -280,6 +280,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       yield* read
       assert.isTrue(yield* after("set lock_timeout = 1000", "begin", "set local search_path = public", "commit"))
       assert.isTrue(yield* after("set datestyle = german", "reset datestyle"))
+      assert.isTrue(yield* after("select set_config('DateStyle', 'ISO', false)", "set datestyle = iso"))
       assert.isFalse(yield* after("set datestyle = german"))
       assert.lengthOf(logged("changed its state (datestyle)"), 1)
     })

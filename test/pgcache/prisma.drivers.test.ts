@@ -40,7 +40,13 @@ describe.skipIf(!Postgres.isInstalled || !isInstalled)("PgCache beside Prisma 8"
         const pool = yield* drivers.pg
         const db = yield* prismaOn(pool)
         const inProcess = yield* start(PgCache.layer([users], { driver: yield* secondPool(pool) }))
-        const readBy = (client) => inProcess(listBy((id) => find(client, id))(1))
+        let current = db
+        const list = listBy((id) => find(current, id))
+        const readBy = (client) =>
+          Effect.suspend(() => {
+            current = client
+            return inProcess(list(1))
+          })
         const transaction = Transactions.fromCallback((body) => db.transaction(body))
         yield* readBy(db)
         const undone = transaction((tx) =>

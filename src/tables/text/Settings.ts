@@ -35,8 +35,14 @@ const aliases: Readonly<Record<string, string>> = {
   authorization: "session_authorization"
 }
 
+/** Prisma 8 sets this on each connection. It is the default, and drivers parse no other style. */
+const isIsoStyle = (change: Change): boolean =>
+  change._tag === "Set" && !change.isLocal && change.name === "datestyle" && change.value?.toLowerCase() === "iso"
+
 const only = (...changes: ReadonlyArray<Change>): Effects => ({
-  changes: changes.filter((change) => change._tag === "Savepoint" || !harmless.test(change.name ?? "")),
+  changes: changes.filter(
+    (change) => change._tag === "Savepoint" || !(harmless.test(change.name ?? "") || isIsoStyle(change))
+  ),
   isAll: true
 })
 
