@@ -67,7 +67,7 @@ suite("the rules", (test) => {
   for (const encoding of ["WIN1252", "SQL_ASCII"]) {
     test(`3: a note that ${encoding} cannot give in UTF-8 drops all, and hits go on`, function* () {
       const { database, port, sql } = yield* bare
-      yield* sql(`create database ${database}_text encoding '${encoding}' locale 'C' template template0`)
+      yield* sql(`create database ${database}_text encoding '${encoding}' template template0`)
       const [w, table] = [
         yield* attach(port, `${database}_text`),
         PgCache.table("items", { grp: "integer", code: "text" })
