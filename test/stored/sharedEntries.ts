@@ -13,7 +13,11 @@ class Viewer extends Context.Service<Viewer, { readonly role: string }>()("Viewe
 /** Runs a test in a new database with a fixed name, since an entry holds a hash of its client's options. */
 export const inRecordedDatabase = <A, E, R>(test: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
-    yield* run("drop database if exists recorded with (force)", "create database recorded")
+    yield* run(
+      "select pg_terminate_backend(pid) from pg_stat_activity where datname = 'recorded'",
+      "drop database if exists recorded",
+      "create database recorded"
+    )
     const sql = yield* connect(yield* Server, "recorded")
     const created = run("create table users (id int primary key, name text)")
     return yield* Effect.provideService(Effect.scoped(Effect.andThen(created, test)), SqlClient.SqlClient, sql)
