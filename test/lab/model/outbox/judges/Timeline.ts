@@ -218,6 +218,9 @@ export class Timeline {
     // may miss that, and a rule's disabled triggers count only when they are found, and when they work again.
     if (source.rule !== undefined && (!this.watches(reader.process, source) || this.#isDisabled(source)))
       return Infinity
+    // V17: nothing tells a rule of a change that fires no trigger, such as the drop of a partition.
+    const firesNone = commit.touches.some(({ note, table }) => note === "none" && table === nameOf(source))
+    if (source.rule !== undefined && firesNone && commit.write !== "restore") return Infinity
     // A layer that starts later gives no hit before it has compared the cache with the database, even in an outage.
     if (at < reader.began && this.watches(reader.process, source)) return at
     return Math.min(...this.#livesOf(source).map((life) => this.#noticedBy(life, at, checkInterval)))
