@@ -52,6 +52,34 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(withSingleWrites, isolated())
     )
 
+    it.effect("costs a join no probe if its load names the joined table as a whole", () =>
+      Effect.gen(function* () {
+        const database = yield* CountingProxy.before(yield* Server)
+        const users = Outbox.table("users", { id: "integer" })
+        const joined = (id: number, rows: Outbox.Rows) =>
+          counts.getOrElse(
+            id,
+            Effect.gen(function* () {
+              const sql = yield* SqlClient.SqlClient
+              yield* Outbox.reads(todos.where({ org_id: 1 }), rows)
+              return (yield* sql`select name from todos join users on id = author where org_id = ${1}`).length
+            })
+          )
+        yield* run("create table todos (org_id int, author int)", "create index on todos (org_id)")
+        yield* run("insert into users values (7)", "insert into todos values (1, 7)")
+        yield* startIdle([todos, users])
+        const trips = Effect.gen(function* () {
+          // The first load also connects, and has its statement planned.
+          yield* joined(0, users.where({ id: 7 }))
+          return [
+            yield* database.tripsOf(joined(1, users.where({ id: 7 }))),
+            yield* database.tripsOf(joined(2, users.all))
+          ]
+        })
+        assert.deepStrictEqual(yield* (yield* session(database.server))(trips), [2, 1])
+      }).pipe(isolated())
+    )
+
     it.effect.skipIf(!RedisPrograms.isInstalled)("takes the round trips that the guide lists", () =>
       Effect.gen(function* () {
         const { port } = yield* Effect.flatMap(RedisServers.freePort, (port) => RedisServers.start(port))

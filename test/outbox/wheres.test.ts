@@ -1,6 +1,6 @@
 /** The outbox adds the rows of a load's statements, so a wrong `where` leaves no old value, and its audit reports none. */
 import { describe, expect, layer } from "@effect/vitest"
-import { Effect, Layer } from "effect"
+import { Effect, Layer, Schema } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -55,6 +55,29 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
         yield* Effect.andThen(reads, reads)
         expect(yield* after("update people set name = 'Ann' where id = 29")).toEqual(["Ann", "person 29", "person 29"])
         expect(yield* after("update todos set author = 1 where id = 2")).toEqual(["person 1", "person 29", "person 29"])
+      })
+    )
+
+    test(
+      "a table that is named as a whole gets no further tag, and a forgotten one behind it gets its own",
+      Effect.gen(function* () {
+        const titles = GhostDB.store("title", Schema.String, { key: Schema.Number, ttl: "1 hour" })
+        const title = query(`select name || title as text from todos join people on people.id = author
+          join teams on teams.id = team where todos.id = 2`)
+        const read = titles.getOrElse(
+          1,
+          Effect.andThen(
+            Outbox.reads(todos.all, people.all),
+            Effect.map(title, ([row]) => String(row?.text))
+          )
+        )
+        yield* Effect.all([read, read, GhostDB.awaitIdle])
+        const entry = JSON.stringify(yield* GhostDB.get("title:1"))
+        expect(entry).toContain("outbox-table:teams")
+        expect(entry).not.toMatch(/outbox-table:(todos|people)\//)
+        const after = (write: string) => Effect.andThen(inTransaction(run(write)), read)
+        expect(yield* after("update people set name = 'Ann' where id = 29")).toBe("Annteam 29")
+        expect(yield* after("update teams set title = ' of us' where id = 29")).toBe("Ann of us")
       })
     )
 

@@ -20,10 +20,8 @@ import * as Observe from "../../tables/observe/Observe.ts"
 import { Recording } from "../../tables/observe/Recording.ts"
 import * as Names from "./Names.ts"
 
-type Finish = (statements: ReadonlyArray<Derive.Statement>) => Effect.Effect<Derive.Derived>
-
 /** For each client, the functions by which its outboxes begin a derivation. */
-const outboxesOf = perOwner<ClientContext, Set<() => Finish>>("Outbox/1/derivations", () => new Set())
+const outboxesOf = perOwner<ClientContext, Set<() => Derive.Finish>>("Outbox/1/derivations", () => new Set())
 
 /** These refusals leave no doubt of the tables. */
 const certain = ["unlisted", "changed", "writes", "locks"]
@@ -46,9 +44,11 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
       const [{ statements }, declared] = [recording, [...(load.tables ?? [])]]
       // A plan might wait for the very connection that the transaction holds.
       const isInTransaction = recording.refusal?.reason === "transaction"
+      // A whole table covers its rows. Where a load names its own rows of a batch, the others would only cost hits.
+      const covered = new Set(recording.hasBatch || load.isOfBatch ? declared : load.wholeTables)
       let all: ReadonlyArray<Derive.Derived> | undefined
       const derived = Effect.suspend(() =>
-        all === undefined ? Effect.forEach(begun, (finish) => finish(statements)) : Effect.succeed(all)
+        all === undefined ? Effect.forEach(begun, (finish) => finish(statements, covered)) : Effect.succeed(all)
       )
       const ask = Effect.map(derived, (all) => all.map(foundOf))
       if (isAudited)
@@ -58,8 +58,7 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
       return Effect.flatMap(derived, (answers) => {
         all = answers
         const rows = answers.flatMap(({ rows }) => rows)
-        const own = recording.hasBatch || load.isOfBatch ? rows.filter(({ table }) => !declared.includes(table)) : rows
-        return Effect.andThen(DeclaredTable.reads(own), exit)
+        return Effect.andThen(DeclaredTable.reads(rows.filter(({ table }) => !covered.has(table))), exit)
       })
     })
   })
@@ -106,17 +105,17 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     return AsyncContext.outside(() => run(Effect.ignore(done)))
   }
   let last: ReturnType<typeof refresh> | undefined
-  const begin = (): Finish => {
+  const begin = (): Derive.Finish => {
     const finish = deriver.begin()
-    return (statements) => {
+    return (statements, covered) => {
       // A test may have changed its schema a moment ago.
       const isAudited = Audited.auditedOf(cache) !== undefined
       const isDue =
         RealTime.now() - refreshedAt > refreshInterval && (last === undefined || last.pollUnsafe() !== undefined)
       if (last === undefined || isAudited || isDue) last = refresh()
-      if (hasCatalog && !isAudited) return finish(statements)
+      if (hasCatalog && !isAudited) return finish(statements, covered)
       return Effect.andThen(RealTime.joinWithin(last, isAudited ? timeLimits.audit : timeLimits.startup), () =>
-        finish(statements)
+        finish(statements, covered)
       )
     }
   }

@@ -67,12 +67,18 @@ export interface Options {
   readonly queueTime?: number | undefined
 }
 
+/**
+ * Derives the rows of a load's statements. The caller needs no rows of the tables in `covered`, so these count as a
+ * whole where that saves a probe.
+ */
+export type Finish = (statements: ReadonlyArray<Statement>, covered?: ReadonlySet<string>) => Effect.Effect<Derived>
+
 export interface Deriver {
   /**
    * Call it when a load begins, and call its result with the load's statements afterwards. That starts at once, and waits
    * a second at most. If it `defers` the probes and knows all plans, it gives an `Exit`.
    */
-  readonly begin: (defers?: boolean) => (statements: ReadonlyArray<Statement>) => Effect.Effect<Derived>
+  readonly begin: (defers?: boolean) => Finish
   /** What the routines that a statement calls may change in its session beyond the transaction. */
   readonly changesBy: (text: string) => ReadonlyArray<Change>
   /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
@@ -150,6 +156,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
 
   const derive = Effect.fnUntracedEager(function* (
     statements: ReadonlyArray<Statement>,
+    covered: ReadonlySet<string> | undefined,
     first: Catalog | undefined,
     beganAt: number,
     defers: boolean
@@ -180,7 +187,8 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       const ofResult = Values.of(withResult, statement, shape, plan.columns)
       const scans = ofResult === undefined ? withoutResult : withResult
       const known = ofResult ?? Values.of(scans, statement, shape, plan.columns) ?? new Map()
-      const isProbed = plan.refusal === undefined && scans.some(({ isJoined }) => isJoined) && !Probe.isRefused(scans)
+      const needsProbe = scans.some(({ isJoined, whole }) => isJoined && !covered?.has(whole.table))
+      const isProbed = needsProbe && plan.refusal === undefined && !Probe.isRefused(scans)
       for (const scan of scans) {
         if (scan.isJoined && isProbed) continue
         const narrowed = scan.isJoined ? undefined : Scans.rowsOf(scan, (term) => known.get(term))
@@ -211,7 +219,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
   return {
     begin: (defers = false) => {
       const [catalog, beganAt] = [planner?.catalog, Date.now()]
-      return (statements) => derive(statements, catalog, beganAt, defers)
+      return (statements, covered) => derive(statements, covered, catalog, beganAt, defers)
     },
     changesBy: (text) => {
       const catalog = planner?.catalog
