@@ -26,6 +26,9 @@ const attemptTimeout = 1000
 /** A layer checks the triggers so often, or at each poll if that is less often. */
 const checkInterval = 5000
 
+/** Every process knows of an era so long after another has begun it. */
+const eraDelay = 120_000
+
 /** A claim outlives a process that has crashed by so long. */
 const claimLease = 15_000
 
@@ -223,7 +226,10 @@ export class Timeline {
     if (source.rule !== undefined && firesNone && commit.write !== "restore") return Infinity
     // A layer that starts later gives no hit before it has compared the cache with the database, even in an outage.
     if (at < reader.began && this.watches(reader.process, source)) return at
-    return Math.min(...this.#livesOf(source).map((life) => this.#noticedBy(life, at, checkInterval)))
+    const first = Math.min(...this.#livesOf(source).map((life) => this.#noticedBy(life, at, checkInterval)))
+    if (source.rule === undefined) return first
+    // V17: a rule has no tags to expire, so each process finds the loss itself, or hears of another's era.
+    return Math.min(this.#noticedBy(reader, at, checkInterval), first + eraDelay)
   }
 
   /**
