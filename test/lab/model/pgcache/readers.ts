@@ -320,7 +320,9 @@ export const make = (
     const argument = fresh()
     yield* begin("whole", argument, "is held", Effect.never)
     const loadedAt = history.now()
-    const hasCommit = () => history.commits.some(({ began, ended }) => began > loadedAt && ended < Infinity)
+    // A moved pointer leaves the items as they are, so the held load could still serve that caller.
+    const hasCommit = () =>
+      history.commits.some(({ began, ended, org }) => orgs.includes(org) && began > loadedAt && ended < Infinity)
     // This caller reads meanwhile, since the writers wait for reads.
     while (history.pace.isRunning && !hasCommit()) yield* any(here())
     if (hasCommit()) yield* patiently("whole", argument)
