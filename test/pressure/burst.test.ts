@@ -100,7 +100,7 @@ describe("a burst", () => {
       )
       const program = Effect.gen(function* () {
         const fiber = yield* Effect.forkChild(Effect.replicateEffect(burst, callers, { concurrency: "unbounded" }))
-        for (let answered = 0; ended < count; ) {
+        for (let answered = 0; ended < count;) {
           const due = Math.min(most, count - ended)
           yield* until(() => held.length >= Math.min(due, count - ended))
           const replies = held.splice(0, due)

@@ -150,7 +150,7 @@ describe("NodeServer", () => {
       connection.socket.setNoDelay(true)
       const keys = Array.from({ length: 200 }, (_, i) => `key ${i} é`)
       const bytes = Buffer.from(keys.map((key, i) => raw("put", put(key, `${i} 😀`)) + raw("get", get(key))).join(""))
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const length = yield* Random.nextIntBetween(1, 700, { halfOpen: true })
         connection.socket.write(bytes.subarray(at, at + length))
         at += length

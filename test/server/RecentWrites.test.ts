@@ -16,7 +16,7 @@ describe("the recent writes of a node", () => {
       const keys = Array.from({ length: 2000 }, (_, i) => `${round}\n"${i}",${"é".repeat(i % 100)}`)
       for (const key of keys) writes.written(key, 0)
       const told: Array<string> = []
-      for (let hasMore = true; hasMore; ) {
+      for (let hasMore = true; hasMore;) {
         const { Keys, More, Next } = ask(writes, after)
         expect(Keys.length).toBeLessThan(500)
         told.push(...Keys)

@@ -132,7 +132,7 @@ const endings = [closing, Buffer.alloc(0), Buffer.from("\r\n")]
 /** Cuts the bytes into pieces of these lengths, in turn. */
 const cut = (bytes: Buffer, lengths: ReadonlyArray<number>): Pieces => {
   const pieces: Array<Buffer> = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = lengths[pieces.length % lengths.length] ?? bytes.length
     pieces.push(bytes.subarray(at, at + length))
     at += length

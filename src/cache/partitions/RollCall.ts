@@ -152,7 +152,7 @@ export class RollCall {
 
   /** Calls until the absent nodes are the same at the end as at the start. */
   #call = Effect.fnUntraced(function* (this: RollCall) {
-    for (let seen = -1; seen !== this.#changes; ) {
+    for (let seen = -1; seen !== this.#changes;) {
       const [startedAt, calledAt] = [this.#now, this.#clock.currentTimeMillisUnsafe()]
       seen = this.#changes
       this.#startedAt = startedAt

@@ -43,7 +43,7 @@ const readText = async (file: string, encoding: string | undefined, signal: Abor
     const decoder = new TextDecoder(encoding)
     const chunk = new Uint8Array(64 * 1024)
     let text = ""
-    for (let size = 0; size <= maxFileBytes; ) {
+    for (let size = 0; size <= maxFileBytes;) {
       signal.throwIfAborted()
       const { bytesRead } = await handle.read(chunk, 0, chunk.length, null)
       if (bytesRead === 0) return text + decoder.decode()

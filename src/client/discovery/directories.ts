@@ -37,7 +37,7 @@ export const directoriesOf = Effect.fnUntraced(function* (
   const start = path.resolve(file)
   let at = path.parse(start).root
   let rest = partsOf(start)
-  for (let links = 0; rest.length > 0; ) {
+  for (let links = 0; rest.length > 0;) {
     const [part = "", ...others] = rest
     const next = path.join(at, part)
     steps.push([at, part])

@@ -65,7 +65,7 @@ export const compare = (before: Ring.Ring, after: Ring.Ring): Change => {
   let reached = Ring.rank(Math.max(lastOf(before), lastOf(after))) - space
   // This walks the points of both rings in order. In each ring, all hashes between two consecutive points of the walk
   // belong to the owner of that ring's next point.
-  for (let i = 0, j = 0; i < before.points.length || j < after.points.length; ) {
+  for (let i = 0, j = 0; i < before.points.length || j < after.points.length;) {
     const point = Math.min(before.points[i] ?? Infinity, after.points[j] ?? Infinity)
     const end = Ring.rank(point)
     // After the last point follows the first one.

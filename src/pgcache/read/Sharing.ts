@@ -100,7 +100,7 @@ const wakeAll = (key: Key, since: number): void => {
   if (key.isWaking) return
   key.isWaking = true
   const hasOutlasted = ({ call }: Waiting) => Number(call.since < since)
-  for (let ends = 0; ends !== key.ends; ) {
+  for (let ends = 0; ends !== key.ends;) {
     ends = key.ends
     const callers = [...key.callers].reverse()
     callers.sort((one, other) => hasOutlasted(other) - hasOutlasted(one) || other.call.since - one.call.since)

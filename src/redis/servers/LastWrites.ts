@@ -75,7 +75,7 @@ class Chunk {
   }
 
   *[Symbol.iterator](): Iterator<readonly [key: string, LastWrite]> {
-    for (let start = 0; start < this.length; ) {
+    for (let start = 0; start < this.length;) {
       const next = this.bytes.indexOf(end, start + headBytes)
       const write = { checksum: this.bytes.readInt32LE(start), at: this.bytes.readDoubleLE(start + 4) }
       yield [this.bytes.toString("utf8", start + headBytes, next), write]

@@ -237,7 +237,7 @@ export class JsonDocument {
 
   private afterString(text: Uint8Array, from: number): number {
     const { length } = text
-    for (let at = from + 1; at < length; ) {
+    for (let at = from + 1; at < length;) {
       const byte = text[at]!
       if (byte === quote) return at + 1
       if (byte >= space && byte !== backslash) at++

@@ -54,7 +54,7 @@ const afterCodeUnit = (text: DataView, from: number, last: number): number => {
 }
 
 const afterString = (text: DataView, from: number, last: number): number => {
-  for (let at = from + 1; at <= last; ) {
+  for (let at = from + 1; at <= last;) {
     // Four bytes are tested at once. Subtracting a constant sets the highest bit of each ASCII byte that is less than
     // the constant. The first subtraction finds control characters and the quote, which the XOR has swapped with the
     // space, and the second finds the backslash. A borrow may mark later bytes too, so only the lowest mark counts.

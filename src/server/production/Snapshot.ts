@@ -219,7 +219,7 @@ interface Counts {
 
 /** Stores the records of a block that have not expired and are not outdated. */
 const restoreBlock = (content: Buffer, { entries, now }: Reading, isOutdated: Outdated, counts: Counts): void => {
-  for (let at = 1; at < content.length; ) {
+  for (let at = 1; at < content.length;) {
     const keyLength = content.readUInt32LE(at)
     const end = at + recordHeaderBytes + keyLength + content.readUInt32LE(at + 4)
     const expiresAt = content.readDoubleLE(at + 8)
@@ -294,7 +294,7 @@ const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Pro
    */
   let isOutdated: Outdated | undefined
   let isOtherDialect = false
-  for (let at = start.length; ; ) {
+  for (let at = start.length; ;) {
     const header = await read(blockHeaderBytes)
     const [length, checksum] =
       header.length === blockHeaderBytes ? [header.readUInt32LE(0), header.readUInt32LE(4)] : [0, 0]

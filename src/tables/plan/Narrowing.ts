@@ -94,7 +94,7 @@ export const of = ({ hasUnion, isNoted, isSecured, output, scans, scope }: Optio
   }
 
   const open = new Map(scans.map((scan) => [scan, Joins.conditionOf(scan, scope, hasUnion)]))
-  for (let before = Infinity; open.size < before; ) {
+  for (let before = Infinity; open.size < before;) {
     before = open.size
     const round = Array.from(open, ([scan, condition]) => [scan, choose(condition)] as const)
     for (const [scan, terms] of round) {

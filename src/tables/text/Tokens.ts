@@ -44,7 +44,7 @@ const endOf = (text: string, start: number, open: string): number => {
 
 /** Calls `visit` for each match of {@link opening} in the code, with the range of the whole token. */
 export const scan = (text: string, visit: (open: string, start: number, end: number) => void): void => {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     opening.lastIndex = at
     const found = opening.exec(text)
     if (found === null) return

@@ -9,7 +9,7 @@ const nextWord = /[\s(]*([a-z]*)/iy
 
 /** A statement's first word in lower case, after any parentheses and comments. It is empty if there is no such word. */
 export const firstWordOf = (text: string): string => {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     nextWord.lastIndex = at
     const word = nextWord.exec(text)?.[1] ?? ""
     if (word !== "") return word.toLowerCase()

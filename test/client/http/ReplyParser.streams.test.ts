@@ -155,7 +155,7 @@ describe("streams of replies", () => {
     for (let sent = 0; sent < total; sent += 1000) {
       const { bytes } = batches[(sent / 1000) % batches.length]!
       parser.outstanding += 1000
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const length = 1 + next(next(4) === 0 ? 40 : 20_000)
         if (parser.push(bytes.subarray(at, at + length)) !== undefined) expect.unreachable()
         at += length
@@ -177,7 +177,7 @@ describe("large replies", () => {
   const pieces = (bytes: Buffer, most: number): ReadonlyArray<Buffer> => {
     const next = random(7)
     const parts: Array<Buffer> = []
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const length = 1 + next(most)
       parts.push(bytes.subarray(at, at + length))
       at += length

@@ -76,7 +76,7 @@ const measure = (mebibytes: number) => {
     ask("get", "get", { Key: at % 2 === 0 ? `new${Math.ceil(random() * at)}` : `k${Math.floor(random() * count)}` })
     // A virtual machine may count the time in which it does not run. This row shows how much of the others is noise.
     timed("a loop of 0.02 ms, as a control", () => {
-      for (const end = performance.now() + 0.02; performance.now() < end; );
+      for (const end = performance.now() + 0.02; performance.now() < end;);
     })
   }
 

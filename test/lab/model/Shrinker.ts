@@ -57,7 +57,7 @@ export class Shrinker<Program extends { readonly steps: ReadonlyArray<unknown> }
 
   /** Tries once to leave out each part. */
   async cutParts(isNeeded: IsNeeded): Promise<void> {
-    for (let at = 0, paths = removable(this.best, isNeeded); at < paths.length; ) {
+    for (let at = 0, paths = removable(this.best, isNeeded); at < paths.length;) {
       // A program without a part that it does not need is a program.
       if (await this.attempt(without(this.best, paths[at]!) as Program)) paths = removable(this.best, isNeeded)
       else at++

@@ -45,7 +45,7 @@ export const shrink = async (program: Program, fails: (program: Program) => Prom
       await shrinker.attempt({ ...best, clients: best.clients.with(at, { ...client, layers }) })
   }
   await shrinker.cutSteps()
-  for (let before: Program | undefined; before !== shrinker.best; ) {
+  for (let before: Program | undefined; before !== shrinker.best;) {
     before = shrinker.best
     // The parts of an unused store go at once.
     for (const at of program.stores.keys()) {

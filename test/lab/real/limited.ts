@@ -26,7 +26,7 @@ const answering = (answer: unknown) =>
 process.on("disconnect", () => process.exit())
 await Effect.gen(function* () {
   const limiter = yield* limiterOn(yield* GhostDB)
-  for (let answer: unknown = "ready"; ; ) {
+  for (let answer: unknown = "ready"; ;) {
     const { call, concurrency, times } = yield* answering(answer)
     answer = yield* Effect.catch(passed(limiter, call, times, concurrency), (error) => Effect.succeed(String(error)))
   }

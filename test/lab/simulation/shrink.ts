@@ -16,7 +16,7 @@ const fewer = <A>(
 ): ReadonlyArray<A> => {
   let kept = all
   for (let size = Math.ceil(all.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let at = 0; at < kept.length && budget.left > 0; ) {
+    for (let at = 0; at < kept.length && budget.left > 0;) {
       const some = [...kept.slice(0, at), ...kept.slice(at + size)]
       budget.left--
       if (isEnough(some)) kept = some

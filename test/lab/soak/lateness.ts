@@ -34,7 +34,7 @@ const serve = (...args: ReadonlyArray<string>) =>
         yield* writer.put(key, "old")
         // Its own news pass first.
         yield* Effect.sleep(350)
-        for (const before = yield* hits; (yield* hits) === before; ) yield* reader.get(key)
+        for (const before = yield* hits; (yield* hits) === before;) yield* reader.get(key)
         yield* change
         const start = performance.now()
         for (; ; yield* Effect.sleep(1)) {

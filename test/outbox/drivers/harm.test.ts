@@ -275,7 +275,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             yield* setLimits({ cache: brief })
             yield* RedisServers.call(redis, "client", "pause", 600_000, "write")
             // The first write blocks its connection for reads too, until the client replaces that connection.
-            for (const end = Date.now() + 3000; Date.now() < end; ) {
+            for (const end = Date.now() + 3000; Date.now() < end;) {
               yield* promised(() => Promise.all([db.run(rename(1)), db.run("select")]))
             }
             yield* Effect.andThen(RedisServers.call(redis, "client", "unpause"), gaveWay(log))

@@ -105,7 +105,7 @@ export const csv = (measured: Measured): string => {
  */
 export const histogram = ({ all: { latencies } }: Measured): string => {
   const steps: Array<number> = []
-  for (let share = 0, halvings = 0; latencies.count > 0 && (100 - share) / 100 > 1 / (latencies.count * 2); ) {
+  for (let share = 0, halvings = 0; latencies.count > 0 && (100 - share) / 100 > 1 / (latencies.count * 2);) {
     steps.push(share)
     halvings = Math.floor(Math.log2(100 / (100 - share)))
     share += 100 / 2 ** (halvings + 1) / 5

@@ -71,7 +71,7 @@ for (let misses = 0; misses < warmUpCalls; misses += Shop.ids) {
   )
 }
 loads = 0
-for (const end = cpuMicros() + 1000 * warmUpMillis; cpuMicros() < end || reads < 4 * Shop.ids; ) await run(5, 60, 0)
+for (const end = cpuMicros() + 1000 * warmUpMillis; cpuMicros() < end || reads < 4 * Shop.ids;) await run(5, 60, 0)
 
 process.on("message", async ({ millis, readsForEachWrite }: Round) => {
   const group = readsForEachWrite + 1

@@ -68,7 +68,7 @@ export class Log {
   take(): Sent {
     const bytes = this.#bytes.subarray(0, this.#length)
     const sent: Record<string, number> = {}
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const { end, name } = parsers[this.protocol](bytes, at)
       if (!(end > at && end <= bytes.length)) throw new Error(`a message to ${this.protocol} is incomplete`)
       if (name !== undefined) sent[name] = (sent[name] ?? 0) + 1

@@ -109,7 +109,7 @@ const program = Effect.gen(function* () {
   })
   yield* Effect.promise(() => new Promise<void>((resolve) => socket.bind(0, "127.0.0.1", resolve)))
   process.send?.(socket.address().port)
-  for (let before = 0; ; ) {
+  for (let before = 0; ;) {
     yield* Effect.sleep("100 millis")
     const hits = Option.isSome(near) ? (yield* near.value.stats).hits : 0
     process.send?.({ ...seen, until: now(), fromMemory: hits - before } satisfies Report)

@@ -8,7 +8,7 @@ import * as Sql from "./sql.ts"
 /** The types of the whole messages at the start of a text of bytes. */
 const typesOf = (text: string): string => {
   let types = ""
-  for (let at = 0; at + 5 <= text.length; ) {
+  for (let at = 0; at + 5 <= text.length;) {
     const end = at + 1 + Buffer.from(text.slice(at + 1, at + 5), "latin1").readUInt32BE()
     if (end <= text.length) types += text[at]
     at = end

@@ -20,7 +20,7 @@ const isNeeded: IsNeeded = (path, parent, name) => {
 export const shrink = async (program: Program, fails: (program: Program) => Promise<boolean>): Promise<Program> => {
   const shrinker = new Shrinker(program, fails, 300)
   await shrinker.cutSteps()
-  for (let before: Program | undefined; before !== shrinker.best; ) {
+  for (let before: Program | undefined; before !== shrinker.best;) {
     before = shrinker.best
     await shrinker.cutParts(isNeeded)
   }
