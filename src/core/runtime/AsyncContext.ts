@@ -5,7 +5,7 @@
  *
  * This module does not import `node:async_hooks`, because it also runs where that is missing. It then does nothing.
  */
-import { asyncHooks, emptyResource, storesOf } from "./NodeInternals.ts"
+import { asyncHooks, emptyResource, type Storage, storesOf } from "./NodeInternals.ts"
 
 /** The class `AsyncResource`; undefined where it is missing. */
 const Resource = asyncHooks()?.AsyncResource
@@ -22,6 +22,21 @@ export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
   const here = new Resource("effect-ghostdb")
   return (a) => here.runInAsyncScope(f, undefined, a)
 }
+
+/** Marks the storages of this package, in all its copies. */
+const own = Symbol.for("effect-ghostdb/ownStorage")
+
+/**
+ * Makes an `AsyncLocalStorage` for this package's own state; undefined where that class is missing. Unlike a program's
+ * storage, it says nothing about who the caller is, so it never becomes part of a key.
+ */
+export const ownStorage = <Store>(): Storage<Store> | undefined => {
+  const hooks = asyncHooks()
+  return hooks && Object.assign(new hooks.AsyncLocalStorage<Store>(), { [own]: true })
+}
+
+/** Whether {@link ownStorage} has made a storage. */
+export const isOwn = (storage: unknown): boolean => own in Object(storage)
 
 /** Returns a function that lists the stores which are current when `stores` is called, each with its storage. */
 export const stores = (): (() => Iterable<readonly [unknown, unknown]>) => {

@@ -11,14 +11,18 @@ export interface Resource {
 
 export type ResourceClass = new (type: string) => Resource
 
+/** The part of an `AsyncLocalStorage` that is used here. */
+export interface Storage<Store = unknown> {
+  run<A>(store: Store, f: () => A): A
+  enterWith(store: Store): void
+  getStore(): Store | undefined
+  disable(): void
+}
+
 /** The part of `node:async_hooks` that is used here. */
 interface AsyncHooks {
   readonly AsyncResource: ResourceClass
-  readonly AsyncLocalStorage: new <Store>() => {
-    readonly run: <A>(store: Store, f: () => A) => A
-    readonly getStore: () => Store | undefined
-    readonly disable: () => void
-  }
+  readonly AsyncLocalStorage: new <Store>() => Storage<Store>
 }
 
 /** A module of Node.js; undefined where it does not exist. */

@@ -9,7 +9,6 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Callers from "../../tables/observe/Callers.ts"
 
 /** Effect's own bookkeeping, which a caller has anew for each attempt or layer. */
 const harmless: ReadonlySet<unknown> = new Set([Fibers.attemptKey, Layer.CurrentMemoMap.key])
@@ -26,7 +25,7 @@ export class Surroundings {
   }
 
   get #stores(): ReadonlyMap<unknown, unknown> {
-    this.#listed ??= new Map([...this.#listStores()].filter(([storage]) => !Callers.isOwn(storage)))
+    this.#listed ??= new Map([...this.#listStores()].filter(([storage]) => !AsyncContext.isOwn(storage)))
     return this.#listed
   }
 

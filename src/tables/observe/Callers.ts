@@ -5,22 +5,18 @@
 import * as Fiber from "effect/Fiber"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import { perProcess } from "../../core/model/perProcess.ts"
-import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import type { Storage } from "../../core/runtime/NodeInternals.ts"
 import type { Recording } from "./Recording.ts"
 
 export type Callback = (...parts: Array<unknown>) => void
-
-interface Storage {
-  readonly run: <A>(loads: EnclosingLoads.Loads, f: () => A) => A
-  readonly getStore: () => EnclosingLoads.Loads | undefined
-}
 
 /** One copy of the package may wrap a driver, and another run the loads. */
 const shared = perProcess("Observe/1/callers", () => ({
   recordings: new WeakMap<EnclosingLoads.Load, Recording>(),
   hasDrivers: false,
   /** It is made for the first load that gets a fiber of its own. */
-  storage: undefined as Storage | undefined
+  storage: undefined as Storage<EnclosingLoads.Loads> | undefined
 }))
 
 /** Says that a driver has been wrapped. */
@@ -30,9 +26,6 @@ export const enable = (): void => {
 
 export const hasDrivers = (): boolean => shared.hasDrivers
 
-/** Whether this is the storage of the loads, which is no part of a caller's own state. */
-export const isOwn = (storage: unknown): boolean => storage === shared.storage
-
 export const register = (load: EnclosingLoads.Load, recording: Recording): void =>
   void shared.recordings.set(load, recording)
 
@@ -40,8 +33,7 @@ export const unregister = (load: EnclosingLoads.Load): void => void shared.recor
 
 /** Calls a function so that its promises belong to these loads. */
 export const within = <A>(loads: EnclosingLoads.Loads, f: () => A): A => {
-  const hooks = shared.storage === undefined ? NodeInternals.asyncHooks() : undefined
-  shared.storage ??= hooks && new hooks.AsyncLocalStorage<EnclosingLoads.Loads>()
+  shared.storage ??= AsyncContext.ownStorage()
   return shared.storage === undefined ? f() : shared.storage.run(loads, f)
 }
 

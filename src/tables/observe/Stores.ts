@@ -16,7 +16,7 @@ const onRead = (storage: Storage): void => {
 }
 
 const hook = (storage: Storage): void => {
-  if (known.has(storage) || Callers.isOwn(storage)) return
+  if (known.has(storage) || AsyncContext.isOwn(storage)) return
   known.add(storage)
   const { getStore } = storage
   const value = () => {
@@ -36,7 +36,7 @@ export const watch = (): void => {
   for (const storage of frame.keys()) hook(storage)
   const value = (storage: Storage) => {
     hook(storage)
-    if (!Callers.isOwn(storage)) onRead(storage)
+    if (!AsyncContext.isOwn(storage)) onRead(storage)
     return Map.prototype.has.call(frame, storage)
   }
   Reflect.defineProperty(frame, "has", { value })
