@@ -98,6 +98,16 @@ export const commands = (
       return write(envOf(options), command, options)
     })
 
+  const addVacancies: Commands["add"] = Effect.fnUntraced(function* (entries, options) {
+    if (options?.keepsVersions !== true) return yield* store("add", entries, options)
+    const keeping = entries.map((entry) => ({ ...entry, fence: Fence.onlyKeepingVersion }))
+    const ending = { ...options, keepsVersions: false }
+    const answers = yield* store("add", keeping, ending)
+    // COMPAT(0.13.0, programs): Its nodes refuse that fence. Ending the version instead only costs loads.
+    const isRefused = answers.some((answer) => Result.getOrUndefined(answer) === "REFUSED")
+    return isRefused ? yield* store("add", entries, ending) : answers
+  })
+
   /**
    * Sends an `add` that stores nothing. A server without fences has none to void, and would keep the expired entry for
    * minutes, so it is only read.
@@ -110,7 +120,7 @@ export const commands = (
     })
     const taken = isFenced ? [] : yield* all.fences(entries, true, options)
     yield* all.release(taken.flatMap((fence, at) => (fence === undefined ? [] : { key: keys[at] ?? "", fence })))
-    if (isFenced || taken.some((fence) => fence !== undefined)) return yield* store("add", entries, options)
+    if (isFenced || taken.some((fence) => fence !== undefined)) return yield* addVacancies(entries, options)
     const reads = yield* all.getMany(keys, { ...options, fresh: true })
     return reads.map((read) => Result.map(read, ({ _tag }) => (_tag === "Hit" ? "NOT_STORED" : "STORED")))
   })
@@ -136,7 +146,8 @@ export const commands = (
           operation: "delete",
           access: "write",
           keys,
-          toRequest: (protocol, index) => protocol.delete(keys[index] ?? "")
+          toRequest: (protocol, index) =>
+            protocol.delete(keys[index] ?? "", options?.keepsVersions === true ? Fence.onlyKeepingVersion : undefined)
         },
         options
       ),

@@ -57,7 +57,7 @@ interface OnKeys {
   readonly get: (key: string, question?: Question) => Request<Read>
   readonly put: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => Request<Written>
   readonly add: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => Request<Written>
-  readonly delete: (key: string) => Request<DeleteResult>
+  readonly delete: (key: string, fence?: Fence | undefined) => Request<DeleteResult>
 }
 
 /** The request of a command without arguments. */
@@ -152,7 +152,8 @@ const fenced =
 
 /** The commands on keys, which all dialects have. */
 export const onKeys = (dialect: KeyDialect): OnKeys => {
-  const remove = (key: string) => new KeyRequest("delete", () => dialect.key(key), "NOT_FOUND", dialect.removed)
+  const remove = (key: string, fence?: Fence) =>
+    new KeyRequest("delete", () => dialect.key(key, fence && { fence }), "NOT_FOUND", dialect.removed)
   return {
     get: (key, question) => {
       const read = question?.withTimeLeft === true ? timed(dialect.found(key)) : dialect.found(key)

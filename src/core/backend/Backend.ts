@@ -221,7 +221,7 @@ export interface WriteOptions extends Options {
    * loads in flight as other writes do.
    */
   readonly fill?: FillKind | undefined
-  /** The fill leaves the versions of its keys, which its caller goes on to make stale. */
+  /** The write leaves the versions of its keys, which its caller goes on to change. A `put` needs a fence for that. */
   readonly keepsVersions?: boolean | undefined
   /** The time of the monotonic clock from which the deadline counts. It is set if the caller has already waited. */
   readonly startedAt?: number | undefined
