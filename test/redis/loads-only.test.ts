@@ -4,6 +4,7 @@ import { GhostDB, Transactions } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { knownTenantsContract } from "../cache/context/known-tenants.contract.ts"
 import { loadsOnlyContract } from "../cache/removals/loads-only.contract.ts"
+import { uncommittedPutsContract } from "../cache/transactions/uncommitted-puts.contract.ts"
 import { inProcess } from "../support/clusters.ts"
 import { patient } from "../support/patient.ts"
 import { untrackedTransaction } from "../support/untracked.ts"
@@ -18,6 +19,9 @@ const twoProcesses = Effect.gen(function* () {
 
 describe.skipIf(!isInstalled)("on Redis", () => {
   loadsOnlyContract(Effect.map(twoProcesses, ({ clients }) => clients))
+
+  describe("a put in an untracked transaction", () =>
+    uncommittedPutsContract(Effect.map(twoProcesses, ({ clients }) => clients)))
 
   describe("a write outside any namespace", () =>
     knownTenantsContract(

@@ -49,6 +49,7 @@ const unlessLocked = <A, E, R>(
   const { backend, settings } = call
   if (settings.lock === undefined) return compute
   const newer = (verdict: Verdict<A, E>): Option.Option<LoadResult<A, E>> => {
+    if (verdict._tag === "Miss" && verdict.keepsEntry === true) return Option.fromUndefinedOr(verdict.found)
     if (verdict._tag !== "Hit" && verdict._tag !== "Failure") return Option.none()
     const { entry } = verdict.found
     const isNewer = entry._tag === "Success" && entry.success.expiresAt !== previous?.expiresAt

@@ -39,8 +39,8 @@ const copiesOf = ClientContext.slot((context) => {
 
 const missesNode = (context: ClientContext.ClientContext) => (RollCall.of(context)?.absent.length ?? 0) > 0
 
-/** It leaves out the order of members, which GhostDB's Go servers change. */
-const checksumOf = (json: unknown): number =>
+/** A checksum of JSON. It leaves out the order of members, which GhostDB's Go servers change. */
+export const checksumOf = (json: unknown): number =>
   crc32(
     JSON.stringify(json, (_, part: unknown) =>
       isRecord(part) ? Object.fromEntries(Object.entries(part).sort(([one], [other]) => (one < other ? -1 : 1))) : part

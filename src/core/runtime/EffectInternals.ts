@@ -5,6 +5,7 @@
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import { constVoid } from "effect/Function"
 import * as Predicate from "effect/Predicate"
@@ -306,6 +307,13 @@ export const afterCommit = (key: string, effect: Effect.Effect<void>): Effect.Ef
     Effect.flatMap((client) => client.afterCommit(effect)),
     Effect.catchDefect(() => effect)
   )
+
+/** Whether the transaction or savepoint of a context's service has not ended. It is false before any {@link afterCommit}. */
+export const isOpen = (transaction: object): boolean => {
+  // The cast is safe, because the function only looks the object up, and reads its first member.
+  const connection = sqlModules?.[0].activeTransactionConnection?.(transaction as readonly [unknown, number])
+  return Exit.isExit(connection) && Exit.isSuccess(connection)
+}
 
 let isKeyProven = false
 

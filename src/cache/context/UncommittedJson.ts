@@ -1,0 +1,88 @@
+/**
+ * The plain JSON that a client has put in untracked transactions. Such an entry has no room for the mark of
+ * `transactions/Uncommitted.ts`, so the client remembers the mark, and other clients cannot see it.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { Entry, Results } from "../../core/backend/Backend.ts"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import type { Written } from "../../core/model/Answer.ts"
+import { perOwner } from "../../core/model/perProcess.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import { checksumOf } from "../partitions/PlainCopies.ts"
+
+/** A value that was put. Two values with one checksum only cost loads. */
+interface Put {
+  readonly checksum: number
+  readonly mark: string
+}
+
+const maxKeys = 10_000
+
+/** A key has several puts, since one may fail, and behind a user's wrapper a key may stand for several entries. */
+const maxPutsOfKey = 8
+
+const ofClient = perOwner<ClientContext, { puts?: Lru<string, ReadonlyArray<Put>> }>("UncommittedJson/1", () => ({}))
+
+const update = (context: ClientContext, key: string, change: (puts: ReadonlyArray<Put>) => ReadonlyArray<Put>) => {
+  const own = ofClient(context)
+  own.puts ??= new Lru(maxKeys)
+  const puts = change(own.puts.get(key) ?? []).slice(-maxPutsOfKey)
+  if (puts.length === 0) own.puts.delete(key)
+  else own.puts.set(key, puts)
+}
+
+/** The mark under which the client has put this JSON, if any. */
+export const markOf = (context: ClientContext, key: string, json: unknown): string | undefined => {
+  const puts = ofClient(context).puts?.use(key)
+  if (puts === undefined) return undefined
+  const checksum = checksumOf(json)
+  return puts.findLast((put) => put.checksum === checksum)?.mark
+}
+
+/** Notes that the client has stored an entry outside transactions, which may equal one that was rolled back. */
+export const stored = (context: ClientContext, { key, value }: Entry): void => {
+  if (ofClient(context).puts?.get(key) === undefined) return
+  const checksum = checksumOf(value)
+  update(context, key, (puts) => puts.filter((put) => put.checksum !== checksum))
+}
+
+/** Forgets the puts of a transaction that has committed, and the equal values that they have replaced. */
+export const committed = (context: ClientContext, keys: Iterable<string>, mark: string): void => {
+  for (const key of keys) {
+    update(context, key, (puts) => {
+      const last = puts.findLastIndex((put) => put.mark === mark)
+      return puts.filter((put, at) => put.mark !== mark && (at > last || put.checksum !== puts[last]?.checksum))
+    })
+  }
+}
+
+/** Runs the user's put or add of entries. `mark` is given in an untracked transaction. */
+export const writing = (
+  context: ClientContext,
+  entries: ReadonlyArray<Entry>,
+  mark: string | undefined,
+  write: Results<Written>
+): Results<Written> => {
+  if (mark === undefined) {
+    if (ofClient(context).puts === undefined) return write
+    return Effect.map(write, (answers) => {
+      entries.forEach((entry, at) => {
+        if (answers[at]?._tag === "Success" && answers[at].success === "STORED") stored(context, entry)
+      })
+      return answers
+    })
+  }
+  const own = entries.map(({ key, value }) => ({ key, put: { checksum: checksumOf(value), mark } }))
+  // A reader may find the value before the server's answer is here.
+  for (const { key, put } of own) update(context, key, (puts) => [...puts, put])
+  return Effect.onExit(write, (exit) =>
+    Effect.sync(() => {
+      for (const [at, { key, put }] of own.entries()) {
+        const answer = Exit.isSuccess(exit) ? exit.value[at] : undefined
+        const mayBeStored = answer?._tag !== "Success" || answer.success === "STORED"
+        update(context, key, (puts) => [...puts.filter((other) => other !== put), ...(mayBeStored ? [put] : [])])
+      }
+    })
+  )
+}

@@ -1,0 +1,96 @@
+/**
+ * Puts values with the mark of `transactions/Uncommitted.ts`, and takes it off after the commit. An entry is read and
+ * rewritten under a fence, so whatever anybody has written or removed since stays as it is.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { Backend, Entry } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import { announce } from "../../core/backend/Middleware.ts"
+import { keyError } from "../../core/model/keyError.ts"
+import { ttlForServer } from "../../core/model/Ttl.ts"
+import * as UncommittedJson from "../context/UncommittedJson.ts"
+import { expiryOf, marking, withoutMark } from "../entry/EntryFormat.ts"
+import * as Fill from "../flight/Fill.ts"
+import * as Uncommitted from "../transactions/Uncommitted.ts"
+import type { Untracked } from "../transactions/Untracked.ts"
+import type * as Writes from "./Writes.ts"
+
+/** Makes a put or an add mark its values until the transaction has committed. */
+export const marked =
+  (transaction: Untracked, write: typeof Writes.put): typeof Writes.put =>
+  (backend, entries, values, settings, caller) =>
+    Effect.flatMap(Uncommitted.putsOf(transaction, backend, caller.fiber, unmark), (puts) => {
+      if (puts.isCommitted) return write(backend, entries, values, settings, caller)
+      const format = marking(entries.format, puts.mark)
+      // A forked fiber's write may outlast the commit.
+      const noted = Effect.suspend(() => {
+        for (const { key } of values)
+          if (keyError(key) === undefined) puts.keys.set(key, format.isExact ? settings.staleFor : undefined)
+        return puts.isCommitted ? unmark(puts) : Effect.void
+      })
+      return Effect.ensuring(write(backend, { ...entries, format }, values, settings, caller), noted)
+    })
+
+/** By key, the milliseconds for which its store serves stale values. */
+type Keys = ReadonlyMap<string, number>
+
+/** How often the commit's caller reads a key that others keep writing. */
+const attempts = 3
+
+/** The milliseconds before each later attempt. If all fail, the mark stays, which costs loads. */
+const pauses = [250, 1000, 4000, 15_000, 40_000]
+
+const unmark = Effect.fnUntraced(function* ({ backend, keys, mark }: Uncommitted.Puts) {
+  const [plain, exact] = [new Set<string>(), new Map<string, number>()]
+  for (const [key, staleFor] of keys) {
+    if (staleFor === undefined) plain.add(key)
+    else exact.set(key, staleFor)
+  }
+  keys.clear()
+  UncommittedJson.committed(backend.context, plain, mark)
+  let left: Left = { keys: exact, hasOutage: false }
+  for (let attempt = 0; attempt < attempts && left.keys.size > 0 && !left.hasOutage; attempt++)
+    left = yield* unmarkOnce(backend, left.keys, mark)
+  if (left.keys.size > 0 && ClientContext.willClose(backend.context))
+    yield* ClientContext.fork(backend.context, unmarkLater(backend, left.keys, mark))
+})
+
+const unmarkLater = Effect.fnUntraced(function* (backend: Backend, keys: Keys, mark: string) {
+  let left = keys
+  for (const pause of pauses) {
+    if (left.size > 0) left = (yield* Effect.delay(unmarkOnce(backend, left, mark), pause)).keys
+  }
+})
+
+/** The keys that may still have the mark after an attempt. */
+interface Left {
+  readonly keys: Keys
+  readonly hasOutage: boolean
+}
+
+const unmarkOnce = (backend: Backend, keys: Keys, mark: string): Effect.Effect<Left> => {
+  const [asked, targets] = [[...keys.keys()], Array.from(keys.keys(), (key) => ({ key }))]
+  return announce(backend.context, asked, undefined, () =>
+    Fill.run(backend, targets, { kind: "replace", isExact: true }, (fill) => rewrite(backend, fill, keys, mark))
+  )
+}
+
+const rewrite = Effect.fnUntraced(function* (backend: Backend, fill: Fill.Fill, keys: Keys, mark: string) {
+  const reads = yield* backend.getMany([...keys.keys()], { fresh: true, strict: true, holdFor: 0, withTimeLeft: true })
+  const now = yield* Clock.currentTimeMillis
+  const due: Array<Entry> = []
+  const left = new Map<string, number>()
+  for (const [[key, staleFor], read] of Batch.zip(keys, reads)) {
+    const hit = Result.isSuccess(read) && read.success._tag === "Hit" ? read.success : undefined
+    const value = hit && withoutMark(hit.value, mark)
+    if (value !== undefined)
+      due.push({ key, value, ttl: ttlForServer(Math.max(expiryOf(value) + staleFor - now, hit?.timeLeft ?? 0)) })
+    if (value !== undefined || Result.isFailure(read)) left.set(key, staleFor)
+  }
+  const answers = due.length === 0 ? [] : [...(yield* fill.store(due, { strict: true }))]
+  for (const [key, answer] of answers) if (Result.getOrUndefined(answer) === "STORED") left.delete(key)
+  return { keys: left, hasOutage: reads.some(Result.isFailure) || answers.some(([, one]) => Result.isFailure(one)) }
+})
