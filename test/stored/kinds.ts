@@ -13,6 +13,7 @@ import * as Service from "../../src/core/backend/Service.ts"
 import { settle } from "../support/cache.ts"
 import * as Requests from "../support/Requests.ts"
 import * as TestClock from "../support/TestClock.ts"
+import { untrackedTransaction } from "../support/untracked.ts"
 import { ofNamedStores } from "./namedStores.ts"
 import { patient } from "./places.ts"
 
@@ -796,6 +797,16 @@ const sinceA6505fa: Kinds = {
   }
 }
 
+const prices = () => GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
+
+const sinceF3e4f6a: Kinds = {
+  "a value whose untracked transaction has not committed": {
+    write: () => Effect.exit(untrackedTransaction()(Effect.andThen(prices().put("tea", 1), Effect.fail("rollback")))),
+    read: () => Effect.all([prices().getOrElse("tea", Effect.succeed(100)), prices().get("tea")]),
+    expected: [100, Option.some(1)]
+  }
+}
+
 export const kinds: Kinds = {
   ...sinceFirst,
   ...since7e3bb5f,
@@ -806,5 +817,6 @@ export const kinds: Kinds = {
   ...sinceF53ebfb,
   ...sinceC0bb0de,
   ...since68d9281,
-  ...sinceA6505fa
+  ...sinceA6505fa,
+  ...sinceF3e4f6a
 }
