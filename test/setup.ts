@@ -1,8 +1,9 @@
 /** Runs before each test file. */
 import { setImmediate } from "node:timers/promises"
-import { afterEach, chai } from "@effect/vitest"
+import { afterEach, beforeEach, chai } from "@effect/vitest"
 import { Option } from "effect"
 import * as FastCheck from "fast-check"
+import { tenants } from "../src/cache/context/Namespaces.ts"
 import * as KnownTenants from "../src/cache/entry/KnownTenants.ts"
 import * as StorePrefixes from "../src/core/backend/StorePrefixes.ts"
 import * as Patience from "../src/pgcache/log/Patience.ts"
@@ -22,6 +23,11 @@ KnownTenants.limits.maxAge = 600_000
 
 // Files share their process, and a store would refuse the keys under the longer prefixes of earlier files.
 StorePrefixes.all.clear()
+
+// Tests share their process, and after an earlier test's tenants no load would be cached outside namespaces.
+beforeEach(() => {
+  tenants.exist = false
+})
 
 // Properties try the same values in every run: one that fails, fails again. Remove it to try others.
 FastCheck.configureGlobal({ seed: 1 })

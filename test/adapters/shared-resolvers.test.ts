@@ -30,6 +30,10 @@ const resolverOf = (answer: (row: string, batch: ReadonlyArray<string>) => Effec
 const atOnce = <A, E, R>(callers: ReadonlyArray<string>, effect: (caller: string) => Effect.Effect<A, E, R>) =>
   Effect.forEach(callers, (one) => (one === "none" ? effect(one) : GhostDB.withNamespace(effect(one), one)), all)
 
+/** What these callers find after their loads. That of "none" is not stored. */
+const stored = (callers: ReadonlyArray<string>) =>
+  callers.map((one) => (one === "none" ? Option.none() : Option.some(one)))
+
 const orders = [
   ["a", "b", "none"],
   ["none", "a", "b"]
@@ -46,7 +50,7 @@ for (const callers of orders) {
           const source = resolverOf((_, batch) => Effect.succeed(batch.join()))
           const cached = yield* Resolver.cached(source, { store: names, key: () => "1" })
           expect(yield* atOnce(callers, (row) => Effect.request(Name({ row }), cached))).toEqual(callers)
-          expect(yield* atOnce(callers, () => names.get("1"))).toEqual(callers.map(Option.some))
+          expect(yield* atOnce(callers, () => names.get("1"))).toEqual(stored(callers))
         }).pipe(Effect.provide(Cache)))
 
       test(`read and delete their own entries through forCallers, on the ${clock} clock`, () =>
@@ -55,7 +59,7 @@ for (const callers of orders) {
           const reader = Resolver.forCallers(resolverOf((row) => own.getOrElse("1", Effect.succeed(row))))
           const remover = Resolver.forCallers(resolverOf(() => Effect.orDie(own.delete("1"))))
           expect(yield* atOnce(callers, (row) => Effect.request(Name({ row }), reader))).toEqual(callers)
-          expect(yield* atOnce(callers, () => names.get("1"))).toEqual(callers.map(Option.some))
+          expect(yield* atOnce(callers, () => names.get("1"))).toEqual(stored(callers))
           yield* atOnce(callers, (row) => Effect.request(Name({ row }), remover))
           expect(yield* atOnce(callers, () => names.get("1"))).toEqual(callers.map(() => Option.none()))
         }).pipe(Effect.provide(Cache)))

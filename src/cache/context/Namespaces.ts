@@ -1,6 +1,7 @@
 /** Runs effects in a namespace, and tells a store which tenant its caller works for. */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import { perProcess } from "../../core/model/perProcess.ts"
 import { illegal } from "../../core/model/shown.ts"
 import { ambiguous, local, type Namespace, outside } from "./CurrentNamespace.ts"
 import * as Frames from "./Frames.ts"
@@ -26,6 +27,17 @@ export const ambiguousWrite = (what: string): Error =>
 /** Whether a caller outside any namespace has left its namespace on purpose. */
 export const isLeft = ({ isChosen }: Namespace): boolean => isChosen === true
 
+/** Whether any copy of the package has entered a tenant's namespace in this process. Only tests set it back. */
+export const tenants = perProcess("Namespaces/1/tenants", () => ({ exist: false }))
+
+/**
+ * Whether a caller may have lost its namespace, as the body of a streamed response and a `runPromise` do. It is outside
+ * any without having said so, in a process with tenants. Its loads may give any tenant's data. A store with the option
+ * `namespace`, which is `rule`, has said what such callers mean.
+ */
+export const mayBeLost = (namespace: Namespace, rule?: string): boolean =>
+  tenants.exist && rule === undefined && namespace.owner === Owners.nobody && !isLeft(namespace)
+
 /** Runs an effect in a caller's namespace, whichever fiber runs it. */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Watched.run(
@@ -39,7 +51,10 @@ export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E
  */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
-    if (owner !== Owners.nobody) JoinedBatches.watch()
+    if (owner !== Owners.nobody) {
+      tenants.exist = true
+      JoinedBatches.watch()
+    }
     const outer = local.of(fiber)
     // Loads are recorded as having chosen the namespace themselves only if the owner changes. A load that names its
     // caller's own tenant has probably got that name from its caller.

@@ -3,16 +3,16 @@
  * can go only by the store's options, and by what this process has stored through it.
  */
 export class PlainOrigins {
-  readonly #declared: boolean | undefined
+  /** Whether a load can bring back every value, if the options say so. */
+  readonly declared: boolean | undefined
   hasLoaded = false
   hasWritten = false
 
-  /** `areLoaded` is given if the options say whether a load can bring back every value. */
-  constructor(areLoaded: boolean | undefined) {
-    this.#declared = areLoaded
+  constructor(declared: boolean | undefined) {
+    this.declared = declared
   }
 
   get areLoaded(): boolean {
-    return this.#declared ?? (this.hasLoaded && !this.hasWritten)
+    return this.declared ?? (this.hasLoaded && !this.hasWritten)
   }
 }

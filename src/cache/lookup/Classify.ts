@@ -36,7 +36,7 @@ export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, rand
   if (reply._tag === "Found") return (isDoubted(call, reply) ? ofDoubted : ofEntry)(call, reply, random)
   if (reply._tag === "Error") return ofError(call, key, reply.error)
   const { compared, fence, isOutage, origin } = reply
-  const reason = call.bypass ?? (isOutage === true ? "outage" : "absent")
+  const reason = call.bypass ?? (isOutage === true ? "outage" : (call.isolation ?? "absent"))
   return { _tag: "Miss", key, reason, fence, origin, compared }
 }
 
@@ -63,6 +63,7 @@ export const ofError = <A, E, R>(
 
 const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, hasWaited = false): Meaning<A, E, R> => {
   const { asked, backend, caller, settings } = call
+  if (call.isolation !== undefined && isSurelyLoaded(call, found)) return unusable(found, call.isolation)
   if (call.changing !== undefined && isChanging(call, call.changing, found)) return unusable(found, "invalidated")
   const databases = Result.isSuccess(found.entry) ? found.entry.success.databases : undefined
   // The load does not get another database's value as the previous one either.
@@ -110,6 +111,13 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
         : miss
     }
   }
+}
+
+/** Whether a load can bring an entry back. Plain JSON has no mark of a load, and in doubt counts as written. */
+const isSurelyLoaded = <A, E, R>({ backend, entries }: Call<A, E, R>, { entry, json, key }: Found): boolean => {
+  if (Result.isFailure(entry)) return false
+  if (entries.format.isExact) return entry.success.isLoaded
+  return entries.origins.declared === true || PlainCopies.beforeRead(backend.context, [key])(key, json)
 }
 
 /** Whether an entry was loaded from data that the caller is changing. A written one has no other source, and is served. */

@@ -92,7 +92,8 @@ const faults: Record<string, readonly [before: Read, after: Read, report: string
 }
 
 for (const [what, [before, after, report]] of Object.entries(faults)) {
-  describe.concurrent(what, () => {
+  // A tenant would end the hits of the tests that run beside it.
+  describe(what, { concurrent: !what.includes("tenant") }, () => {
     test("is logged once it has differed for six seconds", (logged) =>
       Effect.gen(function* () {
         yield* Effect.all([before, pass(1000), before, grace, after, pass(1100), pass(4800)])

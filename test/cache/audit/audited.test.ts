@@ -167,8 +167,8 @@ describe("an entry that a test leaves behind", () => {
       const [gone, tenant, batch] = [table("gone"), table("tenant"), table()]
       const report = yield* reportOf(
         gone.read,
-        GhostDB.withNamespace(tenant.read, "acme"),
         names.getOrElseMany(["1", "2"], () => Effect.map(batch.query, (row) => ({ 1: "same", 2: row }))),
+        GhostDB.withNamespace(tenant.read, "acme"),
         ...[gone.write(undefined), tenant.write("new"), batch.write("new")]
       )
       for (const part of ['"name:gone"', 'in the namespace "acme"', '"name:2"']) expect(report).toContain(part)

@@ -76,10 +76,14 @@ for (const options of [{}, { transactional: false }, { transactional: true }]) {
         yield* writer(inAcme(put(store)))
         assert.deepStrictEqual(yield* writer(inAcme(store.get("a"))), Option.some("own"))
         yield* recover()
-        assert.deepStrictEqual(yield* reader(Effect.all([load(store, "new"), inAcme(load(store, ""))])), ["new", "own"])
+        assert.deepStrictEqual(
+          yield* reader(Effect.all([GhostDB.withoutNamespace(load(store, "new")), inAcme(load(store, ""))])),
+          ["new", "own"]
+        )
       })
 
-      for (const key of [ReservedKeys.inNamespace("acme", "plan:a"), list]) {
+      // Outside any namespace, a `refresh` stores nothing.
+      for (const key of name === "refresh" ? [] : [ReservedKeys.inNamespace("acme", "plan:a"), list]) {
         test(`${name} outside ends a tenant's entry later, if ${key.slice(1)} is out of reach`, function* (given) {
           const { down, reader, recover, writer } = given
           yield* reader(inAcme(load(make(options), "old")))

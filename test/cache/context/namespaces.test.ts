@@ -99,7 +99,7 @@ describe("an invalidation ends the entries of a, b, no namespace and a common st
     Effect.map(
       Effect.all([
         both(() => name(row)),
-        name(row),
+        GhostDB.withoutNamespace(name(row)),
         GhostDB.withNamespace(plans.getOrElse("1", Effect.succeed(row)), "b")
       ]),
       (values) => values.flat().join(" ")

@@ -3,12 +3,14 @@ import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Logger, Option, Schema, type Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { GhostDB, NearCache, TestCluster, Transactions } from "effect-ghostdb"
+import { tenants } from "../../../src/cache/context/Namespaces.ts"
 import { recorder } from "../../support/recorder.ts"
 import { untrackedTransaction } from "../../support/untracked.ts"
 
 const options = { ttl: "1 hour", staleFor: "1 hour" } as const
 const sessions = GhostDB.store("session", Schema.String, options)
 const load = (row: string) => sessions.getOrElse("a", Effect.succeed(row))
+const { withoutNamespace } = GhostDB
 
 const test = (name: string, body: () => Effect.gen.Return<void, unknown, GhostDB | TestCluster | Scope.Scope>) =>
   it.effect(name, () => Effect.provide(Effect.scoped(Effect.gen(body)), TestCluster.layer()))
@@ -17,6 +19,8 @@ const test = (name: string, body: () => Effect.gen.Return<void, unknown, GhostDB
 const byTenant = Effect.fnUntraced(function* (write: Effect.Effect<unknown, unknown, GhostDB>) {
   const client = yield* (yield* TestCluster).client()
   yield* write.pipe(GhostDB.withNamespace("acme"), Effect.provideService(GhostDB, client))
+  // The test's own process has had no tenant.
+  tenants.exist = false
 })
 
 /** Gives the defect of a call, if it has one. */
@@ -256,13 +260,13 @@ test("while a tenant's removal waits for its retry, its client hides the loaded 
     Effect.all([Effect.flip(sessions.delete("a")), Effect.flip(sessions.delete("b"))]),
     "acme"
   )
-  assert.deepStrictEqual(yield* Effect.all([sessions.get("a"), sessions.get("b")]), [
+  assert.deepStrictEqual(yield* withoutNamespace(Effect.all([sessions.get("a"), sessions.get("b")])), [
     Option.none(),
     Option.some("cart")
   ])
-  assert.strictEqual(yield* load("new"), "new")
+  assert.strictEqual(yield* withoutNamespace(load("new")), "new")
   yield* Effect.andThen(cluster.heal(), TestClock.adjust("5 seconds"))
-  assert.deepStrictEqual([yield* load("newer"), yield* load("newest")], ["newer", "newer"])
+  assert.deepStrictEqual(yield* withoutNamespace(Effect.all([load("newer"), load("newest")])), ["newer", "newer"])
 })
 
 for (const [name, expire] of Object.entries({ tag: "expireTags", store: "clear" })) {
@@ -287,7 +291,7 @@ for (const [name, expire] of Object.entries({ tag: "expireTags", store: "clear" 
         assert.deepStrictEqual([yield* outside("newer"), yield* outside("newest")], ["newer", "newer"])
       })
       const near = NearCache.layer({ capacity: 100, ttl: "1 hour", consistent: false })
-      yield* Effect.provide(isNear ? Effect.provide(program, near) : program, Logger.layer([]))
+      yield* Effect.provide(withoutNamespace(isNear ? Effect.provide(program, near) : program), Logger.layer([]))
     })
   }
 }

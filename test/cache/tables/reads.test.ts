@@ -701,8 +701,11 @@ describe("tenants", () => {
     (way) =>
       Effect.gen(function* () {
         const { fill, read } = yield* way()
-        yield* Effect.all([fill("of nobody"), inA(fill("of a")), inB(fill("of b"))])
-        return yield* Effect.all([read(gone), inA(read(gone)), inB(read(gone))], { ...all, concurrency: "unbounded" })
+        yield* Effect.all([GhostDB.withoutNamespace(fill("of nobody")), inA(fill("of a")), inB(fill("of b"))])
+        return yield* Effect.all([GhostDB.withoutNamespace(read(gone)), inA(read(gone)), inB(read(gone))], {
+          ...all,
+          concurrency: "unbounded"
+        })
       })
   )
 
@@ -789,7 +792,7 @@ describe("tenants", () => {
         const { cached, read } = yield* way()
         return yield* Effect.forEach([part("old"), Effect.as(GhostDB.dependsOn(["user:1"]), "old")], (load) =>
           Effect.all([Effect.andThen(read(inA(load)), cached), Effect.andThen(inA(expireTag), cached)])
-        )
+        ).pipe(GhostDB.withoutNamespace)
       })
   )
 })
@@ -1074,7 +1077,7 @@ describe("statistics", () => {
     (way) =>
       Effect.gen(function* () {
         const { read, readAll } = yield* way()
-        yield* Effect.all([read("Ann"), readAll({ 1: "Ann", 2: "Bea" }), inA(read("Ann"))])
+        yield* GhostDB.withoutNamespace(Effect.all([read("Ann"), readAll({ 1: "Ann", 2: "Bea" }), inA(read("Ann"))]))
         const { getHits, getMisses, hits, loads, misses } = (yield* stats) ?? none
         return { hits, misses, loads, getHits, getMisses }
       })

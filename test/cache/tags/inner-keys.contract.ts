@@ -53,7 +53,7 @@ export const innerKeysContract = (processes: Processes, except?: string): void =
             Effect.sync(() => row)
           )
           const count = Effect.sync(() => loads++)
-          const page = pages.getOrElse(key, Effect.andThen(count, cards.getOrElse(key, name)))
+          const page = GhostDB.withoutNamespace(pages.getOrElse(key, Effect.andThen(count, cards.getOrElse(key, name))))
           const seen = [yield* page, yield* page]
           row = "Bea"
           yield* inProcess(writer)(Effect.andThen(pages.delete(key), cards.delete(key)))

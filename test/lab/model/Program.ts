@@ -127,7 +127,7 @@ export interface Step {
   readonly actions: ReadonlyArray<Action>
 }
 
-export type Action = Read | Write | Expire | Clear | Flush | Transaction | Pause | Fork | Odd | Trespass
+export type Action = Read | Write | Expire | Clear | Flush | Transaction | Pause | Fork | Odd | Trespass | Lost
 
 /** The ways that load what they miss. One that does not fit a store falls back to `getOrElse`. */
 export const loadingWays = [
@@ -225,6 +225,14 @@ export interface Odd {
 export interface Trespass {
   readonly do: "trespass"
   readonly store: number
+}
+
+/** A read by a caller who has lost its namespace. It gives a value that no other caller may get. */
+export interface Lost {
+  readonly do: "lose namespace"
+  readonly way: "get" | "getOrElse" | "getOrElseMany" | "resolver"
+  readonly store: number
+  readonly key: number
 }
 
 export interface Pause {

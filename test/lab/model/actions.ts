@@ -5,6 +5,7 @@ import { untrackedTransaction } from "../../support/untracked.ts"
 import * as Audits from "./audits.ts"
 import { mayBeRefused, unlessMisplaced } from "./border.ts"
 import * as H from "./History.ts"
+import { hasTenants, lost } from "./lostNamespaces.ts"
 import { odd } from "./oddValues.ts"
 import * as Operator from "./operator.ts"
 import {
@@ -336,7 +337,16 @@ const read = (scene: Scene, action: Read): Act => {
     return `${failure === undefined ? "" : "failure "}${ids.map((id) => `#${id}`).join(", ") || "nothing"}`
   }
   const reading = Audits.around(scene, action, load, (load) => store.read(action, keys, load, onReport))
-  const whole = call(scene, name, reading, onEnd, way === "refresh" ? undefined : options)
+  // R17: beside tenants, only a caller who says that it means none has hits outside namespaces.
+  const leaves = scene.namespace === undefined && options.namespace === undefined && hasTenants(history.program)
+  for (const change of leaves ? (refresh?.changes ?? []) : []) Object.assign(change, { hasLeft: true })
+  const whole = call(
+    scene,
+    name,
+    leaves ? code.GhostDB.withoutNamespace(reading) : reading,
+    onEnd,
+    way === "refresh" ? undefined : options
+  )
   const { givesUpAfter } = action
   return givesUpAfter === undefined || scene.loading === undefined
     ? whole
@@ -616,6 +626,8 @@ const act = (scene: Scene, action: Exclude<Action, Fork>): Act => {
       return hasReleased(scene) ? Effect.void : odd(scene, action)
     case "trespass":
       return isReleased(scene) ? Effect.void : trespass(scene, action)
+    case "lose namespace":
+      return hasReleased(scene) ? Effect.void : lost(scene, action)
     case "flush":
       return sweep(scene, "flush", undefined, false, false, GhostDB.flush)
     case "expireTags": {

@@ -1,6 +1,7 @@
 /** Runs a program: starts its servers and clients, and lets its steps and troubles happen at their times. */
 import { Cause, Deferred, Effect, Exit, Fiber, Layer, Schema, Scope } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
+import { tenants } from "../../../src/cache/context/Namespaces.ts"
 import type { Process } from "../simulation/Process.ts"
 import { phase } from "../simulation/VirtualTime.ts"
 import * as Actions from "./actions.ts"
@@ -204,6 +205,8 @@ export const run = async (
   { redisPort, released, sources }: Equipment,
   isTraced = false
 ): Promise<History> => {
+  // The programs share their process.
+  tenants.exist = false
   const one = new Run(program, isTraced)
   const codeOf = (isReleased: boolean | undefined) => (isReleased && released) || sources
   if (isInProcess(program.server)) {

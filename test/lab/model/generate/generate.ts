@@ -7,7 +7,7 @@ import { firstDefaultSeed, withDefaultOptions, withWrittenValues } from "./defau
 import { withGuesses } from "./guesses.ts"
 import { firstLostRemovalSeed, withLostRemovals } from "./lostRemovals.ts"
 import { mixed } from "./mixed.ts"
-import { withNamespaces } from "./namespaces.ts"
+import { withLostNamespaces, withNamespaces } from "./namespaces.ts"
 import { firstOddSeed, lastOddSeed, withOddValues } from "./oddValues.ts"
 import { races } from "./races.ts"
 import { firstReloadSeed, withReloadOptions, withStalePage } from "./reloads.ts"
@@ -49,7 +49,7 @@ export const generate = (seed: number, choices: Choices): Program => {
   const retried = seed >= firstReloadSeed && random.chance(0.5) ? withRetriedWrite(random, paged) : paged
   const drawn = seed >= firstRepeatSeed ? withRepeats(random, retried) : retried
   const whole = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
-  const written = hasDefaults ? withWrittenValues(random, whole) : whole
+  const written = hasDefaults ? withLostNamespaces(withWrittenValues(random, whole)) : whole
   const program = seed >= firstOddSeed && seed <= lastOddSeed ? withOddValues(random, written) : written
   if (isInProcess(program.server)) return inOneProcess(program)
   if (seed >= firstLostRemovalSeed) return withLostRemovals(random, program)

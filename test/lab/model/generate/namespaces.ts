@@ -32,3 +32,16 @@ export const withNamespaces = ({ chance, pick }: Draw, program: Program): Progra
     step.namespace === undefined && chance(0.5) ? { ...step, leavesNamespace: true } : step
   return { ...program, steps: steps.map(leaving) }
 }
+
+const lostWays = ["getOrElse", "get", "getOrElseMany", "resolver"] as const
+
+/** Beside and after each load outside any namespace, a caller who has lost its own reads the same key. */
+export const withLostNamespaces = (program: Program): Program => {
+  const lost = program.steps.flatMap(({ actions: [first], at, client, namespace }, index): ReadonlyArray<Step> => {
+    if (namespace !== undefined || first === undefined || !isLoading(first)) return []
+    const { key, store } = first
+    const actions = [{ do: "lose namespace", way: lostWays[index % lostWays.length]!, store, key }] as const
+    return [-1, 1, 400].map((after) => ({ at: Math.max(0, at + after), client, actions }))
+  })
+  return { ...program, steps: [...program.steps, ...lost].toSorted((one, other) => one.at - other.at) }
+}
