@@ -312,7 +312,8 @@ export interface StoreOf<
     PutOptions<A, X, K>
   >
   /**
-   * {@link StoreOf.add} for many keys, as one operation: each key's result, or its error.
+   * {@link StoreOf.add} for many keys, as one operation: each key's result, or its error. Of several entries for a key,
+   * the first is added.
    *
    * @example
    * import { Effect, Result, Schema } from "effect"

@@ -53,9 +53,20 @@ const isUsedUp = (items: Iterable<unknown>): boolean => {
 
 export const distinctKeys = <K>(keys: Iterable<K>): ReadonlyArray<K> => [...new Set(iterable("keys", keys))]
 
-/** Keeps one entry for each key: the last. */
-export const distinctEntries = <K, A>(entries: Iterable<readonly [key: K, value: A]>): ReadonlyMap<K, A> =>
-  new Map(iterable("entries [key, value]", entries))
+/** Keeps one entry for each key, as single commands in turn would: the last of a `put`, and the first of an `add`. */
+export const distinctEntries = <K, A>(
+  command: "put" | "add",
+  entries: Iterable<readonly [key: K, value: A]>
+): ReadonlyMap<K, A> => {
+  const all = iterable("entries [key, value]", entries)
+  if (command === "put") return new Map(all)
+  const firsts = new Map<K, A>()
+  for (const entry of all) {
+    // A map refuses what is no entry, such as a text, which would come apart into its letters.
+    for (const [key, value] of new Map([entry])) if (!firsts.has(key)) firsts.set(key, value)
+  }
+  return firsts
+}
 
 /** Maps each key to the result in the same position. */
 export const zip = <K, A>(keys: Iterable<K>, results: ReadonlyArray<A>): ReadonlyMap<K, A> => {

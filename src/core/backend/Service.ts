@@ -168,7 +168,7 @@ export const storeMany = (
   pairs: Iterable<readonly [key: string, value: unknown]>,
   ttl: Ttl = Ttl.forever
 ): ByKey<StoreResult> => {
-  const distinct = Batch.distinctEntries(pairs)
+  const distinct = Batch.distinctEntries(command, pairs)
   const entries = Array.from(distinct, ([key, value]) => ({ key: ReservedKeys.ofUser(key), value, ttl }))
   // Behind a user's wrapper, the values are not checked for JSON losses here: the wrapped service checks each of them.
   if (backend.wrapper === undefined) for (const { key, value } of entries) JsonLosses.check(key, value)
