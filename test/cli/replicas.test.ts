@@ -58,8 +58,8 @@ describe("ghostdb serve --replicas", () => {
 
   it.live("is not inherited from a nodes file that an earlier run left behind", () =>
     Effect.gen(function* () {
-      const left =
-        "# Written by ghostdb serve (process 99999999), and removed when it ends.\n# ghostdb: replicas=40\na\n"
+      const { file } = yield* serving(["--replicas", "40"])
+      const left = readFileSync(file, "utf8").replace(/process \d+/, "process 99999999")
       expect((yield* serving([], left)).nodes.replicas).toBeUndefined()
     })
   )

@@ -106,6 +106,39 @@ describe("ghostdb serve", () => {
     })
   )
 
+  it.live("keeps a leftover nodes file after any edit, and replaces one without", () =>
+    Effect.gen(function* () {
+      const file = join(yield* temporaryFolder, "gdb.conf")
+      const words = ["serve", "--nodes", "2", "--port", "0", "--replicas", "40", "--file", file]
+      const serve = Effect.fnUntraced(function* (...more: ReadonlyArray<string>) {
+        const { fiber, stderr } = yield* startHere([...words, ...more])
+        yield* until("serve has started or failed", () => stderr() !== "")
+        const content = readFileSync(file, "utf8")
+        yield* Fiber.interrupt(fiber)
+        return { content, hasStarted: stderr().includes("Ctrl-C ends them") }
+      })
+      const left = (yield* serve()).content.replace(/process \d+/, "process 99999999")
+      const edits = [
+        `${left}cache-2.invalid:7992\n`,
+        `${left}  # note\n`,
+        left.replace(/127\.0\.0\.1/, "cache-2.invalid"),
+        left.replace(/.*\n$/, ""),
+        left.replace(/\n$/, " # mine\n"),
+        left.replace("replicas=40", "replicas=41"),
+        left.replace(/# ghostdb.*\n/, ""),
+        left.replace("\n", " Keep it.\n"),
+        left.replace(/ Checksum \w+/, "")
+      ]
+      for (const content of edits) {
+        writeFileSync(file, content)
+        assert.deepStrictEqual(yield* serve(), { content, hasStarted: false })
+      }
+      assert.isTrue((yield* serve("--force")).hasStarted)
+      writeFileSync(file, left)
+      assert.isTrue((yield* serve()).hasStarted)
+    })
+  )
+
   it.live.skipIf(!isInstalled)("--store answers from a Redis server, whose password it does not show", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)

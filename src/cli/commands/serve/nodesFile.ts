@@ -1,26 +1,20 @@
 /** The nodes file that `ghostdb serve` writes, and removes when it ends. */
 
-import { randomUUID } from "node:crypto"
+import { hash, randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
 import { maxFileBytes } from "../../../client/discovery/SizeLimit.ts"
 import { type NodeList, replicasLine } from "../../../core/model/NodeList.ts"
 import { UsageError } from "../../terminal/exit.ts"
 
-const mark = (process: number) => `# Written by ghostdb serve (process ${process}), and removed when it ends.`
+/** The content of the file. Its first line has a checksum of the others, by which any edit shows. */
+const contentOf = (process: number, lines: string) =>
+  `# Written by ghostdb serve (process ${process}), and removed when it ends. Checksum ${hash("sha256", lines).slice(0, 8)}\n${lines}`
 
-const contentOf = (process: number, addresses: ReadonlyArray<string>, replicas?: number) =>
-  [mark(process), ...(replicas === undefined ? [] : [replicasLine(replicas)]), ...addresses, ""].join("\n")
+const linesOf = (addresses: ReadonlyArray<string>, replicas?: number) =>
+  [...(replicas === undefined ? [] : [replicasLine(replicas)]), ...addresses, ""].join("\n")
 
-/**
- * The id of the `ghostdb serve` process that wrote the file; undefined if something else did, or if a comment was
- * added.
- */
-const writer = (content: string): number | undefined => {
-  const [first = "", ...rest] = content.split("\n")
-  const written = /^# Written by ghostdb serve \(process ([0-9]+)\)/.exec(first)
-  return written === null || rest.some((line) => line.startsWith("#")) ? undefined : Number(written[1])
-}
+const firstLine = /^# Written by ghostdb serve \(process ([0-9]+)\), and removed when it ends\.(?: Checksum \w{8})?\n/
 
 const isAlive = (id: number): boolean => {
   try {
@@ -31,18 +25,22 @@ const isAlive = (id: number): boolean => {
 }
 
 /**
- * Whether the nodes file with the content `found` was left behind by a `ghostdb serve` that has ended. The process id
- * in the file may be in use again, as after the restart of a container. So the file also counts as left over if it
- * lists exactly `addresses`, on which only this process listens.
+ * Whether the nodes file with the content `found` was left behind by a `ghostdb serve` that has ended, and has nothing
+ * that a user has typed. The process id in the file may be in use again, as after the restart of a container. So the
+ * file also counts as left over if it lists exactly `addresses`, on which only this process listens.
  */
-const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean => {
-  // The line with `replicas` is ignored, since the earlier process may have had another `--replicas`.
-  const content = found.replace(/^(.*\n)# ghostdb: replicas=\d+\n/, "$1")
-  const id = writer(content)
-  return id !== undefined && (!isAlive(id) || content === contentOf(id, addresses))
+const isLeftOver = (found: string, addresses: NodeList): boolean => {
+  const [first, id] = firstLine.exec(found) ?? []
+  if (first === undefined) return false
+  const lines = found.slice(first.length)
+  // Writing the same lines again loses nothing.
+  if (lines === linesOf(addresses, addresses.replicas)) return true
+  if (found !== contentOf(Number(id), lines)) return false
+  // The earlier process may have had another `--replicas`.
+  return !isAlive(Number(id)) || lines.replace(/^#.*\n/, "") === linesOf(addresses)
 }
 
-/** Writes the nodes file, and removes it when the scope closes. Does not touch a file that someone else wrote. */
+/** Writes the nodes file, and removes it when the scope closes. Does not touch a file that someone else wrote or changed. */
 export const nodesFile = Effect.fnUntraced(function* (file: string, addresses: NodeList, force: boolean) {
   const fs = yield* FileSystem.FileSystem
   // Anything that this command cannot have written is not read, and counts as empty: a named pipe would block, and a
@@ -53,7 +51,7 @@ export const nodesFile = Effect.fnUntraced(function* (file: string, addresses: N
   if (!force && (yield* fs.exists(file)) && !isLeftOver(yield* found, addresses)) {
     return yield* new UsageError({ message: `${file} exists already: --force overwrites it, --file chooses another` })
   }
-  const content = contentOf(process.pid, addresses, addresses.replicas)
+  const content = contentOf(process.pid, linesOf(addresses, addresses.replicas))
   const whole = `${file}.${randomUUID()}.tmp`
   yield* Effect.acquireRelease(
     // The content is written to a temporary file and renamed into place, so that clients that watch the nodes file
