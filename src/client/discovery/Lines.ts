@@ -4,7 +4,7 @@ import * as NodeList from "../../core/model/NodeList.ts"
 import { shorten } from "../../core/model/shown.ts"
 
 /**
- * A line that has no effect, and the reason: it repeats an address, or misspells the comment that sets `replicas`.
+ * A line that has no effect, and the reason: it repeats an address, or has a comment that looks like a setting and is none.
  *
  * @category models
  * @since 0.1.0
@@ -63,6 +63,8 @@ const replicasForm = `replicas must be a whole number between 1 and ${NodeList.m
 
 const misspelled = `this comment does not set replicas, which takes the form "${example}"`
 
+const unknown = `this comment sets nothing: the only setting is "${example}", and a port goes after its host`
+
 const collect = (
   entries: ReadonlyArray<NodeLine>,
   replicas: number | undefined,
@@ -95,10 +97,9 @@ export const ofContent = (content: string): Result => {
   const warnings: Array<Warning> = []
   for (const { line, text } of entries) {
     const value = replicasComment.exec(text)?.[1]?.trim()
-    if (value === undefined) {
-      if (resemblesReplicas(text)) warnings.push({ line, text, reason: misspelled })
-      continue
-    }
+    const reason = unusedSettingIn(text, value !== undefined)
+    if (reason !== undefined) warnings.push({ line, text: withoutValue(text, reason), reason })
+    if (value === undefined) continue
     const replicas = Number(value)
     if (!/^\d+$/.test(value) || !NodeList.isReplicas(replicas)) return refused(line, text, replicasForm)
     first ??= { line, replicas }
@@ -127,9 +128,9 @@ const firstOf = ([first, ...others]: ReadonlyArray<Warning>, alike: string): Rea
   return [`${first.line}: ${first.reason}: ${JSON.stringify(shorten(first.text))}${more}`]
 }
 
-const isMisspelling = ({ reason }: Warning): boolean => reason === misspelled
+const isMisspelling = ({ reason }: Warning): boolean => reason === misspelled || reason === unknown
 
-/** A log message about the comments that look like a misspelt `replicas` setting; an empty array if there are none. */
+/** A log message about the comments that look like a setting and are none; an empty array if there are none. */
 export const misspellings = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> =>
   firstOf(warnings.filter(isMisspelling), "have such a comment")
 
@@ -160,7 +161,7 @@ export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): s
   return `${first.join(" and ")} are one server, but ${first.length} nodes of the ring: write one of them${more}`
 }
 
-// A comment that was meant to set `replicas`, and does not
+// A comment that was meant to set something, and does not
 
 /**
  * Matches a whole comment that looks like a setting, such as `ghostdb: replicas=500`. It captures an optional first
@@ -179,13 +180,31 @@ const surplus = (word: string, other: string): number =>
 const resembles = (word: string, meant: string): boolean => surplus(word, meant) <= 1 && surplus(meant, word) <= 1
 
 /**
- * Whether the comment of a line looks like `# ghostdb: replicas=500`. Without GhostDB's name, it counts only with `=`
- * or `:` and on a line of its own, because `# replica 2` and `10.0.0.2 # replica: 2` are remarks. Text after a second
- * `#` is a remark too.
+ * Whether a comment looks like `# ghostdb: replicas=500`. Without GhostDB's name, it counts only with `=` or `:` and
+ * if it `isAlone` on its line, because `# replica 2` and `10.0.0.2 # replica: 2` are remarks.
  */
-const resemblesReplicas = (line: string): boolean => {
-  const [address = "", comment = ""] = line.split("#", 2)
+const resemblesReplicas = (comment: string, isAlone: boolean): boolean => {
   const [, scope, name, sign = ""] = setting.exec(comment.toLowerCase()) ?? []
   if (name === undefined || !resembles(name, "replicas")) return false
-  return scope === undefined ? /[:=]/.test(sign) && address.trim() === "" : resembles(scope, "ghostdb")
+  return scope === undefined ? /[:=]/.test(sign) && isAlone : resembles(scope, "ghostdb")
 }
+
+/** Matches a comment that gives GhostDB any setting, such as `ghostdb: port 7992` or `GHOSTDB_PROTOCOL=https`. */
+const anySetting = /^\W*ghost-?db(?:[\s:._-]+[a-z][\w.-]*\s*=|\s*:\s*[a-z][\w.-]*(?::\s*\w+|\s+\d+)\W*$)/i
+
+/** Why a setting in the comments of a line has no effect, if there is one. The first comment may have been `isUsed`. */
+const unusedSettingIn = (line: string, isUsed: boolean): string | undefined => {
+  const [address = "", ...comments] = line.split(/#+/)
+  // A second sign after a space is how a line is commented out.
+  if (comments[0]?.trim() === "") return undefined
+  for (const [at, comment] of comments.entries()) {
+    if (at === 0 && isUsed) continue
+    if (resemblesReplicas(comment, at === 0 && address.trim() === "")) return misspelled
+    if (anySetting.test(comment)) return unknown
+  }
+  return undefined
+}
+
+/** The value of an unknown setting is not shown, since it may be a token. */
+const withoutValue = (line: string, reason: string): string =>
+  reason === unknown ? line.replace(/(ghost-?db\W*[\w.-]+\s*[\s=:]).*/is, "$1…") : line

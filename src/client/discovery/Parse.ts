@@ -21,7 +21,8 @@ const orError = (file: string, result: Lines.Result): Result.Result<Lines.Parsed
  * Reads the content of a nodes file. Blanks around an address, empty lines, all three line endings, a byte-order mark,
  * and `#` comments, alone or after an address, are accepted; a duplicate address is dropped with a warning. Any other
  * line is an error, and so is a file without an address. The comment `# ghostdb: replicas=500` sets `nodes.replicas`; an
- * invalid number in it is an error, and so are two different ones. A misspelling of that comment gives a warning.
+ * invalid number in it is an error, and so are two different ones. A misspelling of that comment, or another setting,
+ * gives a warning.
  *
  * `file` names the file in errors. They hold at most the first 200 characters of a line.
  *

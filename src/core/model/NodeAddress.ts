@@ -66,23 +66,29 @@ export const isRedisUrl = (text: string): boolean => /^["'\s]*(?:redis|valkey)s?
 export const ofRedis =
   "this is the URL of Redis, not of a node: a program needs Redis.layer({ url }), and the command --store redis://…"
 
+const afterPort = "an address ends with its port, and takes no weight"
+
 /** A short description of the problem of an address; undefined if it is valid. */
 export const addressProblem = (address: string): string | undefined => {
   if (undecoded.test(address)) return "not UTF-8 text: save it as UTF-8"
   const unseen = invisible.exec(address)?.[0]
   if (unseen !== undefined) return `an invisible character, ${codeOf(unseen)}, is in it: type the address anew`
   if (isRedisUrl(address)) return ofRedis
+  if (/^(?:;|\/\/|--)|\s(?:\/\/|--)\s|\s;/.test(address)) return "a comment begins with #"
   if (/[\s,;]/.test(address)) return "one address a line"
   if (/[/@?]/.test(address)) return "an address is a host or host:port, without a scheme, a user or a path"
   const inBrackets = /^\[([^[\]]*)\](?::(.*))?$/.exec(address)
   if (inBrackets !== null) {
     const [, host = "", port] = inBrackets
-    return isIPv6(host) ? portProblem(port) : "not an IPv6 address"
+    if (!isIPv6(host)) return "not an IPv6 address"
+    return /^\d+:/.test(port ?? "") ? afterPort : portProblem(port)
   }
   if (/[[\]]/.test(address)) return "an IPv6 address is written [address] or [address]:port"
   const [host = "", port, more] = address.split(":")
-  return more === undefined
-    ? (hostProblem(host) ?? portProblem(port))
+  if (more === undefined) return hostProblem(host) ?? portProblem(port)
+  // An IPv6 address with so few colons has two in a row.
+  return /^[^:]+(?::[^:]+){2,3}$/.test(address)
+    ? afterPort
     : "an IPv6 address goes in brackets, as in [::1] or [::1]:7991"
 }
 

@@ -56,7 +56,7 @@ const bad = [
   ["no host", ":7991", /host is missing/],
   ["IPv6 without brackets", "::1", /brackets/],
   ["IPv6 without brackets, in full", "2001:db8:0:0:0:0:0:1", /brackets/],
-  ["two ports", "10.0.0.1:80:81", /brackets/],
+  ["two ports", "10.0.0.1:80:81", /ends with its port/],
   ["an open bracket", "[::1", /\[address\]/],
   ["something after the bracket", "[::1]7991", /\[address\]/],
   ["two brackets", "[[::1]]", /\[address\]/],

@@ -49,7 +49,19 @@ describe("the line with replicas in a nodes file", () => {
     "# GHOSTDB_REPLICAS=40",
     "# replicas=40",
     "#replicas: 40 # since May",
-    "b # gostdb: replikas=40"
+    "b # gostdb: replikas=40",
+    "## ghostdb: replicas=40",
+    "### ghostdb: replicas=40 ###",
+    "#! ghostdb: replicas=40",
+    "b # rack 2 # ghostdb: replicas=40",
+    "# ghostdb: port=7992",
+    "# ghostdb: port 7992",
+    "# ghostdb: vnodes: 40",
+    "# ghostdb: version=2",
+    "# ghostdb: port=7992, replicas=40",
+    "# GhostDB: protocol = https",
+    "# GHOSTDB_DEFAULT_PORT=7992",
+    "b # ghostdb: weight=2"
   ])("is not set by %j, which gets a warning", (line) => {
     expect([listIn(`a\n${line}`).replicas, warnedLines(`a\n${line}`)]).toEqual([undefined, [2]])
   })
@@ -58,12 +70,37 @@ describe("the line with replicas in a nodes file", () => {
     "# ghostdb: replicas=40",
     "# # ghostdb: replicas=40",
     "# GhostDB: replicas in Paris",
-    "# ghostdb: version=2",
+    "# ghostdb: production",
+    "# ghostdb nodes 2024",
+    "# ghostdb: https://wiki.invalid/cache",
     "# replica 2",
     "# replaced: 2024",
     "# postgres replicas: 2",
     "b # replica: 2"
   ])("is no reason for a warning about %j", (line) => expect(warnedLines(`a\n${line}`)).toEqual([]))
+
+  it("is set beside another setting, whose warning does not show its value", () => {
+    const content = "a\n# ghostdb: replicas=40 # ghostdb: token=secret"
+    const result = Lines.ofContent(content)
+    expect([listIn(content).replicas, warnedLines(content)]).toEqual([40, [2]])
+    expect(result.ok && Lines.misspellings(result.parsed.warnings)).toEqual([
+      expect.stringMatching(/sets nothing.*…"$/)
+    ])
+  })
+
+  it.each([
+    ["10.0.0.1:7991:2", "takes no weight"],
+    ["cache:7991:2", "takes no weight"],
+    ["[::1]:7991:2", "takes no weight"],
+    ["fe80::1", "goes in brackets"],
+    ["1:2:3:4:5:6:7:8", "goes in brackets"],
+    ["; note", "begins with #"],
+    ["// note", "begins with #"],
+    ["a ; note", "begins with #"],
+    ["a; b", "one address a line"]
+  ])("is not all that a line may try: %j is refused for its cause", (line, cause) => {
+    expect(() => listIn(line)).toThrow(cause)
+  })
 
   it.each(["", "0", "-1", "4.5", "4 0", "1e2", "forty", "65537"])("is refused with the number %j", (number) => {
     expect(() => listIn(`a\n# ghostdb: replicas=${number}`)).toThrow(/^2: replicas must be a whole number/)
