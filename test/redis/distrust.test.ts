@@ -131,6 +131,29 @@ describe.skipIf(!isInstalled)("after a restart from a snapshot", () => {
     expect([yield* briefly(options, read), yield* service(read)]).toEqual([hits, hits])
   })
 
+  test("readers keep the ledger from being evicted, and write an evicted one again", function* () {
+    const { options, server } = yield* single()
+    const { raise, read, size } = shop()
+    yield* Effect.andThen(briefly(options, read), Servers.save(server))
+    const restarted = yield* crash(server)
+    const { clock, step } = yield* Clocks.settable
+    const onClock = Effect.provideService(Clock.Clock, clock)
+    const service = yield* onClock(running(layerOf(options)))
+    // The fault is no longer recent.
+    yield* onClock(Effect.all([service(read), step(180_000), service(read)]))
+    const copies = Effect.map(Servers.call(restarted, "keys", "*ledger:[0-9]*"), (keys) =>
+      Array.from(Object(keys), String)
+    )
+    const evict = Effect.flatMap(copies, (keys) => Servers.call(restarted, "del", ...keys))
+    yield* Effect.andThen(evict, step(500))
+    expect(yield* onClock(service(read))).toEqual(hits)
+    // Its commands are answered in order, and the second follows the write of the copy.
+    yield* Effect.replicateEffect(onClock(service(GhostDB.get("any"))), 2)
+    expect([(yield* copies).length, yield* briefly(options, read)]).toEqual([1, hits])
+    yield* Effect.all([Servers.save(restarted), briefly(options, raise), crash(restarted)])
+    expect(yield* briefly(options, read)).toEqual({ old: 0, loads: size })
+  })
+
   test("a store whose values live only in the cache keeps what its loads have made up", function* () {
     const { options, server } = yield* single()
     const tokens = GhostDB.store("token", Schema.String, {

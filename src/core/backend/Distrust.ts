@@ -18,6 +18,8 @@ export interface Keeper {
   readonly covers: (scope: string, key: string) => boolean
   /** For how many milliseconds a client may go by its own copy while no fault is recent. */
   readonly maxAge: () => number
+  /** Once there has been a fault, a client in use syncs each so many milliseconds, for servers that evict unused keys. */
+  readonly keepAlive?: number | undefined
   /**
    * Merges the servers' copies into the client's, calls {@link Distrust.settle}, and stores the result. It calls `onRead`
    * once, when reads may go on.
@@ -68,7 +70,7 @@ export class Distrust {
 
   /** The milliseconds between two syncs of a client that is in use. */
   get interval(): number {
-    return this.#maxAge(this.#clock.currentTimeMillisUnsafe()) / 2
+    return this.#interval(this.#clock.currentTimeMillisUnsafe())
   }
 
   /** The test that an ordinary hit passes. Otherwise {@link catchUp} and {@link distrusts} decide. */
@@ -161,7 +163,7 @@ export class Distrust {
     this.ledger = merged
     this.era = Ledger.latest(merged)
     this.#alertUntil = Math.min(this.era * 1000, this.#clock.currentTimeMillisUnsafe()) + alert.lasts
-    this.#dueAt = Math.min(this.#dueAt, this.#readAt + this.#maxAge(this.#readAt) / 2)
+    this.#dueAt = Math.min(this.#dueAt, this.#readAt + this.#interval(this.#readAt))
     this.#update()
   }
 
@@ -181,13 +183,17 @@ export class Distrust {
       this.#running = undefined
       if (running.isOutdated) return this.#start(onRead)
       this.#readAt = startedAt
-      this.#dueAt = startedAt + this.#maxAge(startedAt) / 2
+      this.#dueAt = startedAt + this.#interval(startedAt)
       onRead()
     })
   }
 
   #maxAge(now: number): number {
     return Math.min(this.#keeper.maxAge(), now < this.#alertUntil ? alert.maxAge : Infinity)
+  }
+
+  #interval(now: number): number {
+    return Math.min(this.#maxAge(now) / 2, this.era > 0 ? (this.#keeper.keepAlive ?? Infinity) : Infinity)
   }
 
   #update(): void {

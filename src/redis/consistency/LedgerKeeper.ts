@@ -49,6 +49,12 @@ interface Predecessor extends Visit {
 
 export class LedgerKeeper implements Keeper {
   readonly distrust: Distrust
+  /**
+   * A new client takes a master without a copy for one that has just had its fault. Redis tells the last use of a key
+   * by whole seconds, so these reads keep a copy as recent as any entry, and soon write an evicted one again. Dating an
+   * era by the server's start would not do: it knows neither a promotion nor the later eras of a lost copy.
+   */
+  readonly keepAlive = 500
   readonly #servers: Servers
   readonly #prefix: string
   readonly #clock: Clock.Clock
