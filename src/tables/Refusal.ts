@@ -48,6 +48,8 @@ export interface Refusal {
   readonly reason: Reason
   /** The cause and the remedy, as a clause that follows "because". */
   readonly message: string
+  /** True if the cause is only suspected, so that it is counted without a warning. */
+  readonly isGuess?: boolean
 }
 
 export const make = (reason: Reason, subject = ""): Refusal => ({

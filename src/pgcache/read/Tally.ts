@@ -92,9 +92,9 @@ export class Tally {
   warning(
     context: ClientContext,
     query: string,
-    { message, reason }: Refusal.Refusal
+    { isGuess = false, message, reason }: Refusal.Refusal
   ): Effect.Effect<void> | undefined {
-    if (silent.includes(reason) || this.#warned.has(reason)) return undefined
+    if (isGuess || silent.includes(reason) || this.#warned.has(reason)) return undefined
     if (mayPass.includes(reason) && (this.#notStored[reason] ?? 0) < 2) return undefined
     this.#warned.add(reason)
     return warnOnce(context, `GhostDB PgCache: a result of the query ${shown(query)} is not cached, because ${message}`)

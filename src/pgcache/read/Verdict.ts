@@ -23,6 +23,7 @@ import * as Refusal from "../../tables/Refusal.ts"
 import * as WriteDetection from "../../tables/text/WriteDetection.ts"
 import { tagsOf } from "../log/Log.ts"
 import type { Call } from "./Call.ts"
+import * as Deadlines from "./Deadlines.ts"
 import type { Load } from "./Load.ts"
 import * as Spies from "./Spy.ts"
 
@@ -94,7 +95,8 @@ const adopt = <A, E, R>(
 }
 
 /** Judges what is known as soon as the function has ended, and says whether its rows are worth deriving. */
-const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, hasFailed: boolean): boolean => {
+const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, exit: Exit.Exit<A, E>): boolean => {
+  const hasFailed = Exit.isFailure(exit)
   const [{ query }, { refusal, statements }] = [call, recording]
   const changed = load.spy?.end()
   call.refresh()
@@ -108,6 +110,7 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, h
     load.refuse(Refusal.make("writes"))
   const doubt = doubtOf(call, load, recording)
   if (doubt !== undefined) load.keepPrivate(doubt)
+  Deadlines.apply(call, load, recording, exit)
   if (recording.isInOuterTransaction || (load.position === undefined && !query.hasReads)) load.keepPrivate(undefined)
   load.isTimed ||= recording.readsClock
   call.tally.hasShownStatement ||= statements.length > 0
@@ -127,6 +130,7 @@ export const observed = <A, E, R>(
   const recording = new Recording(outer.flatMap((other) => other.recording ?? []))
   const [waits, derive] = [Waits.watch(recording), cache.log.deriver.begin(true)]
   load.recording = recording
+  Deadlines.begin(call, load, recording)
   const run = Observe.inOwnFiber(load, recording, effect, (context) => {
     const spy = new Spies.Spy(context, waits)
     load.spy = spy
@@ -140,7 +144,7 @@ export const observed = <A, E, R>(
   })
   const begun = Callers.hasDrivers() && !query.hasReads ? Effect.andThen(ownTick, run) : run
   return Effect.flatMap(Effect.exit(begun), (exit) => {
-    if (!judge(call, load, recording, Exit.isFailure(exit)) || !mayStore || Exit.isFailure(exit)) {
+    if (!judge(call, load, recording, exit) || !mayStore || Exit.isFailure(exit)) {
       handOn(call, load, recording)
       return exit
     }

@@ -2,6 +2,7 @@
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Callers from "../observe/Callers.ts"
 import { type Line, record } from "../observe/Recording.ts"
+import * as RowTimes from "../observe/RowTimes.ts"
 import type { Source } from "../observe/Source.ts"
 import * as Waits from "../observe/Waits.ts"
 import type { Step } from "../text/Steps.ts"
@@ -20,7 +21,7 @@ export const sourceOf = (writer: Writer): Source | undefined => wrapped.get(writ
 export const follow = (
   writer: Writer,
   line: Line,
-  { isStream, outputOf, parameters, sentWith }: Statement,
+  { isStream, outputOf, parameters, rowsSeen, sentWith }: Statement,
   steps: ReadonlyArray<Step>,
   hook: CompletionHook | undefined
 ): CompletionHook | undefined => {
@@ -39,6 +40,7 @@ export const follow = (
   return (hasFailed, result) => {
     endWait()
     for (const recording of recordings) recording.onAnswer(hasFailed)
+    if (!hasFailed) RowTimes.note(recordings, all, rowsSeen ?? result, steps.length > 1)
     const [sent] = all
     if (sent !== undefined && steps.length === 1 && !hasFailed)
       Object.assign(sent, sentWith?.(result), { output: outputOf?.(result) })

@@ -4,6 +4,7 @@
  * driver's object, and gets a prototype whose methods shadow those of its class.
  */
 import * as Predicate from "effect/Predicate"
+import * as Callers from "../observe/Callers.ts"
 import * as Internals from "./PostgresJsInternals.ts"
 import * as Source from "./PostgresJsSource.ts"
 import type { Traffic } from "./PostgresJsTraffic.ts"
@@ -25,6 +26,8 @@ interface State {
   isCounted: boolean
   /** True for a cursor. One with a callback is awaited like any other query. */
   isStream: boolean
+  /** The rows that a load's `forEach` has got. */
+  rowsSeen?: Array<unknown>
 }
 
 const key = Symbol("hook")
@@ -46,11 +49,11 @@ const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
     byDriver?.()
     return state.sent
   }
-  const { isStream, route, source } = state
+  const { isStream, route, rowsSeen, source } = state
   const { sender } = route
   const written = statementOf(source)
   const sentWith = source.isPlain ? undefined : (result: unknown) => Source.sentOf(result, written.parameters)
-  const see = () => sender.observe({ ...written, sentWith, isStream })
+  const see = () => sender.observe({ ...written, sentWith, isStream, rowsSeen })
   const run = () => {
     byDriver?.()
     return new Promise((resolve, reject) => inherited(query, "then", [resolve, reject]))
@@ -109,8 +112,14 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
     start(this, "execute", [])
     return this
   },
-  forEach(...parts) {
-    start(this, "forEach", parts)
+  forEach(onRow: (...parts: Array<unknown>) => unknown) {
+    const rows: Array<unknown> | undefined = Callers.recordings().length > 0 ? [] : undefined
+    const keeping = (row: object, result: unknown) => {
+      rows?.push({ ...row })
+      return onRow(row, result)
+    }
+    if (rows !== undefined) this[key].rowsSeen = rows
+    start(this, "forEach", [rows === undefined ? onRow : keeping])
     return this
   },
   cursor(...parts) {

@@ -10,6 +10,8 @@ export interface Statement {
   readonly sentWith?: ((result: unknown) => Pick<Sent, "text" | "parameters"> | undefined) | undefined
   /** Gives the columns of the driver's result. */
   outputOf?: ((result: unknown) => Output | undefined) | undefined
+  /** Has the rows by the statement's end, if the driver gives them to a callback and leaves them out of its result. */
+  readonly rowsSeen?: ReadonlyArray<unknown> | undefined
   /** True for a cursor or a stream, which goes on at its caller's pace. */
   readonly isStream?: boolean
 }

@@ -22,6 +22,7 @@ import * as Callers from "./Callers.ts"
 import * as Outputs from "./Outputs.ts"
 import { type Recording, record, Transaction } from "./Recording.ts"
 import * as Reserved from "./Reserved.ts"
+import * as RowTimes from "./RowTimes.ts"
 import { openTransaction, Source } from "./Source.ts"
 import * as Waits from "./Waits.ts"
 
@@ -118,7 +119,7 @@ const onCompiled = (
   recordings: ReadonlyArray<Recording>
 ): void => {
   const line = { transaction: transactionOf(sql, fiber, recordings) }
-  const [sent, other] = record(recordings, source, line, Steps.of(text), parameters)
+  const all = record(recordings, source, line, Steps.of(text), parameters)
   // Such a span has ended already, as where tracing is off.
   if (span.status._tag !== "Started") return
   const endWait = Waits.excuse(fiber)
@@ -131,6 +132,8 @@ const onCompiled = (
       if (!/^execute(?!Stream)/.test(method)) recording.onUnseen()
       recording.onAnswer(Exit.isFailure(exit))
     }
+    if (Exit.isSuccess(exit)) RowTimes.note(recordings, all, exit.value, all.length > 1)
+    const [sent, other] = all
     const hasOwnParsers = Object(sql).config?.types !== undefined
     if (sent !== undefined && other === undefined && Exit.isSuccess(exit) && method !== "executeBatch")
       sent.output = Outputs.of(exit.value, () => !hasOwnParsers)

@@ -19,6 +19,8 @@ export interface Sent {
   /** The source's `version` by then. */
   readonly since: number
   output: Output | undefined
+  /** The recent and future times in its rows, in milliseconds since 1970. */
+  times: ReadonlyArray<number> | undefined
 }
 
 /** A transaction on one connection. */
@@ -71,6 +73,8 @@ export class Recording {
   waits: { count(by: 1 | -1): void } | undefined
   /** Is told of each read of an `AsyncLocalStorage`, if those are watched. */
   onStore: ((storage: { readonly getStore: () => unknown }) => void) | undefined
+  /** From when on it wants the times in its statements' rows, in milliseconds since 1970. */
+  timesSince = Infinity
   refusal: Refusal.Refusal | undefined
   isOpen = true
   /** How many of its statements have no answer yet. */
@@ -183,7 +187,15 @@ export const record = (
     }
     if (isAll) continue
     const [parameters, settings] = [given.map(copyOf), transaction?.settings ?? []]
-    const sent: Sent = { source, text: step.text, parameters, settings, since: source.version, output: undefined }
+    const sent: Sent = {
+      source,
+      text: step.text,
+      parameters,
+      settings,
+      since: source.version,
+      output: undefined,
+      times: undefined
+    }
     for (const recording of recordings) {
       recording.add(sent, transaction)
       recording.hasBatch ||= recordings.length > 1 || Fiber.getCurrent()?.getRef(Watched.InBatch) === true

@@ -1,0 +1,113 @@
+/**
+ * Notices that a load has sent a time which it may have computed from `Date.now()`, such as "15 minutes ago".
+ *
+ * Such a time has a **grain**: it changes each millisecond, or was cut to a second, a minute, or a day. It also lies a
+ * round distance from the present, or close to it. A constant or an id may do so by chance. So a suspect time only ends
+ * its entry when its grain would make it change, and it is cleared once a later load of the same key has sent it again.
+ */
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Sent } from "../../tables/observe/Recording.ts"
+import { Scanner } from "../../tables/text/Times.ts"
+import type { Call } from "./Call.ts"
+import { isClient } from "./Kinds.ts"
+import type { Load } from "./Load.ts"
+import type { Tally } from "./Tally.ts"
+
+const [second, minute, quarterHour, hour] = [1000, 60_000, 900_000, 3_600_000]
+
+/** The finest comes first. A time is suspect if it is `near` the present, or a multiple of `step` away from it. */
+const grains = [
+  { size: 1, near: minute, step: second, changesEach: 1 },
+  // `Math.round` changes in the middle of a second.
+  { size: second, near: 3 * hour, step: minute, changesEach: second / 2 },
+  { size: minute, near: 3 * hour, step: quarterHour, changesEach: minute }
+] as const
+
+/** Whether a time is a multiple of `step` away from one between `from` and `to`. */
+const isShifted = (time: number, step: number, from: number, to: number): boolean =>
+  (((time - from) % step) + step) % step <= to - from
+
+/** The grain with which a time may follow the clock. It has been the same for `steadyFor` milliseconds. */
+const grainOf = (time: number, from: number, to: number, steadyFor: number) =>
+  grains.find(({ near, size, step }) => {
+    if (time % size !== 0 || steadyFor >= size) return false
+    // Constants are mostly whole seconds, and would match in each load that sees a second begin.
+    if (size === 1 && time % second === 0) return isShifted(time, minute, from, to)
+    const [first, last] = [Math.floor(from / size) * size, Math.ceil(to / size) * size]
+    return Math.abs(time - from) <= near || isShifted(time, step, first, last)
+  })
+
+/** What the last suspect load of a key has sent. */
+interface Earlier {
+  /** Its times, each with the end of the first load that has sent it. */
+  readonly times: ReadonlyMap<number, number>
+  readonly isShifted: boolean
+}
+
+/** The room for that in each query, in bytes. */
+const room = 1_000_000
+
+const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
+
+const makeMemory = () =>
+  new Lru<string, Earlier>(Infinity, room, (slot, { times }) => 300 + slot.length + 50 * times.size)
+
+/** The times that a load has sent, or has passed to other queries, other than its own arguments. */
+const timesOf = <A, E, R>(
+  { id }: Call<A, E, R>,
+  load: Load,
+  statements: ReadonlyArray<Sent>
+): ReadonlyArray<number> => {
+  const found: Array<readonly [number, number]> = []
+  const scanner = new Scanner((time, local) => found.push([time, local]), -Infinity, isClient)
+  for (const { parameters, text } of statements) {
+    scanner.scan(parameters)
+    scanner.scanText(text)
+  }
+  scanner.scan(load.innerArguments)
+  if (found.length === 0) return []
+  const given = new Set<number>()
+  new Scanner((time, local) => given.add(time).add(local), -Infinity, isClient).scan(id)
+  return found.filter((meanings) => !meanings.some((time) => given.has(time))).flat()
+}
+
+export interface Finding {
+  /** When a rounded time may change, in milliseconds since 1970. */
+  readonly changesAt: number
+  /** Whether a time may change each millisecond. It is `certain` if it has moved with the clock since the key's last load. */
+  readonly readsClock: "no" | "perhaps" | "certain"
+}
+
+/** Judges the times that a load has sent since `from`. It gives undefined if none is suspect. */
+export const judge = <A, E, R>(
+  call: Call<A, E, R>,
+  load: Load,
+  statements: ReadonlyArray<Sent>,
+  from: number
+): Finding | undefined => {
+  const times = timesOf(call, load, statements)
+  if (times.length === 0) return undefined
+  const [to, memory] = [Date.now(), byTally.getOrInsertComputed(call.tally, makeMemory)]
+  const earlier = memory.use(call.slot)
+  const after = (span: number) => (Math.floor(from / span) + 1) * span
+  let changesAt = Infinity
+  let [hasGrain, isFine, isRound, isPresent] = [false, false, false, false]
+  for (const time of times) {
+    const grain = grainOf(time, from, to, from - (earlier?.times.get(time) ?? from))
+    hasGrain ||= grain !== undefined
+    if (grain?.size === 1) {
+      isFine = true
+      isRound ||= isShifted(time, second, from, to)
+      isPresent ||= time >= from && time <= to
+    } else if (grain !== undefined) changesAt = Math.min(changesAt, after(grain.changesEach))
+    // It may be the start of an hour or of a day, in any zone, and those stay the same for long.
+    else if (time % quarterHour === 0) changesAt = Math.min(changesAt, after(quarterHour))
+  }
+  if (hasGrain) {
+    const firstSent = new Map(times.map((time) => [time, earlier?.times.get(time) ?? to]))
+    memory.set(call.slot, { times: firstSent, isShifted: isRound })
+  }
+  const isCertain = isPresent || (isRound && earlier?.isShifted === true)
+  if (isFine) return { changesAt, readsClock: isCertain ? "certain" : "perhaps" }
+  return changesAt < Infinity ? { changesAt, readsClock: "no" } : undefined
+}

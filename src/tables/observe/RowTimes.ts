@@ -1,0 +1,55 @@
+/**
+ * Finds the times in a statement's rows at which a comparison with the clock may change, as that of a session's end
+ * does. They are taken when the rows arrive, since the load may go on to change them.
+ */
+import { day, Scanner } from "../text/Times.ts"
+import type { Recording, Sent } from "./Recording.ts"
+
+/** Each zone's midnight is a multiple of this. */
+const quarterHour = 900_000
+
+/** The longest day, on which the clocks are set back. */
+const longestDay = day + 3_600_000
+
+/** The rows may also serve a load that has begun so much earlier: one around the sender, or one in its batch. */
+const margin = 60_000
+
+/** The times in a value from `since` on. A count of seconds and a date are spans, whose ends count too. */
+export const of = (value: unknown, since: number): ReadonlyArray<number> => {
+  const times: Array<number> = []
+  const keep = (time: number) => time >= since && times.push(time)
+  const add = (time: number) => {
+    keep(time)
+    if (time % quarterHour !== 0) return
+    // Drivers give a date as its midnight, in UTC or in the process's zone.
+    if (time % day === 0) keep(time + day)
+    const date = new Date(time)
+    if (date.getHours() === 0 && date.getMinutes() === 0) keep(date.setDate(date.getDate() + 1))
+  }
+  const onTime = (time: number, local: number, isInSeconds: boolean) => {
+    add(time)
+    if (local !== time) add(local)
+    if (isInSeconds) keep(time + 1000)
+  }
+  new Scanner(onTime, since - longestDay).scan(value)
+  return times
+}
+
+/** The rows of a driver's result, without its descriptions of columns. A text with several statements has a list of results. */
+const rowsOf = (result: unknown, isList: boolean): unknown => {
+  if (!Array.isArray(result)) return Object(result).rows
+  return isList ? result.map((one) => rowsOf(one, false) ?? one) : result
+}
+
+/** Keeps the times of a query's result with the first of its statements, if one of its loads wants them. */
+export const note = (
+  recordings: ReadonlyArray<Recording>,
+  all: ReadonlyArray<Sent>,
+  result: unknown,
+  isList: boolean
+): void => {
+  const [sent] = all
+  let since = Infinity
+  for (const { timesSince } of recordings) since = Math.min(since, timesSince)
+  if (sent !== undefined && since < Infinity) sent.times = of(rowsOf(result, isList), since - margin)
+}
