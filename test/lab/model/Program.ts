@@ -127,7 +127,8 @@ export interface Step {
   readonly actions: ReadonlyArray<Action>
 }
 
-export type Action = Read | Write | Expire | Clear | Flush | Transaction | Pause | Fork | Odd | Trespass | Lost
+export type Action =
+  Read | Write | Expire | Clear | Flush | Transaction | Pause | Fork | Odd | Trespass | Lost | UntrackedPut
 
 /** The ways that load what they miss. One that does not fit a store falls back to `getOrElse`. */
 export const loadingWays = [
@@ -210,6 +211,19 @@ export interface Transaction {
   readonly isUntracked?: true
   /** It fails in the end. */
   readonly rollsBack?: true
+}
+
+export const untrackedEnds = ["commit", "rollback", "failed commit", "savepoint"] as const
+
+/** A put in an untracked transaction, in a store of its own. Without `ends`, it only reads that store. */
+export interface UntrackedPut {
+  readonly do: "untrackedPut"
+  /** How the transaction ends. With `savepoint`, it commits after the put's savepoint has rolled back. */
+  readonly ends?: (typeof untrackedEnds)[number]
+  /** How long the transaction goes on after the put, and how long a load takes. */
+  readonly takes: number
+  /** No other step runs meanwhile. */
+  readonly isAlone?: true
 }
 
 export const oddKinds = ["undefined", "proto", "dates", "union", "unknown"] as const

@@ -27,6 +27,7 @@ import { type Act, inNamespace, keysOf, type Scene } from "./Scene.ts"
 import { inSharedResolver } from "./sharedResolver.ts"
 import { Failed, type Load, placeholder, query, rowOf, type Store, type Thing } from "./stores.ts"
 import { trespass } from "./trespass.ts"
+import { untrackedPut } from "./untrackedPuts.ts"
 
 const isTagged = (error: unknown, tag: string) =>
   typeof error === "object" && error !== null && "_tag" in error && error._tag === tag
@@ -624,6 +625,8 @@ const act = (scene: Scene, action: Exclude<Action, Fork>): Act => {
       return Effect.andThen(Effect.sleep(action.takes), Effect.yieldNow)
     case "odd":
       return hasReleased(scene) ? Effect.void : odd(scene, action)
+    case "untrackedPut":
+      return hasReleased(scene) ? Effect.void : untrackedPut(scene, action)
     case "trespass":
       return isReleased(scene) ? Effect.void : trespass(scene, action)
     case "lose namespace":

@@ -14,6 +14,7 @@ import { firstReloadSeed, withReloadOptions, withStalePage } from "./reloads.ts"
 import { firstRepeatSeed, withRepeats } from "./repeats.ts"
 import { withRetriedWrite } from "./retriedWrites.ts"
 import { type Choices, settingOf } from "./setting.ts"
+import { withUntrackedPuts } from "./untrackedPuts.ts"
 
 /** Without a server, the first client takes the steps of all, and has no troubles. */
 const inOneProcess = (program: Program): Program => ({
@@ -50,7 +51,9 @@ export const generate = (seed: number, choices: Choices): Program => {
   const drawn = seed >= firstRepeatSeed ? withRepeats(random, retried) : retried
   const whole = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
   const written = hasDefaults ? withLostNamespaces(withWrittenValues(random, whole)) : whole
-  const program = seed >= firstOddSeed && seed <= lastOddSeed ? withOddValues(random, written) : written
+  const odd = seed >= firstOddSeed && seed <= lastOddSeed ? withOddValues(random, written) : written
+  const hasPuts = seed >= firstRepeatSeed && seed < firstOddSeed
+  const program = hasPuts ? withUntrackedPuts(Random.make(seed, "untracked puts"), odd) : odd
   if (isInProcess(program.server)) return inOneProcess(program)
   if (seed >= firstLostRemovalSeed) return withLostRemovals(random, program)
   if (seed % 3 === 1 && seed >= firstCongestedSeed && !hasDefaults) return withCongestion(random, program)
