@@ -12,9 +12,9 @@ import * as Tracer from "effect/Tracer"
 import * as Frames from "../cache/context/Frames.ts"
 import * as Namespaces from "../cache/context/Namespaces.ts"
 import * as Owners from "../cache/context/Owners.ts"
-import * as Resolvers from "../cache/context/Resolvers.ts"
 import * as Watched from "../cache/context/Watched.ts"
 import * as Caller from "../cache/lookup/Caller.ts"
+import * as EnclosingLoads from "../cache/tags/EnclosingLoads.ts"
 import * as Callers from "../core/runtime/Callers.ts"
 import * as ResolverBatch from "./ResolverBatch.ts"
 
@@ -36,7 +36,7 @@ const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
     loads,
     namespace,
     transaction,
-    frame: Resolvers.frameOf(fiber),
+    frame: EnclosingLoads.frameOf(fiber),
     role: ResolverBatch.roleOf(caller)
   }
 }
@@ -145,5 +145,6 @@ export const withContext = <A, E, R>(
   Effect.updateContext(part, (ofBatch: Context.Context<never>) => {
     const span = Context.getOrUndefined(ofBatch, Tracer.ParentSpan)
     // A merge would copy the context, and `PgCache` would then count all its services as read.
-    return span === undefined ? context : Context.add(context, Tracer.ParentSpan, span)
+    const own = EnclosingLoads.hasCarried() ? Context.add(context, EnclosingLoads.IsPartOfBatch, true) : context
+    return span === undefined ? own : Context.add(own, Tracer.ParentSpan, span)
   })

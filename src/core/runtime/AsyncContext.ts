@@ -5,7 +5,7 @@
  *
  * This module does not import `node:async_hooks`, because it also runs where that is missing. It then does nothing.
  */
-import { asyncHooks, emptyResource, type Storage, storesOf } from "./NodeInternals.ts"
+import { asyncHooks, emptyResource, type Storage } from "./NodeInternals.ts"
 
 /** The class `AsyncResource`; undefined where it is missing. */
 const Resource = asyncHooks()?.AsyncResource
@@ -37,16 +37,6 @@ export const ownStorage = <Store>(): Storage<Store> | undefined => {
 
 /** Whether {@link ownStorage} has made a storage. */
 export const isOwn = (storage: unknown): boolean => own in Object(storage)
-
-/** Returns a function that lists the stores which are current when `stores` is called, each with its storage. */
-export const stores = (): (() => Iterable<readonly [unknown, unknown]>) => {
-  const here = Resource && new Resource("effect-ghostdb")
-  return () => (here && storesOf(here)) ?? []
-}
-
-/** The runtime's own map of the current stores, if it has one. */
-export const frame = <Storage>(): ReadonlyMap<Storage, unknown> | undefined =>
-  Resource && storesOf(new Resource("effect-ghostdb"))
 
 /**
  * Calls `f` in an empty async context, which belongs to no request. This is for connections, timers and fibers, which

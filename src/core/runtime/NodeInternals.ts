@@ -22,7 +22,7 @@ export interface Storage<Store = unknown> {
 /** The part of `node:async_hooks` that is used here. */
 interface AsyncHooks {
   readonly AsyncResource: ResourceClass
-  readonly AsyncLocalStorage: new <Store>() => Storage<Store>
+  readonly AsyncLocalStorage: { new <Store>(): Storage<Store>; readonly prototype: Storage }
 }
 
 /** A module of Node.js; undefined where it does not exist. */
@@ -51,14 +51,19 @@ export const emptyResource = (Resource: ResourceClass): Resource => {
 }
 
 /**
- * The stores that a resource keeps, by their `AsyncLocalStorage`. Node.js has them in a `Map` under a symbol, and
- * `getStore` asks its method `has`.
+ * The prototype of Node.js' async context frames, if it has those. A frame is a `Map` of the current stores, which a
+ * resource keeps under a symbol, and `getStore` asks its method `has`.
  */
-export const storesOf = <Storage>(resource: Resource): ReadonlyMap<Storage, unknown> | undefined =>
-  Object.getOwnPropertySymbols(resource)
-    .map((member) => Reflect.get(resource, member))
-    // Its class does not descend from `Map`, so `instanceof` would not tell.
-    .find((value) => Object.prototype.toString.call(value) === "[object Map]")
+export const prototypeOfFrames = (): object | undefined => {
+  const hooks = asyncHooks()
+  if (hooks === undefined || !isNode()) return undefined
+  const storage = new hooks.AsyncLocalStorage<number>()
+  const resource = storage.run(1, () => new hooks.AsyncResource("effect-ghostdb"))
+  storage.disable()
+  return Object.getOwnPropertySymbols(resource)
+    .map((member) => Object.getPrototypeOf(Object(Reflect.get(resource, member))))
+    .find((prototype) => prototype?.constructor?.name === "AsyncContextFrame")
+}
 
 /** Other runtimes keep their stores in other ways. */
 const isNode = (): boolean => {

@@ -6,9 +6,13 @@ import * as Duration from "effect/Duration"
 import * as Schema from "effect/Schema"
 import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
 
-/** A proxy may answer for members that it does not list. Only Node.js and its like can tell one. */
-export const isProxy: (value: object) => boolean =
-  Object(NodeInternals.builtin("node:util")).types?.isProxy ?? (() => false)
+const ofRuntime: ((value: object) => boolean) | undefined = Object(NodeInternals.builtin("node:util")).types?.isProxy
+
+/** Whether {@link isProxy} works, as on Node.js and its like. */
+export const showsProxies = (): boolean => ofRuntime !== undefined
+
+/** A proxy may answer for members that it does not list. */
+export const isProxy: (value: object) => boolean = ofRuntime ?? (() => false)
 
 export const isPlain = (value: object): boolean => {
   const prototype = Object.getPrototypeOf(value)

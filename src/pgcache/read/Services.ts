@@ -8,6 +8,7 @@ import * as Statement from "effect/sql/Statement"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as EffectSql from "../../tables/observe/EffectSql.ts"
 import type { Storage } from "../../tables/observe/Stores.ts"
+import * as Stores from "../../tables/observe/Stores.ts"
 import * as Prints from "./Prints.ts"
 
 /** Stands for the whole context, if a load may have read any service unseen. */
@@ -39,6 +40,8 @@ export const nameOfStorage = (storage: Storage): string =>
 
 export const storageOf = (name: string): Storage | undefined => storages.get(name)
 
+export const allStorages = (): IteratorObject<Storage> => storages.values()
+
 /** Whether a store is a context of OpenTelemetry, which each traced statement reads. */
 export const isOfTracing = (store: unknown): boolean =>
   ["getValue", "setValue", "deleteValue"].every((name) => typeof Object(store)[name] === "function")
@@ -47,7 +50,8 @@ export const isOfTracing = (store: unknown): boolean =>
 export const valueOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): unknown => {
   const value = Context.getOrUndefined(context, key)
   if (value === undefined) {
-    const store = storages.get(key.key)?.getStore()
+    const storage = storages.get(key.key)
+    const store = storage && Stores.read(storage)
     return store === undefined || isOfTracing(store) ? undefined : store
   }
   return key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value

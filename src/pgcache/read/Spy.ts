@@ -12,10 +12,11 @@ import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Random from "effect/Random"
-import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Probes from "../../core/runtime/Probes.ts"
+import * as SqlTransaction from "../../core/runtime/SqlTransaction.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
 import { Recording } from "../../tables/observe/Recording.ts"
@@ -124,6 +125,9 @@ export class Spy implements Waits.Reader {
   /** The services that the load has read, each with its text at that time. */
   readonly read = new Map<string, string>()
   readsRandom = false
+  /** How often the load has read a service, and how often a store, counting repeated reads too. */
+  serviceReads = 0
+  storeReads = 0
   /** Is told of each further service. */
   onRead: ((name: string) => void) | undefined
   readonly #caller: Context.Context<never>
@@ -148,7 +152,9 @@ export class Spy implements Waits.Reader {
     if (!recording.isOpen) return
     const key = keyUnlessPlumbing(name)
     if (name === Random.Random.key) this.readsRandom ||= Waits.recordingOf(Fiber.getCurrent()) === recording
-    if (key === null || this.read.has(name)) return
+    if (key === null) return
+    this.serviceReads++
+    if (this.read.has(name)) return
     const callers = from === this.#caller ? value : quietly(() => Context.getOrUndefined(this.#caller, key))
     if (callers === undefined || Object.is(callers, value)) this.#note(key)
   }
@@ -161,18 +167,22 @@ export class Spy implements Waits.Reader {
   /** Also notes the stores that the load reads, as do the loads around it. Call it in the load's async context. */
   watchStores(): void {
     const { recording } = this.#waits
+    // The load may have entered a store of its own by the time of a read, and only its caller's belongs in the key.
+    const note = AsyncContext.bind((name: string) => quietly(() => this.#note(Services.keyOf(name))))
     recording.onStore = shortLived((storage) => {
       if (muted > 0) return
       for (const outer of recording.outer) if (outer.isOpen) outer.onStore?.(storage)
+      if (Services.isOfTracing(Stores.peek(storage))) return
+      this.storeReads++
       const name = Services.nameOfStorage(storage)
-      if (this.read.has(name) || Services.isOfTracing(quietly(() => storage.getStore()))) return
-      quietly(() => this.#note(Services.keyOf(name)))
+      if (!this.read.has(name)) note(name)
     })
-    Stores.watch()
+    if (!Stores.hook()) recording.refuse("unseen")
   }
 
   onCopy(): void {
     if (!this.#waits.recording.isOpen) return
+    this.serviceReads++
     if (this.#copy !== undefined && !this.#isCopying()) this.readAll()
     const fiber = Fiber.getCurrent()
     this.#copy = { fiber, step: fiber?.currentOpCount }
@@ -205,7 +215,7 @@ export class Spy implements Waits.Reader {
   join(other: Waits.Reader | undefined, theirs: Context.Context<never>, own: Context.Context<never>): boolean {
     if (!(other instanceof Spy) || !other.#sees(theirs)) return false
     // A transaction may have settings of its own, and an old snapshot.
-    if ((EffectInternals.transactionKey(theirs) ?? EffectInternals.transactionKey(own)) !== undefined) return false
+    if ((SqlTransaction.of(theirs) ?? SqlTransaction.of(own)) !== undefined) return false
     const provided = [...other.#providedIn(theirs), ...this.#providedIn(own)].map(Services.keyOf)
     const isSame = (key: Context.Key<never, unknown>) => Services.printOf(theirs, key) === Services.printOf(own, key)
     if (!quietly(() => provided.every(isSame) && other.differenceTo(this.#caller) === undefined)) return false

@@ -9,52 +9,48 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Stores from "../../tables/observe/Stores.ts"
+import * as Services from "./Services.ts"
 
 /** Effect's own bookkeeping, which a caller has anew for each attempt or layer. */
 const harmless: ReadonlySet<unknown> = new Set([Fibers.attemptKey, Layer.CurrentMemoMap.key])
 
 export class Surroundings {
   readonly #context: Context.Context<never>
-  readonly #listStores = AsyncContext.stores()
-  #listed: ReadonlyMap<unknown, unknown> | undefined
-  #held: ReadonlyMap<unknown, unknown> | undefined
+  readonly #storeOf = AsyncContext.bind(Stores.peek)
+  #services: ReadonlyMap<unknown, unknown> | undefined
 
   /** It must be made in the caller's fiber. */
   constructor(context: Context.Context<never>) {
     this.#context = context
   }
 
-  get #stores(): ReadonlyMap<unknown, unknown> {
-    this.#listed ??= new Map([...this.#listStores()].filter(([storage]) => !AsyncContext.isOwn(storage)))
-    return this.#listed
-  }
-
-  get #all(): ReadonlyMap<unknown, unknown> {
-    this.#held ??= new Map(
-      [...Fibers.callerServices(this.#context), ...this.#stores].filter(([key]) => !harmless.has(key))
-    )
-    return this.#held
+  get #allServices(): ReadonlyMap<unknown, unknown> {
+    this.#services ??= new Map([...Fibers.callerServices(this.#context)].filter(([key]) => !harmless.has(key)))
+    return this.#services
   }
 
   /** Whether another caller has the same stores in these storages. They are then open for as long as that one waits. */
-  storesAreHeldBy(other: Surroundings, storages: Iterable<unknown>): boolean {
-    return Iterator.from(storages).every((storage) => Object.is(other.#stores.get(storage), this.#stores.get(storage)))
+  storesAreHeldBy(other: Surroundings, storages: Iterable<Stores.Storage>): boolean {
+    return Iterator.from(storages).every((storage) => Object.is(other.#storeOf(storage), this.#storeOf(storage)))
   }
 
+  /** It compares the storages that any load has read, since no runtime lists them all. */
   hasSameStores(other: Surroundings): boolean {
-    return this.storesAreHeldBy(other, [...this.#stores.keys(), ...other.#stores.keys()])
+    return this.storesAreHeldBy(other, Services.allStorages())
   }
 
   /** Whether these lack something that all of the others have. */
   lackCommon([first, ...rest]: ReadonlyArray<Surroundings>): boolean {
     if (first === undefined) return false
-    return first.#all
-      .entries()
-      .some(([key, value]) => !this.#has(key, value) && rest.every((other) => other.#has(key, value)))
-  }
-
-  #has(key: unknown, value: unknown): boolean {
-    return Object.is(this.#all.get(key), value)
+    const lacks = (valueIn: (one: Surroundings) => unknown) => {
+      const isHeldBy = (one: Surroundings) => Object.is(valueIn(one), valueIn(first))
+      return valueIn(first) !== undefined && !isHeldBy(this) && rest.every(isHeldBy)
+    }
+    return (
+      first.#allServices.keys().some((key) => lacks((one) => one.#allServices.get(key))) ||
+      Services.allStorages().some((storage) => lacks((one) => one.#storeOf(storage)))
+    )
   }
 
   /** Gives a load a scope that its caller's cannot close while it runs. What it has acquired then passes to that one. */

@@ -1,12 +1,7 @@
-/**
- * Tells which loads the calling code works for. A fiber has them in its context. A promise has those of the fiber that
- * has made it, by an `AsyncLocalStorage`.
- */
+/** Finds the recordings of the loads that the calling code works for, be that a fiber or a promise. */
 import * as Fiber from "effect/Fiber"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import { perProcess } from "../../core/model/perProcess.ts"
-import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
-import type { Storage } from "../../core/runtime/NodeInternals.ts"
 import type { Recording } from "./Recording.ts"
 
 export type Callback = (...parts: Array<unknown>) => void
@@ -14,9 +9,7 @@ export type Callback = (...parts: Array<unknown>) => void
 /** One copy of the package may wrap a driver, and another run the loads. */
 const shared = perProcess("Observe/1/callers", () => ({
   recordings: new WeakMap<EnclosingLoads.Load, Recording>(),
-  hasDrivers: false,
-  /** It is made for the first load that gets a fiber of its own. */
-  storage: undefined as Storage<EnclosingLoads.Loads> | undefined
+  hasDrivers: false
 }))
 
 /** Says that a driver has been wrapped. */
@@ -31,16 +24,7 @@ export const register = (load: EnclosingLoads.Load, recording: Recording): void 
 
 export const unregister = (load: EnclosingLoads.Load): void => void shared.recordings.delete(load)
 
-/** Calls a function so that its promises belong to these loads. */
-export const within = <A>(loads: EnclosingLoads.Loads, f: () => A): A => {
-  shared.storage ??= AsyncContext.ownStorage()
-  return shared.storage === undefined ? f() : shared.storage.run(loads, f)
-}
-
-export const loads = (): EnclosingLoads.Loads => {
-  const fiber = Fiber.getCurrent()
-  return fiber === undefined ? (shared.storage?.getStore() ?? EnclosingLoads.none) : EnclosingLoads.of(fiber)
-}
+export const loads = (): EnclosingLoads.Loads => EnclosingLoads.ofCaller(Fiber.getCurrent())
 
 const none: ReadonlyArray<Recording> = []
 
@@ -55,7 +39,7 @@ export const recordings = (): ReadonlyArray<Recording> => recordingsOf(loads())
  * or from another caller's `release`. In a process that has observed no load, it gives the callback itself.
  */
 export const bound = (callback: Callback): Callback => {
-  if (shared.storage === undefined) return callback
+  if (!EnclosingLoads.hasCarried()) return callback
   const called = Promise.withResolvers<Array<unknown>>()
   // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
   void called.promise.then((parts) => queueMicrotask(() => callback(...parts)))

@@ -3,7 +3,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Callers from "./Callers.ts"
@@ -44,7 +44,7 @@ export const inOwnFiber = <A, E, R>(
   const joined = Effect.contextWith((context: Context.Context<R>) => {
     Callers.register(load, recording)
     recording.context = context
-    child = Callers.within([load], () => Effect.runForkWith(contextOf(context))(effect))
+    child = EnclosingLoads.carry(load, () => Effect.runForkWith(contextOf(context))(effect))
     return Fiber.join(child)
   })
   return Effect.onExit(joined, () =>
@@ -62,13 +62,5 @@ export const statements = <A, E, R>(
   load: EnclosingLoads.Load,
   recording: Recording,
   effect: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> => {
-  if (Callers.hasDrivers())
-    return inOwnFiber(load, recording, effect, (context) => Context.add(EffectSql.instrumented(context), OfLoad, load))
-  const observed = Effect.updateContext(effect, (context: Context.Context<R>) => {
-    Callers.register(load, recording)
-    recording.context = context
-    return EffectSql.instrumented(context)
-  })
-  return Effect.ensuring(observed, close(load, recording))
-}
+): Effect.Effect<A, E, R> =>
+  inOwnFiber(load, recording, effect, (context) => Context.add(EffectSql.instrumented(context), OfLoad, load))

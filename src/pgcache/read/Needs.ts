@@ -1,0 +1,27 @@
+/** What `PgCache` needs of its runtime to tell its callers apart. Without any of it, a layer caches nothing. */
+import * as Effect from "effect/Effect"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import * as Probes from "../../core/runtime/Probes.ts"
+import * as Stores from "../../tables/observe/Stores.ts"
+import * as Kinds from "./Kinds.ts"
+
+/** Whether a fiber goes on with its own stores after a wait. Else it would get those of whoever shares its confirmation. */
+const keepsStores = Probes.once(() => {
+  const storage = AsyncContext.ownStorage<true>()
+  let goOn = () => {}
+  const wait = Effect.callback<void>((resume) => {
+    goOn = () => resume(Effect.void)
+  })
+  const fiber = storage?.run(true, () => Effect.runFork(Effect.map(wait, () => storage.getStore())))
+  goOn()
+  const exit = fiber?.pollUnsafe()
+  return exit?._tag === "Success" && exit.value === true
+})
+
+const consequence = "PgCache cannot tell its callers apart, and caches nothing"
+
+export const missing = (): Probes.Missing | undefined => {
+  if (!Stores.hook()) return { owner: "Node.js", member: "an AsyncLocalStorage that can be hooked", consequence }
+  if (!Kinds.showsProxies()) return { owner: "Node.js", member: "util.types.isProxy", consequence }
+  return keepsStores() ? undefined : { owner: "Effect", member: "the async context of a fiber", consequence }
+}
