@@ -57,7 +57,8 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
       if (!addsRows || declared.length === 0 || statements.length === 0 || isInTransaction || isInterrupted) return exit
       return Effect.flatMap(derived, (answers) => {
         all = answers
-        const rows = answers.flatMap(({ rows }) => rows)
+        // No definition ends an entry of the outbox, so it cannot rely on the constraint by which a plan omits a table.
+        const rows = answers.flatMap(({ omitted, rows }) => [...rows, ...omitted])
         return Effect.andThen(DeclaredTable.reads(rows.filter(({ table }) => !covered.has(table))), exit)
       })
     })

@@ -1,23 +1,34 @@
 /**
  * What PostgreSQL's catalog has said at one moment, by the words through which a statement finds it.
  *
- * Each word that names a user's relation or function has a tag, which changes with their definitions. A result has the
- * tags of the words that its statements reach. So a replaced view drops only its own readers, and processes can judge
- * each other's results.
+ * Each word that names a user's relation, function or domain has a tag, which changes with their definitions. A result
+ * has the tags of the words that its statements reach. So a replaced view drops only its own readers, and processes can
+ * judge each other's results.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { keyOf } from "../text/Words.ts"
 import type { Answer, Relation, Routine } from "./Relations.ts"
+import type { Carrier } from "./Types.ts"
 
 /** The tag of a definition is this, followed by a hash. Shared entries hold it, so it is a stored format. */
 const prefix = "definition:"
 
 export const isTag = (tag: string): boolean => tag.startsWith(prefix)
 
+/** No name has this character. */
+const constraintsMark = "\0"
+
+/** A word that stands for the constraints of the tables of a name. Its tag is apart, since few results rely on those. */
+export const constraintsOf = (word: string): string => constraintsMark + word
+
 export class Catalog {
-  readonly answer: Omit<Answer, "relations" | "routines">
+  readonly answer: Omit<Answer, "relations" | "routines" | "types">
   /** The oids of the listed tables that have row-level security enabled. */
   readonly secured: ReadonlyArray<number>
+  /** The operators that take or give a type with a trait. */
+  readonly carryingOperators: ReadonlyArray<Carrier>
+  readonly #carriers: ReadonlyMap<string, ReadonlyArray<Carrier>>
+  readonly #looseColumns: ReadonlyMap<number, ReadonlyArray<readonly [relation: number, column: string]>>
   readonly #relations: ReadonlyMap<string, ReadonlyArray<Relation>>
   readonly #routines: ReadonlyMap<string, ReadonlyArray<Routine>>
   readonly #byOid: ReadonlyMap<number, Relation>
@@ -26,11 +37,14 @@ export class Catalog {
   readonly #tags = new Map<string, string | undefined>()
   #allTags: ReadonlySet<string> | undefined
 
-  constructor({ relations, routines, ...answer }: Answer) {
+  constructor({ relations, routines, types, ...answer }: Answer) {
     this.answer = answer
     this.secured = relations
       .filter(({ listed, policies }) => listed !== null && policies !== null)
       .map(({ oid }) => oid)
+    this.carryingOperators = types.carriers?.filter(({ kind }) => kind === "operator") ?? []
+    this.#carriers = Map.groupBy(types.carriers ?? [], ({ name }) => keyOf(name))
+    this.#looseColumns = Map.groupBy(types.looseColumns ?? [], ([relation]) => relation)
     this.#relations = Map.groupBy(relations, ({ name }) => keyOf(name))
     this.#routines = Map.groupBy(routines, ({ name }) => keyOf(name))
     this.#byOid = new Map(relations.map((relation) => [relation.oid, relation]))
@@ -47,6 +61,16 @@ export class Catalog {
     return this.#routines.get(word) ?? []
   }
 
+  /** The types of a name that have a trait, and the functions of that name that use such a type. */
+  carriersOf(word: string): ReadonlyArray<Carrier> {
+    return this.#carriers.get(word) ?? []
+  }
+
+  /** The columns of a table that have a collation under which different texts are equal. */
+  looseColumnsOf({ oid }: Relation): ReadonlyArray<string> {
+    return this.#looseColumns.get(oid)?.map(([, column]) => column) ?? []
+  }
+
   find(schema: string, name: string): Relation | undefined {
     return this.relationsOf(keyOf(name)).find((one) => one.schema === schema && one.name === name)
   }
@@ -59,10 +83,15 @@ export class Catalog {
 
   /** The tag of a word, unless it names nothing that can change. */
   tagOf(word: string): string | undefined {
-    if (!this.#relations.has(word) && !this.#routines.has(word)) return undefined
+    const name = word.replace(constraintsMark, "")
+    if (!this.#relations.has(name) && !this.#routines.has(name) && !this.#carriers.has(name)) return undefined
     return this.#tags.getOrInsertComputed(word, () => {
-      const relations = this.relationsOf(word).flatMap((relation) => this.familyOf(relation))
-      const versions = [...relations, ...this.routinesOf(word)].map(({ version }) => version).filter(Boolean)
+      const relations = this.relationsOf(name).flatMap((relation) => this.familyOf(relation))
+      const all =
+        name === word
+          ? [...relations, ...this.routinesOf(name), ...this.carriersOf(name)].map(({ version }) => version)
+          : relations.map(({ constraints }) => constraints)
+      const versions = all.filter(Boolean)
       if (versions.length === 0) return undefined
       return prefix + Sha256.hex([this.#common, word, ...versions.sort()].join()).slice(0, 16)
     })
@@ -70,9 +99,10 @@ export class Catalog {
 
   /** The tags of all words. */
   get tags(): ReadonlySet<string> {
-    this.#allTags ??= new Set(
-      [...this.#relations.keys(), ...this.#routines.keys()].flatMap((word) => this.tagOf(word) ?? [])
-    )
+    if (this.#allTags !== undefined) return this.#allTags
+    const relations = [...this.#relations.keys()]
+    const words = [...relations, ...relations.map(constraintsOf), ...this.#routines.keys(), ...this.#carriers.keys()]
+    this.#allTags = new Set(words.flatMap((word) => this.tagOf(word) ?? []))
     return this.#allTags
   }
 }

@@ -9,14 +9,19 @@ import * as Words from "../text/Words.ts"
 import * as Builtins from "./Builtins.ts"
 import type { Catalog } from "./Catalog.ts"
 import type { Relation, Routine } from "./Relations.ts"
+import type { Trait } from "./Types.ts"
 
 export interface Reach {
   /** The words of all texts that it reaches. */
   readonly words: Set<string>
   /** Those of them that stand before a parenthesis. */
   readonly calls: Set<string>
-  /** Those that name a relation or a called function. */
+  /** Those that name a relation, a called function, or a type with a trait. */
   readonly definitions: Set<string>
+  /** The tables and views that its words may name. */
+  readonly relations: Set<Relation>
+  /** The traits of the types that it names, or that its functions and operators use. */
+  readonly traits: Set<Trait>
   /** The tables that it may read although the plan does not show how. */
   readonly hidden: Set<Relation>
   /** The `path` of each function that it calls. */
@@ -46,6 +51,8 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     words: new Set(),
     calls: new Set(),
     definitions: new Set(),
+    relations: new Set(),
+    traits: new Set(),
     hidden: new Set(),
     paths: new Set(),
     time: undefined,
@@ -77,6 +84,7 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
   const visitRelation = (relation: Relation, caller: Caller | undefined) => {
     reach.definitions.add(Words.keyOf(relation.name))
     if (relation.schema === "pg_catalog") return refuse("untracked", `the system catalog ${relation.name}`)
+    reach.relations.add(relation)
     hasFoldedValue ||= caller?.isFolded === true
     if (relation.policies !== null) visit(relation.policies, caller)
     if (relation.view !== null) visit(relation.view, caller)
@@ -94,7 +102,7 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     hasFoldedValue ||= namesTime
     const hasCall = words.some((word) => word.text === "call")
     for (const word of words) {
-      const { hasList, isCall, isQuoted, qualifier, text } = word
+      const { hasList, isCall, isQuoted, mayBeType, qualifier, text } = word
       reach.words.add(text)
       if (isCall) reach.calls.add(text)
       if (Builtins.timeKeyword.test(text) && !isQuoted && (qualifier ?? ")") === ")") reach.time ??= text
@@ -106,6 +114,12 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
       // With two arguments, PostgreSQL's `age` is immutable.
       const routines = catalog.routinesOf(text).filter(({ isOwn }) => isOwn || text !== "age" || !hasList)
       for (const routine of routines) if (mayBe(word, routine, hasCall)) visitRoutine(routine, caller)
+      for (const { kind, trait } of catalog.carriersOf(text)) {
+        // A function of a row can be called like a column.
+        if (!isCall && !(kind === "type" ? mayBeType : qualifier !== undefined)) continue
+        reach.traits.add(trait)
+        reach.definitions.add(text)
+      }
       for (const relation of catalog.relationsOf(text)) {
         const { schema } = relation
         if (qualifier === undefined ? isSearched(schema) : qualifier === Words.keyOf(schema))
@@ -113,6 +127,8 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
       }
     }
     const spelled = [...operators, ...words.flatMap(({ text }) => operatorsOfKeyword.get(text) ?? []), ""]
+    for (const { name, trait } of catalog.carryingOperators)
+      if (spelled.some((run) => run.includes(name))) reach.traits.add(trait)
     for (const [operator, name] of catalog.answer.operators ?? []) {
       if (!spelled.some((run) => run.includes(operator))) continue
       for (const routine of catalog.routinesOf(Words.keyOf(name))) visitRoutine(routine, caller)

@@ -1,6 +1,17 @@
 /** The query that reads relations and functions from PostgreSQL's catalog, and its answer. */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
-import { hashOf, isCallable, isOwn, isRelation, server, stamp, unnamed } from "./Stamp.ts"
+import {
+  constraintsOf,
+  hashOf,
+  isCallable,
+  isOwn,
+  isRelation,
+  looseCollations,
+  server,
+  stamp,
+  unnamed
+} from "./Stamp.ts"
+import * as Types from "./Types.ts"
 
 /** A column whose equal values have equal texts. */
 export interface Column {
@@ -28,6 +39,8 @@ export interface Relation {
   readonly columns: Readonly<Record<string, Column>> | null
   /** The relations that inherit from it directly. */
   readonly children: ReadonlyArray<number> | null
+  /** Changes with the constraints on which a plan may rely. It is empty if there are none. */
+  readonly constraints: string
   /** Changes with its definition. */
   readonly version: string
 }
@@ -62,6 +75,7 @@ export interface Answer {
   readonly hasLooseCollation: boolean
   /** Whether a user's operator `=` compares two of the types that can narrow a table. */
   readonly hasOwnEquality: boolean
+  readonly types: Types.Types
   readonly relations: ReadonlyArray<Relation>
   readonly routines: ReadonlyArray<Routine>
   /** The users' operators and casts with their functions. A cast is `::`, or the empty text if it is implicit. */
@@ -86,6 +100,7 @@ const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'sche
     'policies', case when relrowsecurity then (select coalesce(string_agg(pg_get_expr(polqual, polrelid), ' '), '')
       from pg_policy where polrelid = c.oid and polcmd in ('r', '*')) end,
     'columns', case when listed is not null then (${columns}) end,
+    'constraints', concat_ws(' ', ${constraintsOf("= c.oid")}),
     'version', concat_ws(' ', c.oid, c.xmin, nspname, n.nspacl, children,
       ${hashOf("pg_rewrite where ev_class = c.oid")}, ${hashOf("pg_policy where polrelid = c.oid")},
       case when ${isOwn("c.oid")} and (listed is not null or relkind = 'v') then ${hashOf("pg_attribute where attrelid = c.oid")} end)))
@@ -129,7 +144,7 @@ export const query = `with recursive family (root, member, at) as (
     union select root, inhrelid, at from family join pg_inherits on inhparent = member)
   select case when set_config('lock_timeout', '50', true) > '' then json_build_object('stamp', ${stamp}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
     'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
-    'hasLooseCollation', exists (select from pg_collation where not collisdeterministic),
+    'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query},
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),
     'relations', (${relations}), 'routines', (${routines}),

@@ -20,6 +20,22 @@ export const isRelation = "relkind in ('r', 'p', 'v', 'm', 'f', 'S') and relpers
 /** The condition on a row of `pg_proc` that a statement can call it. */
 export const isCallable = "prorettype not in ('trigger'::regtype, 'event_trigger'::regtype)"
 
+/** A query for the collations under which different texts may be equal. */
+export const looseCollations = "select oid from pg_collation where not collisdeterministic"
+
+/**
+ * The hashes of the constraints by which the planner leaves work out, for the tables whose oids pass a test: unique
+ * indexes, and from PostgreSQL 17 on `NOT NULL`. From 18 on, that has a row in a much smaller catalog.
+ */
+export const constraintsOf = (test: string): string =>
+  [
+    hashOf(`pg_index where indisunique and indisvalid and indrelid ${test}`, "indexrelid::text"),
+    `case when current_setting('server_version_num')::int >= 180000
+      then ${hashOf(`pg_constraint where contype = 'n' and conrelid ${test}`)}
+    when current_setting('server_version_num')::int >= 170000
+      then ${hashOf(`pg_attribute where attnotnull and attnum > 0 and attrelid ${test}`, "concat(attrelid, ' ', attnum)")} end`
+  ].join(", ")
+
 /** The hashes of what a statement may depend on without naming it. A new role without rights is no such thing. */
 export const unnamed = [
   server,
@@ -31,7 +47,7 @@ export const unnamed = [
   hashOf("pg_roles where rolsuper or rolbypassrls or not rolinherit", "concat(oid, rolsuper, rolbypassrls, rolinherit)")
 ].join(", ")
 
-/** The tables that have triggers of this package, and the views. Only their columns and indexes matter. */
+/** The tables that have triggers of this package, and the views. All their columns and indexes matter. */
 const watched = `any (array(select tgrelid from pg_trigger where tgname ^@ 'ghostdb_'
   union select ev_class from pg_rewrite where ${isOwn()}))`
 
@@ -40,7 +56,10 @@ export const stamp = `concat_ws(' ', ${[
   unnamed,
   ...["pg_rewrite", "pg_policy", "pg_proc"].map((name) => hashOf(`${name} where ${isOwn()}`)),
   hashOf(`pg_namespace where nspname !~ '^pg_'`),
-  hashOf(`pg_class where ${isOwn()} and ${isRelation}`),
+  hashOf(`pg_class where ${isOwn()} and (${isRelation} or relkind = 'c')`),
+  hashOf(`pg_type where ${isOwn()} and typtype = 'd'`),
+  `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isOwn("attrelid")} and attcollation in (${looseCollations})`)} end`,
+  constraintsOf(`in (select oid from pg_class where ${isOwn()} and ${isRelation})`),
   hashOf("pg_inherits"),
   hashOf("pg_trigger where tgname ^@ 'ghostdb_'"),
   hashOf(`pg_attribute where attrelid = ${watched}`),

@@ -36,6 +36,11 @@ export type { Settings, Source, Statement } from "./Statement.ts"
 export interface Derived {
   /** The rows of the listed tables. After a refusal, they are those that could be found all the same. */
   readonly rows: ReadonlyArray<Rows>
+  /**
+   * The listed tables that a plan leaves out for the sake of a constraint, each as a whole. A caller who heeds the
+   * `definitions` needs none of them, since those change with the constraint.
+   */
+  readonly omitted: ReadonlyArray<Rows>
   /** The probes that were deferred, whose rows belong to it too. */
   readonly probes: ReadonlyArray<Probe.Probe>
   /** The tables that it reads and the layer lacks, as `schema.table`. */
@@ -164,6 +169,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
     const [deadline, endedAt] = [RealTime.now() + limits.wait, Date.now()]
     const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Set<string>()]
     const probes: Array<Probe.Probe> = []
+    const omitted: Array<Rows> = []
     const refusals: Array<Refusal.Refusal | undefined> = []
     let [time, ignored]: Array<string | undefined> = []
     let readsSettings = false
@@ -175,6 +181,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       if (PresentTime.isPresent(statement.parameters, beganAt, endedAt)) time ??= "a parameter that is the present time"
       readsSettings ||= plan.readsSettings
       ignored ??= plan.ignored
+      for (const some of plan.omitted) omitted.push(some)
       for (const name of plan.unlisted) unlisted.add(name)
       for (const word of plan.definitions) {
         const tag = catalog?.tagOf(word)
@@ -203,6 +210,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
     const found = refusals.filter((refusal) => refusal !== undefined)
     return {
       rows: [...rows],
+      omitted,
       probes,
       unlisted: [...unlisted],
       definitions: [...definitions],

@@ -1,6 +1,6 @@
 /** What is kept of a statement's plan: how each of its scans is narrowed, and what else it depends on. */
 
-import type { Catalog } from "../catalog/Catalog.ts"
+import { type Catalog, constraintsOf } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"
 import type { Relation } from "../catalog/Relations.ts"
 import type { Plain } from "../declare/ColumnKinds.ts"
@@ -11,7 +11,9 @@ import * as TimeCasts from "../plan/TimeCasts.ts"
 import * as UsedColumns from "../plan/UsedColumns.ts"
 import * as Refusal from "../Refusal.ts"
 import { keyOf } from "../text/Words.ts"
+import * as Collations from "./Collations.ts"
 import type { Listed } from "./Listed.ts"
+import * as Omitted from "./Omitted.ts"
 import * as Scans from "./Scans.ts"
 
 export interface Plan {
@@ -21,8 +23,10 @@ export interface Plan {
   readonly columns: number
   /** The listed tables that it may read apart from its scans. */
   readonly hidden: ReadonlyArray<Rows>
+  /** The listed tables that it leaves out for the sake of a constraint. */
+  readonly omitted: ReadonlyArray<Rows>
   readonly unlisted: ReadonlyArray<string>
-  /** The words that name its relations and functions. */
+  /** The words that name its relations, functions and domains, and the constraints on which it may rely. */
   readonly definitions: ReadonlyArray<string>
   readonly time: string | undefined
   readonly readsSettings: boolean
@@ -32,6 +36,7 @@ export interface Plan {
 
 /** What PostgreSQL has said of a statement. */
 export interface Explained {
+  readonly text: string
   readonly root: Node
   /** The kinds of its placeholders. */
   readonly kinds: ReadonlyArray<Plain | null>
@@ -44,6 +49,7 @@ export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
   narrowings: [[], []],
   columns: 0,
   hidden: [],
+  omitted: [],
   unlisted: [],
   definitions: [],
   time: reach?.time,
@@ -61,7 +67,8 @@ const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refu
   return type === "Custom Scan" ? Refusal.make("untracked", "rows by the scan of an extension") : undefined
 }
 
-export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, root, secured }: Explained): Plan => {
+export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: Explained): Plan => {
+  const { kinds, root, secured, text } = explained
   const nodes = pathsOf(root)
   let refusal = nodes.map(({ node }) => refusalOfNode(node)).find(Boolean) ?? reach.refusal
   const unlisted = new Set<string>()
@@ -111,15 +118,21 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, ro
   const byAlias = new Map(
     Array.from(scans.keys(), (scan) => [scan.node.Alias, isRenamed(scan.node) ? undefined : scan])
   )
-  // A plan shows neither an operator's schema nor a collation, and its own values must not pass for placeholders.
+  const tree = nodes.map(({ node }) => node)
+  const omitted = Omitted.of(catalog, reach, text, tree, secured)
+  const scope = {
+    scanOf: (alias: string) => byAlias.get(alias),
+    kinds,
+    hasLooseTexts: Collations.mayBeLoose(catalog, reach, tree, { hasRenamed: tree.some(isRenamed), omitted }),
+    hasHiddenCasts: reach.traits.has("converts")
+  }
+  // A plan does not show an operator's schema, and its own values must not pass for placeholders.
   const isEqualityExact =
-    !catalog.answer.hasOwnEquality &&
-    !(catalog.answer.hasLooseCollation && reach.words.has("collate")) &&
-    !nodes.some(({ node }) => /\$\d{4}/.test(node["Subplan Name"] ?? ""))
+    !catalog.answer.hasOwnEquality && !nodes.some(({ node }) => /\$\d{4}/.test(node["Subplan Name"] ?? ""))
   const narrow = (output: ReadonlyArray<string>) =>
     Narrowing.of({
       scans: isEqualityExact ? [...scans.keys()] : [],
-      scope: { scanOf: (alias) => byAlias.get(alias), kinds },
+      scope,
       hasUnion: reach.words.has("union") || reach.hidden.size > 0,
       output,
       isNoted: (column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined,
@@ -131,12 +144,16 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, { kinds, ro
   )
   const storedTime = TimeCasts.hasOne(root, new Set(textColumns)) ? "a stored text as a time, such as 'now'" : undefined
 
+  // Unique indexes let the planner remove an outer join, and let a page count on one partner for each row.
+  const constrained = ["left", "right", "full"].some((word) => reach.words.has(word)) ? [...reach.relations] : omitted
+
   return {
     narrowings: [Scans.of(scans, narrow(root.Output ?? []), listed), Scans.of(scans, narrow([]), listed)],
     columns: root.Output?.length ?? 0,
     hidden: [...new Set(hidden)],
+    omitted: omitted.flatMap((relation) => listed.declarationsOf(relation)[0]?.all ?? []),
     unlisted: [...unlisted],
-    definitions: [...reach.definitions],
+    definitions: [...new Set([...reach.definitions, ...constrained.map(({ name }) => constraintsOf(keyOf(name)))])],
     time: reach.time ?? storedTime,
     readsSettings: reach.words.has("current_setting"),
     ignored,

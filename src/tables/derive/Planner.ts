@@ -9,6 +9,7 @@ import * as Stamp from "../catalog/Stamp.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import * as Refusal from "../Refusal.ts"
+import * as Settings from "../text/Settings.ts"
 import * as Shape from "../text/Shape.ts"
 import * as Tokens from "../text/Tokens.ts"
 import * as WriteDetection from "../text/WriteDetection.ts"
@@ -34,7 +35,8 @@ export const limits = {
 /**
  * Without indexes and hashes, a plan shows each condition at a scan or a join, and hardly depends on the statistics.
  * Without pruning, it has each partition whatever the parameters are. A hashed `EXISTS` hides its condition, and only a
- * lack of memory forbids that, so it stays possible for a small table. A setting that the server lacks is left out.
+ * lack of memory forbids that, so it stays possible for a small table. A self-join stays, since the index that makes it
+ * needless may be dropped. A setting that the server lacks is left out.
  */
 const settings = `select concat(${Object.entries({
   plan_cache_mode: "force_generic_plan",
@@ -45,7 +47,7 @@ const settings = `select concat(${Object.entries({
   enable_seqscan: "on",
   enable_nestloop: "on",
   ...Object.fromEntries(
-    "partition_pruning indexscan indexonlyscan bitmapscan tidscan hashjoin mergejoin memoize"
+    "partition_pruning self_join_elimination indexscan indexonlyscan bitmapscan tidscan hashjoin mergejoin memoize"
       .split(" ")
       .map((name) => [`enable_${name}`, "off"])
   )
@@ -65,6 +67,13 @@ const factsOf = ({ secured }: Catalog) => `select json_build_object('server', ${
   'kinds', array(select ${ColumnKinds.ofType("coalesce((select typelem from pg_type where oid = type and typcategory = 'A'), type)")}
     from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at)
     where name = '${PlanFunction.prepared}' and at >= ${Shape.firstPlaceholder} order by at))`
+
+/**
+ * A query for the prefixes of the extensions' settings. A connection knows a library's settings only once it has loaded
+ * that, as the plan does for its functions. The names of extensions and of their kinds of indexes stand for the others.
+ */
+const extensions = `select json_agg(lower(prefix)) from (select split_part(name, '.', 1) from pg_settings where name like '%.%'
+  union select extname::text from pg_extension union select amname::text from pg_am where ${Stamp.isOwn()}) as found (prefix)`
 
 /** The types of a shape's placeholders. A list's two placeholders get different ones if its members have. */
 const typesOf = ({ slots }: Shape.Shape, { parameters, source }: Statement) =>
@@ -114,8 +123,10 @@ export class Planner {
     if (shape.text.length > limits.length)
       return Effect.succeed(Plan.refused(Refusal.make("unplanned", "it is too long")))
     const types = typesOf(shape, statement)
-    // A setting with a dot is the application's, such as the current user, and does not change a generic plan.
-    const own = PlanFunction.needed(statement.settings).filter(([name]) => !name.includes("."))
+    // The application's own settings, such as the current user, do not change a generic plan.
+    const own = PlanFunction.needed(statement.settings).filter(
+      ([name]) => !Settings.isCustom(name, statement.source.extensions)
+    )
     const key = `${this.#requests.idOf(statement.source)} ${types} ${own.length > 0 ? JSON.stringify(own) : ""} ${shape.text}`
     const known = this.#plans.use(key)
     const outcome =
@@ -152,7 +163,8 @@ export class Planner {
           pause
         )
       },
-      onSuccess: ([facts = "", , plan = ""]) => {
+      onSuccess: ([facts = "", , plan = "", prefixes]) => {
+        for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
         const { schemas, server, stamp, ...rest } = JSON.parse(facts)
         // The source may lead to the layer's server again, as after a failover.
         if (server !== this.catalog.answer.server)
@@ -162,6 +174,7 @@ export class Planner {
         return keep(
           Plan.make(this.catalog, this.#listed, Reach.within(this.catalog, text, schemas), {
             ...rest,
+            text,
             root: JSON.parse(plan)[0].Plan
           }),
           2 * plan.length
@@ -184,7 +197,7 @@ export class Planner {
     return PlanFunction.call(this.#requests.planFunction, source, {
       settings: own,
       statement: { text, types },
-      queries: [factsOf(this.catalog), settings, explain]
+      queries: [factsOf(this.catalog), settings, explain, extensions]
     })
   }
 }

@@ -11,6 +11,8 @@ export interface Source {
   readonly run: (text: string, parameters: ReadonlyArray<string>, deadline?: number) => Effect.Effect<string, unknown>
   /** How many of those queries are waiting for a connection. */
   readonly queued?: number | undefined
+  /** The prefixes of the settings of its extensions, such as `pg_trgm`. Each plan adds those that it finds. */
+  readonly extensions?: Set<string> | undefined
   /** The oid of the type with which the driver sends a parameter, or 0 if it leaves that to the server. */
   readonly typeOf: (value: unknown) => number
 }

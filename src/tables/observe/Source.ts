@@ -31,9 +31,6 @@ const ofRoutinesIn = (text: string) => {
 /** The name of the change by which a transaction is left open in the pool. */
 export const openTransaction = "an open transaction"
 
-/** PostgreSQL's own settings have no dot. The others change only the results of `current_setting`. */
-const isCustom = (name: string) => name.includes(".")
-
 const outlastResetAll = ["role", "session_authorization", Settings.unknownName, openTransaction]
 
 /** With more names of temporary tables, or of settings on one connection, the pool counts as changed for good. */
@@ -48,6 +45,8 @@ export class Source {
   version = 0
   /** How many calls of `run` are waiting for a connection. */
   queued = 0
+  /** The prefixes of its extensions' settings, as far as its plans have shown them. */
+  readonly extensions = new Set<string>()
   readonly #pool: Pool
   /** What differs on each connection. This object stands for one that is unknown, on which nothing is undone. */
   readonly #changes = new Map<object, Set<string>>()
@@ -87,7 +86,7 @@ export class Source {
 
   /** A change that may concern a statement from the version `since`. Custom settings count only if it `readsSettings`. */
   changeFor(text: string, since: number, readsSettings: boolean): string | undefined {
-    const matters = (name: string) => readsSettings || !isCustom(name)
+    const matters = (name: string) => readsSettings || !this.#isCustom(name)
     for (const names of this.#changes.values()) for (const name of names) if (matters(name)) return name
     for (const { name, version } of this.#undone.values()) if (version > since && matters(name)) return name
     if (this.#temporary.size === 0) return undefined
@@ -116,13 +115,13 @@ export class Source {
   change(connection: object, name: string): void {
     const names = this.#changes.getOrInsert(connection, new Set())
     names.add(names.size < mostNames ? name : Settings.unknownName)
-    for (const { onChange } of watchers) onChange(this, isCustom(name))
+    for (const { onChange } of watchers) onChange(this, this.#isCustom(name))
   }
 
   undo(connection: object, name: string): void {
     const names = this.#changes.get(connection)
     if (names?.delete(name) !== true) return
-    this.#undone.set(isCustom(name), { name, version: ++this.version })
+    this.#undone.set(this.#isCustom(name), { name, version: ++this.version })
     if (names.size === 0) this.#changes.delete(connection)
   }
 
@@ -134,6 +133,10 @@ export class Source {
 
   onClosed(connection: object): void {
     for (const name of this.#changes.get(connection) ?? []) this.undo(connection, name)
+  }
+
+  #isCustom(name: string): boolean {
+    return Settings.isCustom(name, this.extensions)
   }
 
   /** A reset in the code of a routine or a block may not have run, and undoes nothing. */

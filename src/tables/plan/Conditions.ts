@@ -25,6 +25,10 @@ export interface Scope {
   readonly scanOf: (alias: string) => Scan | undefined
   /** The kind of each placeholder's type, or of its elements. */
   readonly kinds: ReadonlyArray<Plain | null>
+  /** Whether texts may be compared under a collation that calls different ones equal. */
+  readonly hasLooseTexts: boolean
+  /** Whether a cast that the plan prints may hide another, to a domain. */
+  readonly hasHiddenCasts: boolean
 }
 
 const always: Condition = { _tag: "And", parts: [] }
@@ -56,8 +60,9 @@ const casts: Readonly<Record<string, Plain>> = {
   bigint: "integer"
 }
 
-/** Takes a cast to one of the kinds off an expression. */
-const uncast = (text: string): readonly [inner: string, cast: Plain | undefined] => {
+/** Takes a cast to one of the kinds off an expression. One that may hide another stays, and so is not understood. */
+const uncast = (text: string, { hasHiddenCasts }: Scope): readonly [inner: string, cast: Plain | undefined] => {
+  if (hasHiddenCasts) return [text, undefined]
   const [, inner, type = ""] = /^\((.*)\)::(text|uuid|smallint|integer|bigint)(?:\[\])?$/s.exec(text) ?? []
   return inner === undefined ? [text, undefined] : [inner, casts[type]]
 }
@@ -66,13 +71,14 @@ const qualifiedName = /^([a-z_][a-z\d_]*|"(?:[^"]|"")+")\.([a-z_][a-z\d_]*|"(?:[
 
 const unquoted = (name: string) => (name.startsWith('"') ? name.slice(1, -1).replaceAll('""', '"') : name)
 
-const columnOf = (expression: string, { scanOf }: Scope): Column | undefined => {
-  const [text, cast] = uncast(expression)
+const columnOf = (expression: string, scope: Scope): Column | undefined => {
+  const [text, cast] = uncast(expression, scope)
   const [, alias, quoted] = qualifiedName.exec(text) ?? []
   if (alias === undefined || quoted === undefined) return undefined
-  const [scan, name] = [scanOf(unquoted(alias)), unquoted(quoted)]
+  const [scan, name] = [scope.scanOf(unquoted(alias)), unquoted(quoted)]
   const columns = scan?.relation.columns ?? {}
   const traits = Object.hasOwn(columns, name) ? columns[name] : undefined
+  if (scope.hasLooseTexts && (cast ?? traits?.kind) === "text") return undefined
   // Several texts are cast to the number 7, but the number only to one text.
   const isExact = cast === undefined || cast === "text" || cast === traits?.kind
   return scan && traits && isExact ? { ...traits, scan, name, text } : undefined
@@ -90,7 +96,7 @@ const parameterOf = (text: string, cast: Plain | undefined, isArray: boolean, { 
 
 /** `outerCast` is that of the array in which it stands. */
 const operandOf = (expression: string, scope: Scope, outerCast?: Plain): Operand | undefined => {
-  const [text, ownCast] = uncast(expression)
+  const [text, ownCast] = uncast(expression, scope)
   if (ownCast !== undefined && outerCast !== undefined) return undefined
   const parameter = parameterOf(text, ownCast ?? outerCast, false, scope)
   if (parameter !== undefined || outerCast !== undefined) return parameter
@@ -105,7 +111,7 @@ const operandOf = (expression: string, scope: Scope, outerCast?: Plain): Operand
 
 /** The operands of `= ANY (array)`. */
 const membersOf = (array: string, scope: Scope): ReadonlyArray<Operand | undefined> => {
-  const [text, cast] = uncast(array)
+  const [text, cast] = uncast(array, scope)
   const members = /^ARRAY\[(.*)\]$/s.exec(text)?.[1]
   if (members !== undefined) return split(members, ", ").map((member) => operandOf(member, scope, cast))
   const constants = /^\{([^"'{}]+)\}$/.exec(typedString.exec(array)?.[1] ?? "")?.[1]

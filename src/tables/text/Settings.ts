@@ -23,9 +23,18 @@ const none: Effects = { changes: [], isAll: false }
 /** Stands for the name of a setting that the text does not show. */
 export const unknownName = "a setting"
 
+/**
+ * Whether a setting is the application's own, such as `app.user`, which changes only the results of `current_setting`.
+ * PostgreSQL's settings have no dot, and those of extensions have one of these prefixes before it.
+ */
+export const isCustom = (name: string, extensions: ReadonlySet<string> | undefined): boolean => {
+  const dot = name.indexOf(".")
+  return dot >= 0 && extensions?.has(name.slice(0, dot)) !== true
+}
+
 /** The settings that concern only time limits, plans, logs, durability or transactions. */
 const harmless =
-  /^(?:\w+_(?:timeout|cost|mem|buffers)|(?:enable|jit|log|track|debug|tcp|effective|max_parallel|min_parallel|geqo|(?:default_)?transaction)(?:_\w+)?|application_name|client_min_messages|synchronous_commit|plan_cache_mode|\w+_collapse_limit|session_replication_role|check_function_bodies|constraints|characteristics|ghostdb\.\w+)$/
+  /^(?:\w+_(?:timeout|cost|mem|buffers)|(?:enable|jit|log|track|debug|tcp|effective|max_parallel|min_parallel|geqo|(?:default_)?transaction)(?:_\w+)?|application_name|client_min_messages|synchronous_commit|plan_cache_mode|\w+_collapse_limit|session_replication_role|check_function_bodies|constraints|characteristics|(?:ghostdb|auto_explain|pg_stat_statements|pgaudit)\.\w+)$/
 
 /** The settings that `SET` and `RESET` call by other words. */
 const aliases: Readonly<Record<string, string>> = {

@@ -12,6 +12,10 @@ export interface Word {
   readonly hasList: boolean
   /** Whether it stands in quotes, and so is no keyword. */
   readonly isQuoted: boolean
+  /** Whether it stands where a table of a `FROM` clause does. */
+  readonly mayBeTable: boolean
+  /** Whether it stands where a type does: in a cast, or in a list that defines columns. */
+  readonly mayBeType: boolean
 }
 
 export interface Words {
@@ -35,6 +39,12 @@ export const namesTime = (text: string): boolean => /(?<![a-z])(?:now|today|tomo
 
 const token = /([a-z_\x80-\uffff][\w$\x80-\uffff]*)|([-+*/<>=~!@#%^&|`?]+|::)|\d+\.?|\S/gi
 
+/** The keywords that a table follows, and those that end a `FROM` clause. */
+const [beforeTable, afterTables] = [
+  /^(?:from|join|only|table)$/,
+  /^(?:select|values|where|group|having|window|order|limit|offset|for)$/
+]
+
 export const of = (text: string): Words => {
   const words: Array<{ -readonly [Field in keyof Word]: Word[Field] }> = []
   const operators = new Set<string>()
@@ -47,11 +57,28 @@ export const of = (text: string): Words => {
   }
   // What precedes each bracket that is open.
   const openers: Array<string | (typeof words)[number] | undefined> = []
+  // Whether the text is in a `FROM` clause, outside all brackets and in each that is open.
+  const inFrom = [false]
+  const follows = (keyword: RegExp) =>
+    typeof last === "object" && !last.isQuoted && last.qualifier === undefined && keyword.test(last.text)
+  const expectsTable = () => follows(beforeTable) || ((last === "," || last === "(") && inFrom.at(-1) === true)
+  const expectsType = () => {
+    if (last === "::") return true
+    if (typeof last !== "object" || typeof openers.at(-1) !== "object") return false
+    return (
+      follows(/^(?:as|returning)$/) || ((before === "(" || before === ",") && !follows(/^(?:select|distinct|not)$/))
+    )
+  }
   const addName = (name: string, isQuoted = false) => {
-    const qualifier = last !== "." ? undefined : typeof before === "object" ? before.text : ")"
-    const word = { text: keyOf(name), qualifier, isCall: false, hasList: false, isQuoted }
+    const first = last === "." && typeof before === "object" ? before : undefined
+    const qualifier = last !== "." ? undefined : (first?.text ?? ")")
+    const [mayBeTable, mayBeType] = [first?.mayBeTable ?? expectsTable(), first?.mayBeType ?? expectsType()]
+    // Before a dot, a name is a schema's or an alias.
+    if (first !== undefined) first.mayBeTable = first.mayBeType = false
+    const word = { text: keyOf(name), qualifier, isCall: false, hasList: false, isQuoted, mayBeTable, mayBeType }
     words.push(word)
     push(word)
+    if (follows(beforeTable) || follows(afterTables)) inFrom[openers.length] = follows(beforeTable)
   }
   const addCode = (end: number) => {
     for (const [whole, name, operator] of text.slice(codeFrom, end).matchAll(token)) {
@@ -59,8 +86,13 @@ export const of = (text: string): Words => {
       if (whole === "(" && typeof last === "object") last.isCall = true
       const opener = whole === "," ? openers.at(-1) : undefined
       if (typeof opener === "object") opener.hasList = true
-      if (whole === "(" || whole === "[") openers.push(last)
-      else if (whole === ")" || whole === "]") openers.pop()
+      if (whole === "(" || whole === "[") {
+        inFrom.push(expectsTable())
+        openers.push(last)
+      } else if (whole === ")" || whole === "]") {
+        openers.pop()
+        inFrom.length = openers.length + 1
+      }
       if (name === undefined) push(whole)
       else addName(name)
     }

@@ -1,7 +1,7 @@
 /**
  * Checks the derived rows of random queries on one random schema, in two ways. In **other worlds**, all rows but the
  * derived ones are replaced, and the result must stay. And under **writes**, some of which race with the loads and their
- * probes, each result that the process would still serve must be right.
+ * probes, each result that the process would still serve must be right. Both are tried again **without primary keys**.
  */
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
@@ -64,11 +64,12 @@ const isNamed = (tags: ReadonlySet<string>, table: string, row: Schemas.Row) => 
 
 export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds, seed }: Options) {
   const report: Report = { old: [], refused: [], narrowed: 0, compared: 0 }
-  const [dice, schema] = [Dice.make(seed, "derived"), Schemas.make(Dice.make(seed, "schema"))]
+  const w = yield* bare
+  const hasIcu = (yield* w.sql.count("pg_collation where collprovider = 'i'")) > 0
+  const [dice, schema] = [Dice.make(seed, "derived"), Schemas.make(Dice.make(seed, "schema"), hasIcu)]
   const ids = Array.from({ length: Schemas.range }, (_, at) => at + 1)
   const someRows = () => ids.filter(() => dice.chance(0.9)).map((id) => Schemas.rowOf(dice, id))
   const rows = new Map(Schemas.tables.map((table) => [table, someRows()]))
-  const w = yield* bare
   const role = yield* w.role("reader")
   // The other worlds have a schema of their own, without triggers.
   yield* w.sql(`alter database ${w.database} set jit = off; create schema twin; grant usage on schema twin to public;
@@ -100,7 +101,19 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
     }
   }
 
+  /** Fills the twin with the rows that these tags name, and with others. Unless it `hasKeys`, ids repeat among them. */
+  const replace = (tags: ReadonlySet<string>, hasKeys: boolean) => {
+    const replaced = Array.from(rows, ([table, own]) => {
+      const kept = own.filter((row) => isNamed(tags, table, row))
+      const all = [...[...someRows(), ...someRows()].filter((row) => !isNamed(tags, table, row)), ...kept]
+      const some = hasKeys ? [...new Map(all.map((row) => [row.id, row])).values()] : all
+      return `delete from ${table}; ${Schemas.insertion(table, some)}`
+    })
+    return twin.fresh(replaced.join(";"))
+  }
+
   const cases: Array<Case> = []
+  const reads = new Map<Case, Read>()
   for (let at = 0; at < queries && (make === undefined || report.old.length === 0); at++) {
     const settings: Derive.Settings = dice.chance(0.2)
       ? [
@@ -117,19 +130,22 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
     if (read.refusal !== undefined) report.refused.push(`${one.text}: ${read.refusal.message}`)
     if (read.refusal !== undefined) continue
     cases.push(one)
+    reads.set(one, read)
     if (read.whole.length === 0) report.narrowed++
-    const tags = new Set(read.tags)
     for (let world = 0; world < worlds; world++) {
-      const replaced = Array.from(rows, ([table, own]) => {
-        const kept = own.filter((row) => isNamed(tags, table, row))
-        const others = [...someRows(), ...someRows()].filter((row) => !isNamed(tags, table, row))
-        const unique = new Map([...others, ...kept].map((row) => [row.id, row]))
-        return `delete from ${table}; ${Schemas.insertion(table, [...unique.values()])}`
-      })
-      yield* twin.fresh(`${replaced.join(";")}`)
+      yield* replace(new Set(read.tags), true)
       yield* judge("in another world", one, read, twin.fresh)
     }
     if (at % 20 === 19) yield* twin.fresh(`vacuum ${Schemas.tables}`)
+  }
+
+  // The outbox heeds no definitions, and takes the omitted tables instead. Its pages do rely on unique indexes.
+  const dropKeys = Schemas.tables.map((table) => `alter table ${table} drop constraint ${table}_pkey`).join(";")
+  yield* twin.fresh(dropKeys)
+  for (const [one, read] of reads) {
+    if (one.text.includes("limit")) continue
+    yield* replace(new Set([...read.tags, ...read.omitted.flatMap(({ tagsFor }) => tagsFor(new Set()))]), false)
+    yield* judge("in a world without keys", one, read, twin.fresh)
   }
 
   const writers = yield* Effect.replicateEffect(w.session(), rounds > 0 ? 2 : 0)
@@ -165,5 +181,13 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
       }
     }
   }
+  if (rounds === 0) return report
+
+  const last = yield* Effect.forEach(cases, (one) => Effect.map(load(one), (read) => ({ one, read })))
+  const repeated = dice.pick(Schemas.tables)
+  yield* w.sql(`${dropKeys}; ${Schemas.insertion(repeated, someRows())}`)
+  yield* process.log.deriver.refresh
+  for (const { one, read } of last)
+    if (yield* read.isKept) yield* judge("after keys were dropped", one, read, process.fresh)
   return report
 }, Effect.scoped)

@@ -113,6 +113,30 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
     )
   }
 
+  const word = (rest = "") => parameter(`s${upTo(range)}${rest}`)
+
+  /** A query whose plan does not print a collation or a cast. */
+  const unprinted = (from = `select ${all("t0")} from ${stored()} t0`) =>
+    oneOf(
+      () => `${from} join names n on n.s = t0.s where n.s = ${word()}`,
+      () => `${from} where t0.s = ${word()} and t0.s in (select s from names)`,
+      () => `select v from named where s = ${word()}`,
+      () => `${from} where t0.s = ${word()}::text::${pick(["caseless", "nested"])}`,
+      () => `${from} where t0.s::caseless = ${word()}::text`,
+      () => `${from} where t0.s = ${word("-1")}::text::${pick(["short", "shorter"])}`,
+      () => `${from} where t0.s = any (array[${word("-1")}::text::short, ${word()}::text::short])`,
+      () => `${from} where t0.s = cut(${word("-1")})`
+    )
+
+  /** A query with a join that a primary key makes needless. */
+  const needless = (own = stored()) =>
+    `select ${all("t0")} from ${own} t0 ${oneOf(
+      () => `left join ${stored()} needless on needless.id = t0.${key()}`,
+      () => `${pick(["left", ""])} join ${own} needless on needless.id = t0.id`
+    )} where t0.${key()} = ${parameter()}`
+
+  if (chance(0.12)) return { text: chance(0.6) ? unprinted() : needless(), parameters, page: undefined }
+
   // A narrowed table and a subquery that is joined to it, or the other way round, show a wrong rule soonest.
   if (chance(0.3)) {
     const [isOuter, join] = [chance(0.5), `${pick(["", "", "left", "right"])} join`]

@@ -12,7 +12,7 @@ export const range = 7
 export type Row = Record<(typeof columns)[number], number | string | null>
 
 export interface Schema {
-  /** Creates the tables, a view, a policy and functions in the first schema of the `search_path`. */
+  /** Creates the tables, a view, a policy, domains and functions in the first schema of the `search_path`. */
   readonly sql: string
   readonly declarations: ReadonlyArray<PgCache.Table | string>
 }
@@ -45,7 +45,17 @@ const declarationOf = (dice: Dice, name: string) => {
     : PgCache.table(name, Object.fromEntries(Object.entries(kinds).filter(() => dice.chance(0.9))))
 }
 
-export const make = (dice: Dice): Schema => {
+/** What a plan does not print: domains that cut a text, and a collation that ignores case, if the server `hasIcu`. */
+const unprinted = (hasIcu: boolean) => [
+  `create collation any_case ${hasIcu ? "(provider = icu, locale = '@colStrength=secondary', deterministic = false)" : 'from "C"'}`,
+  "create domain short as varchar(2); create domain shorter as short",
+  "create domain caseless as text collate any_case; create domain nested as caseless",
+  "create function cut(text) returns short language sql immutable as 'select $1::short'",
+  `create table names (s text collate any_case); insert into names select 's' || at from generate_series(1, ${range}) at`,
+  "create view named as select s, v from a union all select s, 0 from names"
+]
+
+export const make = (dice: Dice, hasIcu: boolean): Schema => {
   const policy = dice.pick([
     "x = current_setting('app.key')::int or y = current_setting('app.key')::int or v > 70",
     "r in (select id from a where x <> current_setting('app.key')::int)",
@@ -61,14 +71,16 @@ export const make = (dice: Dice): Schema => {
     "create function total(bigint) returns int language plpgsql stable as 'begin return (select sum(v) from b where x = $1); end'",
     "create function kids(bigint) returns setof b language sql stable as 'select * from b where r = $1'",
     `alter table c enable row level security; create policy own on c using (${policy})`,
-    `grant select on ${tables}, w to public`
+    ...unprinted(hasIcu),
+    `grant select on ${tables}, w, names, named to public`
   ]
-  return { sql: statements.join(";\n"), declarations: tables.map((name) => declarationOf(dice, name)) }
+  return { sql: statements.join(";\n"), declarations: [...tables.map((name) => declarationOf(dice, name)), "names"] }
 }
 
 export const rowOf = (dice: Dice, id: number): Row => {
   const key = () => (dice.chance(0.1) ? null : dice.upTo(range))
-  return { id, r: key(), x: key(), y: key(), s: dice.chance(0.1) ? null : `s${dice.upTo(range)}`, v: dice.upTo(99) }
+  const s = dice.chance(0.1) ? null : `${dice.pick(["s", "s", "S"])}${dice.upTo(range)}`
+  return { id, r: key(), x: key(), y: key(), s, v: dice.upTo(99) }
 }
 
 const literal = (value: Row["id"]) => (typeof value === "string" ? `'${value}'` : String(value))

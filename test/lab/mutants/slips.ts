@@ -28,6 +28,9 @@ export const slips = {
   "a null is distinct from a null": ["plan/Conditions.ts", "[operand, none]", "[operand]", /is not distinct from \$/],
   "a list's first member is enough": ["derive/Values.ts", "slice(slot[0], slot[1] + 1)", "slice(slot[0], slot[0] + 1)"],
   "renamed columns narrow": ["derive/Plan.ts", "isRenamed(scan.node) ? undefined : scan", "scan", /renamed_/],
+  "a plan prints each collation": ["plan/Conditions.ts", "scope.hasLooseTexts &&", "false &&", /name|caseless|nested/],
+  "a plan prints each cast": ["plan/Conditions.ts", "if (hasHiddenCasts)", "if (false)", /short|cut/],
+  "a plan omits no table": ["derive/Omitted.ts", "< count ?", "< 0 ?", /needless/],
   "functions read nothing": ["derive/Derive.ts", "of plan.hidden)", "of [])"],
   "the result gives values for any join": [
     "plan/Narrowing.ts",

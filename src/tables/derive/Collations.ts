@@ -1,0 +1,29 @@
+/**
+ * Tells whether a plan may compare texts under a collation that calls different ones equal, which it never prints. With
+ * `users.email` of such a collation, `orders.email = users.email and users.email = $1` gives the plan the condition
+ * `orders.email = $1`, which looks exact and is not.
+ */
+import type { Catalog } from "../catalog/Catalog.ts"
+import type { Reach } from "../catalog/Reach.ts"
+import type { Relation } from "../catalog/Relations.ts"
+import { type Node, patternOf, textsOf } from "../plan/Nodes.ts"
+
+/** These give a result the collation of a branch that the planner may drop. */
+const merging = ["union", "intersect", "except", "case", "coalesce"]
+
+/** `hasRenamed` says that the plan has other names for some columns, and `omitted` has the tables that it leaves out. */
+export const mayBeLoose = (
+  catalog: Catalog,
+  reach: Reach,
+  nodes: ReadonlyArray<Node>,
+  { hasRenamed, omitted }: { readonly hasRenamed: boolean; readonly omitted: ReadonlyArray<Relation> }
+): boolean => {
+  if (reach.traits.has("collates") || (catalog.answer.hasLooseCollation && reach.words.has("collate"))) return true
+  const tables = [...reach.relations].filter((relation) => catalog.looseColumnsOf(relation).length > 0)
+  if (tables.length === 0) return false
+  if (hasRenamed || merging.some((word) => reach.words.has(word))) return true
+  // A column that the statement only returns lends its collation to no comparison.
+  const conditions = nodes.flatMap(textsOf).join("\n")
+  const isCompared = (column: string) => new RegExp(`(?<!\\w)${patternOf(column)}(?!\\w)`).test(conditions)
+  return tables.some((table) => omitted.includes(table) || catalog.looseColumnsOf(table).some(isCompared))
+}
