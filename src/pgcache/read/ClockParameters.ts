@@ -7,7 +7,7 @@
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { Sent } from "../../tables/observe/Recording.ts"
-import { Scanner } from "../../tables/text/Times.ts"
+import { day, Scanner } from "../../tables/text/Times.ts"
 import type { Call } from "./Call.ts"
 import { isClient } from "./Kinds.ts"
 import type { Load } from "./Load.ts"
@@ -52,6 +52,9 @@ const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
 const makeMemory = () =>
   new Lru<string, Earlier>(Infinity, room, (slot, { times }) => 300 + slot.length + 50 * times.size)
 
+/** So many are probably ids of ten or thirteen digits, some of which always match by chance. Only recent ones count then. */
+const list = { length: 10, within: 400 * day }
+
 /** The times that a load has sent, or has passed to other queries, other than its own arguments. */
 const timesOf = <A, E, R>(
   { id }: Call<A, E, R>,
@@ -68,7 +71,9 @@ const timesOf = <A, E, R>(
   if (found.length === 0) return []
   const given = new Set<number>()
   new Scanner((time, local) => given.add(time).add(local), -Infinity, isClient).scan(id)
-  return found.filter((meanings) => !meanings.some((time) => given.has(time))).flat()
+  const others = found.filter((meanings) => !meanings.some((time) => given.has(time)))
+  const now = Date.now()
+  return others.flat().filter((time) => others.length <= list.length || Math.abs(time - now) < list.within)
 }
 
 export interface Finding {

@@ -12,6 +12,15 @@ export const day = 86_400_000
 const written =
   /(?<!\d)(\d{4})-(\d\d)-(\d\d)(?:[T ](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,3})\d*)?)?(?: ?(Z)|([+-])(\d\d):?(\d\d)?)?)?|(?<![\w.-])(?:\d{13}|\d{10})(?:\.\d+)?(?![\w-])/g
 
+/** Matches a text that is one timestamp with a zone, which the platform parses four times as fast. */
+const zoned = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::\d\d)?)$/
+
+/** The characters of a time with the name of its zone, or of two times. */
+const longestTime = 80
+
+/** No zone is further behind UTC. */
+const westmost = day / 2
+
 /** No row is nested deeper, and the stack has room for this. */
 const mostLevels = 200
 
@@ -86,13 +95,16 @@ export class Scanner {
   #string(text: string): void {
     if (text.length < 10) return
     const first = text.charCodeAt(0)
-    if (isDigit(first) ? text.length < 80 && !(text[4] === "-" && this.#isEarly(text)) : isComposite(first))
-      this.scanText(text)
+    if (isComposite(first)) this.scanText(text)
+    if (!isDigit(first) || text.length > longestTime || (text[4] === "-" && this.#isEarly(text))) return
+    const time = zoned.test(text) ? Date.parse(text) : Number.NaN
+    if (Number.isNaN(time)) this.scanText(text)
+    else this.#exact(time, false)
   }
 
   #isEarly(date: string): boolean {
     if (this.#since <= day) return false
-    this.#firstDate ??= new Date(this.#since - 2 * day).toISOString().slice(0, 10)
+    this.#firstDate ??= new Date(this.#since - westmost).toISOString().slice(0, 10)
     return date < this.#firstDate
   }
 

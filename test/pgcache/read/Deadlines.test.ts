@@ -376,13 +376,22 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     })
 
     test("nor a constant or an id, which costs one load at most, and no warning", function* (logged) {
-      const ids = Array.from({ length: 120 }, (_, index) => 1_500_000_000 + index)
+      const ids = Array.from({ length: 120 }, (_, index) => endSecond - 10_000_000 + index)
       for (const value of [new Date(began - 15 * minute), new Date(began - 5), endSecond - 60, ids, "2031-01-01"]) {
         const read = bare(() => echo(value))()
         yield* Effect.all([setClock(began), read, setClock(began + second), read, setClock(began + 40 * second)])
         assert.isTrue(yield* isHit(read), String(value))
       }
       assert.isEmpty(logged("the clock"))
+    })
+
+    test("nor a list of ids, which does not hide a time beside it", function* () {
+      const ids = Array.from({ length: 120 }, (_, index) => 1_500_000_000 + index)
+      const read = bare(() => echo(ids))()
+      yield* Effect.andThen(read, setClock(began + 40 * second))
+      assert.isTrue(yield* isHit(read))
+      const beside = () => echo([...ids, Date.now() - day].map(String))
+      yield* follows(beside, bare(beside)(), [began, began + 1])
     })
   })
 })

@@ -252,6 +252,10 @@ export const faults = {
       )
     )
   },
+  "an entry outlasts the next time in its rows": {
+    rule: "a wrong answer",
+    planted: replacing(Load.prototype, "onTimes", () => () => {})
+  },
   "no shared entry is accepted": {
     rule: "an unused shared entry",
     planted: replacing(History.prototype, "isSeenBy", () => () => false)

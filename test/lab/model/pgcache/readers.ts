@@ -11,6 +11,7 @@ import type { Random } from "../../simulation/Random.ts"
 import { allRows, type Fate, type History, type Load, type Process, poison, type Read, Value } from "./History.ts"
 import type { Joins } from "./Joins.ts"
 import { longestWait, orgs } from "./Program.ts"
+import * as Times from "./times.ts"
 import { items } from "./writers.ts"
 
 type Part = Omit<Value, "load" | "definitions"> & { readonly definitions?: number }
@@ -365,10 +366,13 @@ export const make = (
     return yield* Fiber.join(fiber)
   })
 
+  const timed = Times.make(by, history)
+
   const requests = (
     namespace: string
   ): ReadonlyArray<readonly [number, () => Effect.Effect<unknown, never, Services | Scope.Scope>]> => [
     [1.5, () => twice(namespace)],
+    [1, () => pick(timed)],
     [namespace === "" ? 1 : 0, () => crowd],
     [namespace === "" ? 0.1 : 0, () => overtaking],
     [namespace === "" ? 1 : 0, () => ofUsers],
