@@ -4,6 +4,7 @@ import * as Defaults from "./lab/simulation/defaults.ts"
 import { violations } from "./lab/simulation/invariants.ts"
 import * as Partitions from "./lab/simulation/partitions.ts"
 import * as Scenario from "./lab/simulation/Scenario.ts"
+import * as Turns from "./lab/simulation/turns.ts"
 import * as World from "./lab/simulation/World.ts"
 import { worldSeeds } from "./support/worlds.ts"
 
@@ -18,6 +19,10 @@ describe("the simulation", () => {
 
   it.each([1, 2, 3])("applies each write once, and flushes honestly, in the default world %d", (seed) => {
     expect(violations(World.run(Defaults.generate(seed)))).toEqual([])
+  })
+
+  it.each([1, 2, 3, 4, 5, 6])("keeps the last write in the world of turns %d", (seed) => {
+    expect(violations(World.run(Turns.generate(seed)))).toEqual([])
   })
 
   it("repeats the same history for the same seed, to the last event", () => {

@@ -12,6 +12,7 @@ import * as SynchronizedRef from "effect/SynchronizedRef"
 import { format } from "../core/model/NodeAddress.ts"
 import type { JsonText } from "../core/model/Wire.ts"
 import * as CacheNode from "./CacheNode.ts"
+import type { Link } from "./handoff/Witnesses.ts"
 import * as DroppedEntries from "./node/DroppedEntries.ts"
 import { memoryUsage } from "./node/NodeMetrics.ts"
 import type { Listener } from "./production/Listener.ts"
@@ -148,7 +149,8 @@ const serve = Effect.fnUntraced(function* (
   )
   // The clock is looked up once, because running an effect for each request would cost more than the whole command.
   const clock = yield* Clock.Clock
-  const answer = (command: string, body: JsonText) => node.unsafeAnswer(command, body, clock.currentTimeMillisUnsafe())
+  const answer = (command: string, body: JsonText, link: Link) =>
+    node.unsafeAnswer(command, body, clock.currentTimeMillisUnsafe(), link)
   // `node:http` takes long to load, so it is imported only when a server starts.
   const { listen } = yield* Effect.promise(() => import("./production/Listener.ts"))
   const figures = (listener: Listener, startedAt: number): Figures => {

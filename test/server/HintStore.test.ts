@@ -20,7 +20,7 @@ const lossesOf = (story: Story): ReadonlyArray<string> => {
     const [first = "", second = ""] = step.split(" ")
     if (step === "leases end") now += later
     else if (first === "write") {
-      hints.add(owner, second, now)
+      hints.add(owner, second, now, at)
       owed.set(second, at)
     } else if (second === "collects") {
       const lease = hints.lease(owner, now)
@@ -28,7 +28,7 @@ const lossesOf = (story: Story): ReadonlyArray<string> => {
     } else {
       const lease = held.get(first)
       if (lease === undefined) continue
-      for (const key of lease.keys.listed ?? []) if ((owed.get(key) ?? Infinity) < lease.at) owed.delete(key)
+      for (const key of lease.keys.listed?.keys() ?? []) if ((owed.get(key) ?? Infinity) < lease.at) owed.delete(key)
       hints.confirm(owner, lease.id)
     }
   }
@@ -38,7 +38,7 @@ const lossesOf = (story: Story): ReadonlyArray<string> => {
     "a reminder": hints.takeReminder(now + later) === owner,
     "the list for near caches": hints.owners(1).includes(owner),
     "a snapshot": hasAll(new Map(hints.saved).get(owner)),
-    "the next lease": hasAll(hints.lease(owner, now + later)?.keys.listed)
+    "the next lease": hasAll([...(hints.lease(owner, now + later)?.keys.listed?.keys() ?? [])])
   }
   return Object.entries(ways).flatMap(([way, isKept]) => (isKept ? [] : [`${story.join(", ")}: not in ${way}`]))
 }

@@ -7,7 +7,7 @@ const keysOf = (start: string, length: number) => Array.from({ length }, (_, i) 
 
 const writtenOf = (keys: ReadonlyArray<string>) => {
   const written = new WrittenKeys()
-  for (const key of keys) written.add(key)
+  for (const key of keys) written.add(key, 0)
   return written
 }
 
@@ -27,7 +27,7 @@ describe("the keys that were written for an absent owner", () => {
   it("list tag versions and the mark for other nodes' entries, before and after the list overflows", () => {
     const [before, after] = ["\u0001tag:before", "\u0001prefix:after"]
     const written = writtenOf([before, ...keysOf("k".repeat(1000), 5000), after, fallbackPrefix])
-    expect(written.listed).toEqual(new Set([before, after, fallbackPrefix]))
+    expect(new Set(written.listed?.keys())).toEqual(new Set([before, after, fallbackPrefix]))
   })
 
   it("are treated as all keys if the tag versions alone overflow the list", () => {

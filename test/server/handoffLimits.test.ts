@@ -14,7 +14,7 @@ describe("the hints of a fallback node take bounded memory", () => {
       const key = "k".repeat(1_000_000)
       const owners = Array.from({ length: 50 }, (_, i) => `node-${i}:7991`)
       for (const owner of owners) {
-        hints.add(owner, key, 0)
+        hints.add(owner, key, 0, 0)
         if (isLeased) hints.lease(owner, 0)
       }
       const leases = owners.map((owner) => hints.lease(owner, 60_000))
@@ -29,7 +29,7 @@ describe("the hints of a fallback node take bounded memory", () => {
     const hints = new HintStore()
     const owners = Object.entries({ a: 4500, b: 3000, c: 3000 })
     for (const [owner, count] of owners) {
-      for (let i = 0; i < count; i++) hints.add(owner, `${i}${"k".repeat(1000)}`, 0)
+      for (let i = 0; i < count; i++) hints.add(owner, `${i}${"k".repeat(1000)}`, 0, 0)
     }
     expect(owners.filter(([owner]) => hints.lease(owner, 0)?.keys.listed === null)).toEqual([])
   })

@@ -70,6 +70,9 @@ export const covers = (one: Spare | undefined, other: Spare | undefined): boolea
 /** How often a key is read while others write it. Then it is removed, unless all written values are spared. */
 const attempts = 3
 
+/** The options of a conditional removal whose hint, if a fallback node takes it, ends no written value on the owner. */
+const ofLoads = { strict: true, purpose: "sparing" } as const
+
 type Results = Map<string, KeyResult<unknown>>
 
 /** Makes one attempt. It adds to `results` the keys that are settled, and gives those that were written meanwhile. */
@@ -102,7 +105,10 @@ const removeOnce = Effect.fnUntraced(function* (
   }
   const conditional = due.filter(({ key }) => fill.isFenced(key) || mixed.has(key))
   const holdsWrites = mixed.size > 0
-  const stored = conditional.length === 0 ? [] : yield* fill.store(conditional, { strict: true }, { holdsWrites })
+  // A retry must still end the written values from before its first attempt.
+  const isRetry = conditional.some(({ key }) => (spares.get(key)?.since ?? Infinity) > 0)
+  const options = isRetry ? { strict: true } : ofLoads
+  const stored = conditional.length === 0 ? [] : yield* fill.store(conditional, options, { holdsWrites })
   // Without a fence, only `add` is conditional. A wrapper may count or forward removals, so it gets one.
   const empty = due.filter(({ key }) => missed.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
   const added = empty.length === 0 ? [] : yield* backend.add(empty, { strict: true })
@@ -160,7 +166,7 @@ export const watch = Effect.fnUntraced(function* (backend: Backend, keys: Readon
 const removeUnwritten = (backend: Backend, watched: ReadonlyArray<Fill.Target>) => {
   const [keys, entries] = [watched.map(({ key }) => key), watched.map(({ key }) => ({ key, value: null, ttl: 0 }))]
   return announce(backend.context, keys, undefined, () =>
-    Fill.resume(backend, watched, "replace", (fill) => fill.store(entries, { strict: true }, { holdsWrites: false }))
+    Fill.resume(backend, watched, "replace", (fill) => fill.store(entries, ofLoads, { holdsWrites: false }))
   )
 }
 

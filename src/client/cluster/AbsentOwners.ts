@@ -61,6 +61,8 @@ export interface Absences {
    * hints.
    */
   readonly protocolFor: (protocol: Protocol, to: ClusterState.NodeState, key?: string) => Protocol
+  /** Extends `protocol` so that its requests tell `node` that it stands in for these owners. */
+  readonly inPlaceOf: (owners: ReadonlyArray<string>, protocol: Protocol, node: string) => Protocol
 }
 
 /** The age that is sent for an event that has never happened, since JSON has no `Infinity`. */
@@ -112,8 +114,14 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     }
   }
 
+  const inPlaceOf: Absences["inPlaceOf"] = (owners, protocol, node) => {
+    const absent = encodeAbsent(owners.map((owner) => ({ owner, term: of(owner).terms.get(node) ?? 0 })))
+    return onFallback(protocol, absent, () => encodeSeen(owners.map(sightingOf)))
+  }
+
   return {
     of,
+    inPlaceOf,
     awayFor,
     // A node that has timed out may still serve other clients, so `"whenDown"` counts only from a refused connection.
     // The default counts from any death, so that a lost machine does not make a returning owner hide its entries (a
@@ -139,8 +147,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
         key === undefined ? ClusterState.deaths(state).map(({ node }) => node) : Routing.deadOwnersOf(state, key)
       if (owners.length === 0) return protocol
       for (const owner of owners) of(owner).fallbacks.add(node)
-      const absent = encodeAbsent(owners.map((owner) => ({ owner, term: of(owner).terms.get(node) ?? 0 })))
-      return onFallback(protocol, absent, () => encodeSeen(owners.map(sightingOf)))
+      return inPlaceOf(owners, protocol, node)
     }
   }
 }

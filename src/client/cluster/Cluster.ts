@@ -19,6 +19,7 @@ import * as FailureDetector from "./FailureDetector.ts"
 import * as FallbackWrites from "./FallbackWrites.ts"
 import * as HandoffClient from "./HandoffClient.ts"
 import * as Handshake from "./Handshake.ts"
+import * as Heartbeats from "./Heartbeats.ts"
 import * as LeaderSearch from "./LeaderSearch.ts"
 import * as RetryDelays from "./RetryDelays.ts"
 import * as Revival from "./Revival.ts"
@@ -84,6 +85,7 @@ export const make = Effect.fnUntraced(function* (
   const namesakes = yield* SharedHostName.make(connections, role.onNamesakes)
   const handshake = yield* Handshake.make(ref, rings, connections, settings)
   const absences = AbsentOwners.make(ref, settings, clock)
+  yield* Heartbeats.start(ref, absences, connections, settings)
   const handoff = HandoffClient.make(ref, absences, handshake, connections, settings, clock)
   const revival = yield* Revival.make(ref, handshake, absences, handoff, connections, settings)
   const suspicion = yield* FailureDetector.make(ref, handshake, connections, settings)

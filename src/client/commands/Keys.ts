@@ -77,6 +77,13 @@ export const commands = (
     return isLoaded || command.operation === "add" ? send(env) : leavingHints(env, command.keys, send)
   }
 
+  const forWrite = (key: string, fence: Fence.Fence, purpose: Fence.Purpose | undefined) => {
+    if (purpose === undefined) return Fence.forWrite(fence)
+    const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
+    const isNode = typeof to !== "string" && to.fencesByKey === false
+    return Fence.forWrite(isNode ? Fence.withPurpose(fence, purpose) : fence)
+  }
+
   const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
     Effect.suspend(() => {
       const lifetimes = entries.map((entry) => Batch.secondsOf(operation, entry))
@@ -91,7 +98,7 @@ export const commands = (
           // Every index belongs to an entry.
           const entry = entries[index] as Entry
           const own = options?.keepsVersions === true ? entry.fence && Fence.keepingVersion(entry.fence) : entry.fence
-          const fence = options?.fill === "replace" ? own && Fence.forWrite(own) : own
+          const fence = options?.fill === "replace" ? own && forWrite(entry.key, own, options.purpose) : own
           return protocol[operation](entry.key, () => text(entry), lifetimes[index] ?? Ttl.forever, fence)
         }
       }

@@ -7,7 +7,7 @@ import type * as Fiber from "effect/Fiber"
 import type * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type * as Answer from "../model/Answer.ts"
-import type { Fence } from "../model/Fence.ts"
+import type { Fence, Purpose } from "../model/Fence.ts"
 import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.ts"
 import type { DataCommands, DeleteResult, GhostDBService } from "../model/GhostDBService.ts"
 import type { Json } from "../model/Json.ts"
@@ -223,6 +223,8 @@ export interface WriteOptions extends Options {
   readonly fill?: FillKind | undefined
   /** The write leaves the versions of its keys, which its caller goes on to change. A `put` needs a fence for that. */
   readonly keepsVersions?: boolean | undefined
+  /** What a fill of the kind `replace` does, for nodes. Default: it stores a loaded value. */
+  readonly purpose?: Purpose | undefined
   /** The time of the monotonic clock from which the deadline counts. It is set if the caller has already waited. */
   readonly startedAt?: number | undefined
   /**

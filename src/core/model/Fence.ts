@@ -28,6 +28,18 @@ export const onlyKeepingVersion: Fence = { text: "k" }
 
 export const keepsVersion = (text: string): boolean => /^w*k/.test(text)
 
+/**
+ * What a write with a fence does, where that matters to the hinted handoff. `given`: it stores a user's value, as an
+ * `add` over an expired entry does, which counts as written. `sparing`: it removes only loaded values, and so must its
+ * hint.
+ */
+export type Purpose = "given" | "sparing"
+
+/** Adds a purpose to a node's fence. A gateway's fence takes none. */
+export const withPurpose = ({ text }: Fence, purpose: Purpose): Fence => ({ text: `${text}-${purpose}` })
+
+export const hasPurpose = (text: string, purpose: Purpose): boolean => isForWrite(text) && text.endsWith(purpose)
+
 /** Marks a node's fence as a watch, which only a `put` or an `add` without a fence voids. */
 export const asWatch = (text: string): string => `l${text}`
 

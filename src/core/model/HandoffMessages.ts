@@ -2,7 +2,7 @@
  * The messages of the route `/handover` and their replies, which clients and nodes share. They serve the hinted
  * handoff: while a key's owner is away, fallback nodes note which of its keys are written (the hints), and a client
  * passes these on when the owner returns. The messages are alike in all dialects. Times are sent as ages in
- * milliseconds, so that no two clocks are compared. `server/handoff/README.md` explains the handoff.
+ * milliseconds, so that no two clocks need agree. `server/handoff/README.md` explains the handoff.
  */
 import * as Schema from "effect/Schema"
 import { isRecord } from "./JsonCodec.ts"
@@ -29,9 +29,15 @@ export type Message =
   | { readonly _tag: "Collect"; readonly owner: string; readonly isBack: boolean }
   /**
    * Makes an owner drop keys that were written on a fallback node. With `renewsVersions`, the client says that tag
-   * versions may expire, since it renews them.
+   * versions may expire, since it renews them. `times` has, for each key, a time of the owner's {@link Status.clock} by
+   * which that write had happened. A value that was written on the owner after it stays.
    */
-  | { readonly _tag: "Invalidate"; readonly keys: ReadonlyArray<string>; readonly renewsVersions?: boolean | undefined }
+  | {
+      readonly _tag: "Invalidate"
+      readonly keys: ReadonlyArray<string>
+      readonly times?: ReadonlyArray<number> | undefined
+      readonly renewsVersions?: boolean | undefined
+    }
   /** Makes an owner drop the keys that match a Bloom filter. */
   | { readonly _tag: "InvalidateMatching"; readonly filter: string }
   | { readonly _tag: "InvalidateAll" }
@@ -73,6 +79,7 @@ export interface Malformed {
 }
 
 const Texts = Schema.Array(Schema.String)
+const Times = Schema.Array(Schema.Finite)
 const Ages = Schema.Record(Schema.String, Schema.Finite)
 
 /**
@@ -84,6 +91,7 @@ const members = {
   Owner: Schema.optional(Schema.String),
   IsBack: Schema.optional(Schema.Boolean),
   Written: Schema.optional(Schema.NullOr(Texts)),
+  Times: Schema.optional(Times),
   Renews: Schema.optional(Schema.Boolean),
   Filter: Schema.optional(Schema.String),
   Overtaken: Schema.optional(Schema.Array(Schema.Tuple([Schema.String, Schema.Finite]))),
@@ -122,7 +130,7 @@ export const encode = (message: Message): Document => {
     case "Collect":
       return { Owner: message.owner, IsBack: message.isBack }
     case "Invalidate":
-      return { Written: message.keys, Renews: message.renewsVersions }
+      return { Written: message.keys, Times: message.times, Renews: message.renewsVersions }
     case "InvalidateMatching":
       // `Written: null` marks both this message and the next.
       return { Written: null, Filter: message.filter }
@@ -165,7 +173,9 @@ export const decode = (document: unknown): Message | Malformed => {
   if (Written === null) {
     return Filter === undefined ? { _tag: "InvalidateAll" } : { _tag: "InvalidateMatching", filter: Filter }
   }
-  if (Written !== undefined) return { _tag: "Invalidate", keys: Written, renewsVersions: document.Renews }
+  if (Written !== undefined) {
+    return { _tag: "Invalidate", keys: Written, times: document.Times, renewsVersions: document.Renews }
+  }
   if (document.Overtaken !== undefined) return { _tag: "Overtake", writes: document.Overtaken }
   if (Known !== undefined) {
     // COMPAT(0.1.0, requests): A client of that release sends no list of peers, but one age for all of them. It does
@@ -197,28 +207,32 @@ export interface Status {
    * COMPAT(0.7.0, programs): Nodes of that release have none either.
    */
   readonly incarnation?: string | undefined
+  /** The time of the node's monotonic clock, in milliseconds. A gateway has none, nor has a node before its handoff. */
+  readonly clock?: number | undefined
 }
 
 const StatusDocument = Schema.Struct({
   IsBehind: Schema.Boolean,
   Awaits: Schema.optional(Texts),
-  Incarnation: Schema.optional(Schema.String)
+  Incarnation: Schema.optional(Schema.String),
+  Clock: Schema.optional(Schema.Finite)
 })
 const isStatus = Schema.is(StatusDocument)
 
-export const encodeStatus = ({ awaits, incarnation, isBehind }: Status): typeof StatusDocument.Type => ({
+export const encodeStatus = ({ awaits, clock, incarnation, isBehind }: Status): typeof StatusDocument.Type => ({
   IsBehind: isBehind,
   Awaits: awaits,
-  Incarnation: incarnation
+  Incarnation: incarnation,
+  Clock: clock
 })
 
 export const decodeStatus = (document: unknown): Status | undefined =>
   isStatus(document)
-    ? { isBehind: document.IsBehind, awaits: document.Awaits, incarnation: document.Incarnation }
+    ? { isBehind: document.IsBehind, awaits: document.Awaits, incarnation: document.Incarnation, clock: document.Clock }
     : undefined
 
 /** The reply to `Collect`: which keys a fallback node has written for an owner. */
-export interface Hints {
+export interface Hints extends Pick<Status, "clock" | "incarnation"> {
   /** If the owner is back, the sequence number (term) that requests must name during its next absence. */
   readonly term: number | undefined
   readonly id: number
@@ -226,6 +240,8 @@ export interface Hints {
   readonly age: number
   /** The owner's keys that were written. `null` stands for all keys. */
   readonly keys: ReadonlyArray<string> | null
+  /** When each of `keys` was last written, by the fallback node's `clock`. */
+  readonly times?: ReadonlyArray<number> | undefined
   /** A Bloom filter of further keys, which were too many to list. Only nodes read it. */
   readonly filter: string | undefined
   /** The peers whose hints the fallback node awaits itself. */
@@ -244,6 +260,9 @@ const HintsDocument = Schema.Union([
     Written: Schema.NullOr(Texts),
     Listed: Schema.optional(Schema.NullOr(Texts)),
     Filter: Schema.optional(Schema.String),
+    Times: Schema.optional(Times),
+    Clock: Schema.optional(Schema.Finite),
+    Incarnation: Schema.optional(Schema.String),
     Awaits: Schema.optional(Texts)
   })
 ])
@@ -251,11 +270,12 @@ const isHints = Schema.is(HintsDocument)
 
 export const encodeHints = (hints: Hints | typeof busy): typeof HintsDocument.Type => {
   if (hints === busy) return { Busy: true }
-  const { age, awaits, filter, id, keys, term } = hints
+  const { age, awaits, clock, filter, id, incarnation, keys, term, times } = hints
   // COMPAT(0.1.0, requests): That release's clients know of no filter, so `Written: null` tells them that all keys were
   // written.
   const written = filter === undefined ? { Written: keys } : { Written: null, Listed: keys, Filter: filter }
-  return { Term: term, Id: id, Known: age, ...written, Awaits: awaits }
+  const timed = { Times: times, Clock: clock, Incarnation: incarnation }
+  return { Term: term, Id: id, Known: age, ...written, ...timed, Awaits: awaits }
 }
 
 export const decodeHints = (document: unknown): Hints | typeof busy | undefined => {
@@ -263,7 +283,8 @@ export const decodeHints = (document: unknown): Hints | typeof busy | undefined 
   if ("Busy" in document) return busy
   const { Awaits = [], Filter, Id, Known, Listed = null, Term, Written } = document
   const keys = Filter === undefined ? Written : Listed
-  return { term: Term, id: Id, age: Known, keys, filter: Filter, awaits: Awaits }
+  const timed = { times: document.Times, clock: document.Clock, incarnation: document.Incarnation }
+  return { term: Term, id: Id, age: Known, keys, filter: Filter, ...timed, awaits: Awaits }
 }
 
 /** The reply to `Overtake`: whether the node may hold entries for any owner. */

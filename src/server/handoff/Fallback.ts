@@ -14,6 +14,7 @@ import { isTagVersion } from "../node/TagVersions.ts"
 import { HintStore } from "./HintStore.ts"
 import type { Past } from "./StartState.ts"
 import { fallbackPrefix, type Place, Terms } from "./Terms.ts"
+import type { Link } from "./Witnesses.ts"
 
 /**
  * The most nodes in the list that tells near caches which nodes have not yet learned of the writes made here in their
@@ -27,6 +28,7 @@ interface Parts {
   readonly fences: Fences
   readonly versions: KeyVersions
   readonly writes: RecentWrites
+  readonly monotonic: () => number
 }
 
 export class Fallback {
@@ -38,7 +40,7 @@ export class Fallback {
   constructor(node: Parts, { hints = [], hintsSince }: Past) {
     this.node = node
     this.#hintsSince = hintsSince
-    this.#hints.restore(hints, hintsSince)
+    this.#hints.restore(hints, hintsSince, node.monotonic())
   }
 
   get saved(): Pick<Past, "hints" | "hintsSince"> {
@@ -60,8 +62,14 @@ export class Fallback {
    * request's members `Absent` and `Seen`. Returns a redirect if the client has not noticed that the owner has
    * returned.
    */
-  placeOf(key: string, absent: string, seen: string | undefined, now: number): Place | Redirect {
-    return this.#terms.placeOf(key, decodeAbsent(absent), decodeSeen(seen), now)
+  placeOf(
+    key: string,
+    absent: string,
+    seen: string | undefined,
+    now: number,
+    link: Link | undefined
+  ): Place | Redirect {
+    return this.#terms.placeOf(key, decodeAbsent(absent), decodeSeen(seen), now, link)
   }
 
   /**
@@ -74,13 +82,11 @@ export class Fallback {
 
   /**
    * Records a hint that a key of the `absent` owners was written here. Without a key, all their keys count as written.
+   * The hint of a removal that `isSparing` counts as earlier than any write, so that it ends only loaded values.
    */
-  written(absent: string, key: string | undefined, now: number): void {
-    this.#addHint(
-      decodeAbsent(absent).map(({ owner }) => owner),
-      key,
-      now
-    )
+  written(absent: string, key: string | undefined, now: number, isSparing = false): void {
+    const owners = decodeAbsent(absent).map(({ owner }) => owner)
+    this.#addHint(owners, key, now, isSparing ? -Number.MAX_SAFE_INTEGER : this.node.monotonic())
   }
 
   /**
@@ -90,7 +96,7 @@ export class Fallback {
   writtenPlainly(key: string, now: number): void {
     if (!this.isInUse) return
     for (const [place, owners] of this.#terms.placesOf(key))
-      if (this.#drop(key, place, now)) this.#addHint(owners, key, now)
+      if (this.#drop(key, place, now)) this.#addHint(owners, key, now, this.node.monotonic())
   }
 
   /** Handles a write that began on the key's owner at the time `at`. A value that was written here since then stays. */
@@ -110,12 +116,15 @@ export class Fallback {
     const lease = this.#hints.lease(owner, now)
     if (lease === undefined) return busy
     if (isBack) this.#endedServing()
+    else this.#terms.reached(owner)
     const { filter, listed } = lease.keys
     return {
       term: isBack ? this.#terms.returned(owner, now) : undefined,
       id: lease.id,
       age: now - this.#hintsSince,
-      keys: listed && [...listed],
+      keys: listed && [...listed.keys()],
+      times: listed === null ? undefined : [...listed.values()],
+      clock: this.node.monotonic(),
       filter: filter?.encode()
     }
   }
@@ -156,10 +165,10 @@ export class Fallback {
    * could not reach, the key's own node first. That node gets the key as its hint. The others may have served the key
    * as its fallback nodes, so their hint tells them to drop all entries that they hold for other nodes.
    */
-  #addHint(owners: ReadonlyArray<string>, key: string | undefined, now: number): void {
+  #addHint(owners: ReadonlyArray<string>, key: string | undefined, now: number, time: number): void {
     this.node.fences.log?.hinted()
     for (const [at, owner] of owners.entries()) {
-      this.#hints.add(owner, key === undefined || at === 0 ? key : fallbackPrefix, now)
+      this.#hints.add(owner, key === undefined || at === 0 ? key : fallbackPrefix, now, time)
     }
   }
 

@@ -15,13 +15,14 @@ import type { Fences } from "../node/Fences.ts"
 import type { Keyspace, Write } from "../node/Keyspace.ts"
 import type { KeyVersions } from "../node/KeyVersions.ts"
 import type { RecentWrites } from "../node/RecentWrites.ts"
-import { isGeneration, isTagVersion, nextVersion } from "../node/TagVersions.ts"
+import { isGeneration, isOfTag, isTagVersion, nextVersion } from "../node/TagVersions.ts"
 import { Fallback } from "./Fallback.ts"
 import * as HandoffState from "./HandoffState.ts"
 import { KeyFilter } from "./KeyFilter.ts"
 import { Quarantine } from "./Quarantine.ts"
 import * as StartState from "./StartState.ts"
 import { fallbackPrefix, type Place } from "./Terms.ts"
+import type { Link } from "./Witnesses.ts"
 import { fitsFilter } from "./WrittenKeys.ts"
 
 /** What the handoff needs of its node. */
@@ -32,6 +33,8 @@ export interface HandoffNode {
   readonly versions: KeyVersions
   readonly writes: RecentWrites
   readonly onDrop: OnDrop
+  /** Reads the monotonic clock, in milliseconds. It dates writes, since nobody can set it. */
+  readonly monotonic: () => number
 }
 
 /**
@@ -66,6 +69,11 @@ export class Handoff {
   #state: HandoffState.HandoffState
   /** A name for the time since the node last started or paused. A handoff counts only if it began in that time. */
   #incarnation = crypto.randomUUID()
+  /**
+   * When the node last ended a handoff as `Returning`, by the monotonic clock. The times of earlier writes count for
+   * nothing: a suspended machine stops that clock, and a request may have waited in its socket during a pause.
+   */
+  #servingSince = -Infinity
   #filters = 0
 
   /** `past` is the state saved by the node's last run. With it, the node begins as `Returning` and needs a handoff. */
@@ -109,7 +117,8 @@ export class Handoff {
     switch (message._tag) {
       case "Collect": {
         const hints = this.fallback.collect(message.owner, message.isBack, now)
-        return Messages.encodeHints(hints === Messages.busy ? hints : { ...hints, awaits: this.#awaits })
+        if (hints === Messages.busy) return Messages.encodeHints(hints)
+        return Messages.encodeHints({ ...hints, awaits: this.#awaits, incarnation: this.#incarnation })
       }
       case "Overtake":
         for (const [key, age] of message.writes) this.fallback.overtaken(key, now - age, now)
@@ -117,12 +126,12 @@ export class Handoff {
       case "Confirm":
         this.fallback.confirm(message.owner, message.id)
         break
-      case "Invalidate":
-        this.node.onDrop(
-          "written_while_away",
-          message.keys.filter((key) => this.#invalidate(key, message.renewsVersions === true, now)).length
-        )
+      case "Invalidate": {
+        const { keys, renewsVersions = false, times } = message
+        const dropped = keys.filter((key, at) => this.#invalidate(key, times?.[at], renewsVersions, now))
+        this.node.onDrop("written_while_away", dropped.length)
         break
+      }
       case "InvalidateMatching":
         this.#invalidateMatching(KeyFilter.decode(message.filter), now)
         break
@@ -145,7 +154,8 @@ export class Handoff {
     return Messages.encodeStatus({
       isBehind: HandoffState.isBehind(this.#state, lostAt),
       awaits: this.#awaits,
-      incarnation: this.#incarnation
+      incarnation: this.#incarnation,
+      clock: this.#state._tag === "Returning" ? undefined : this.node.monotonic()
     })
   }
 
@@ -161,9 +171,15 @@ export class Handoff {
    * a `Place` with the prefixed key if it is for the unreachable owners in `absent`, or a redirect if it may not run
    * yet.
    */
-  admit(key: string, absent: string | undefined, seen: string | undefined, now: number): Place | Redirect | undefined {
+  admit(
+    key: string,
+    absent: string | undefined,
+    seen: string | undefined,
+    now: number,
+    link: Link | undefined
+  ): Place | Redirect | undefined {
     if (this.#state._tag === "Returning") return { _tag: "Returning" }
-    return absent === undefined ? undefined : this.fallback.placeOf(key, absent, seen, now)
+    return absent === undefined ? undefined : this.fallback.placeOf(key, absent, seen, now, link)
   }
 
   /**
@@ -199,6 +215,7 @@ export class Handoff {
   }
 
   #enter(state: HandoffState.HandoffState): void {
+    if (this.#state._tag === "Returning") this.#servingSince = this.node.monotonic()
     this.#state = state
     this.node.fences.log?.behind(HandoffState.behindSince(state))
   }
@@ -232,12 +249,19 @@ export class Handoff {
     }
   }
 
+  /** Whether the key holds a value that was put or added after a hint's time. A version is no such value. */
+  #isWrittenAfter(key: string, time: number | undefined, now: number): boolean {
+    if (time === undefined || this.#state._tag === "Returning" || isTagVersion(key) || isOfTag(key)) return false
+    const writtenAt = this.node.entries.use(key, now, true)?.writtenAt
+    return writtenAt !== undefined && writtenAt > time && writtenAt >= this.#servingSince
+  }
+
   /**
    * Applies the hint that `key` was written on a fallback node: drops its entry or, for a tag version, replaces it with
-   * a new version. `renewsVersions` says that the client renews tag versions, so the new version may expire. Returns
-   * whether an entry was dropped.
+   * a new version. A value that was written here after the hint's `time` stays. `renewsVersions` says that the client
+   * renews tag versions, so the new version may expire. Returns whether an entry was dropped.
    */
-  #invalidate(key: string, renewsVersions: boolean, now: number): boolean {
+  #invalidate(key: string, time: number | undefined, renewsVersions: boolean, now: number): boolean {
     const { dialect, entries, fences, versions, writes } = this.node
     if (key === fallbackPrefix) {
       this.fallback.dropAll(now)
@@ -252,8 +276,9 @@ export class Handoff {
     const write: Write = isTagVersion(key)
       ? nextVersion(dialect, entries, key, now, ends ? now + versionLife : Infinity)
       : { _tag: "Delete", key }
-    const isDone = entries.apply(write, now)
-    this.quarantine?.verify(key)
+    const isSpared = this.#isWrittenAfter(key, time, now)
+    const isDone = !isSpared && entries.apply(write, now)
+    if (!isSpared) this.quarantine?.verify(key)
     writes.written(key, now)
     versions.end(key, key, now, (key) => entries.apply({ _tag: "Delete", key }, now))
     return isDone && write._tag === "Delete"
@@ -288,11 +313,11 @@ export class Handoff {
     const copies: Array<Write> = []
     let bytes = 0
     for (const key of this.quarantine?.verified ?? []) {
-      const entry = this.node.entries.use(key, now)
+      const entry = this.node.entries.use(key, now, true)
       if (entry === undefined) continue
       bytes += entry.value.length
       if (bytes > maxRescuedBytes) break
-      copies.push({ _tag: "Put", key, entry: { value: jsonText(stringOf(entry.value)), expiresAt: entry.expiresAt } })
+      copies.push({ _tag: "Put", key, entry: { ...entry, value: jsonText(stringOf(entry.value)) } })
     }
     return copies.reverse()
   }

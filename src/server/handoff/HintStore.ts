@@ -47,13 +47,16 @@ export class HintStore {
   #lastId = 0
   #unchecked = 0
 
-  /** Notes that a key was written for an owner. Without a key, all keys of the owner count as written. */
-  add(owner: string, key: string | undefined, now: number): void {
+  /**
+   * Notes that a key was written for an owner, by `time` of the monotonic clock. Without a key, all keys of the owner
+   * count as written.
+   */
+  add(owner: string, key: string | undefined, now: number, time: number): void {
     if (this.#owed.size === 0) this.#remindAt = now + reminderInterval
     if (!this.#owed.has(owner) && this.#owed.size < maxOwners) this.#owed.add(structuredClone(owner))
     const { pending } = this.#of(owner)
     if (key === undefined) pending.addEveryKey()
-    else pending.add(key)
+    else pending.add(key, time)
     this.#unchecked += sizeOf(key ?? "")
     if (this.#unchecked > checkedAfter) this.#makeRoom()
   }
@@ -98,12 +101,13 @@ export class HintStore {
     return Array.from(this.#owed, (owner) => {
       const lists = listsOf(this.#of(owner))
       const isListed = lists.every(({ filter, listed }) => listed !== null && filter === undefined)
-      return [owner, isListed ? lists.flatMap(({ listed }) => [...(listed ?? [])]) : null]
+      return [owner, isListed ? lists.flatMap(({ listed }) => [...(listed?.keys() ?? [])]) : null]
     })
   }
 
-  restore(saved: SavedHints, now: number): void {
-    for (const [owner, keys] of saved) for (const key of keys ?? [undefined]) this.add(owner, key, now)
+  /** A snapshot lacks the times of the writes, so they all count as made at `time`. */
+  restore(saved: SavedHints, now: number, time: number): void {
+    for (const [owner, keys] of saved) for (const key of keys ?? [undefined]) this.add(owner, key, now, time)
   }
 
   /**

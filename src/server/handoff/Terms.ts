@@ -19,6 +19,7 @@ import {
   type Sighting
 } from "../../core/model/Fallback.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
+import { type Link, Witnesses } from "./Witnesses.ts"
 
 /**
  * The prefix of the keys of all entries that are held for other owners. As a hint or a written key, the prefix alone
@@ -53,6 +54,9 @@ interface Owner {
    * Whether the owner may still have been running at the first request: it had not refused that client's connection.
    */
   mayRun: boolean
+  /** Whether a client has reached the owner since the first request. */
+  wasReached: boolean
+  readonly witnesses: Witnesses
 }
 
 /** Where this node stores an entry that it holds for unreachable owners. */
@@ -68,12 +72,18 @@ export interface Place {
 
 /**
  * Whether an absent owner may have taken writes since this node stored entries in its place, which would make them
- * outdated. `seen` is what the requesting client has seen of the owner. Unless the owner refused connections both at
- * the first request and at this one, the entries are trusted only while the outage that each client reports overlaps
- * with that of the client before.
+ * outdated. `seen` is what the requesting client has seen of the owner. A new client has seen next to nothing, so the
+ * node goes by the earlier clients that still miss the owner. Without one, the entries are trusted only if the owner
+ * refused connections both at the first request and at this one, or the outage that this client reports overlaps with
+ * that of the client before.
  */
-const mayHaveServed = ({ mayRun, since, usedAt }: Owner, seen: Sighting, now: number): boolean =>
-  since !== undefined && (now - seen.sinceHeard > since || (seen.isDown ? mayRun : now - seen.sinceLost > usedAt))
+const mayHaveServed = (owner: Owner, seen: Sighting, now: number): boolean => {
+  const { mayRun, since, usedAt, wasReached, witnesses } = owner
+  if (since === undefined) return false
+  if (now - seen.sinceHeard > since) return true
+  if (seen.isDown) return mayRun && (wasReached || !witnesses.remain(now))
+  return now - seen.sinceLost > usedAt && !witnesses.remain(now)
+}
 
 export class Terms {
   private readonly onGiveUp: () => void
@@ -95,7 +105,13 @@ export class Terms {
     return this.#prefixes.size > 0
   }
 
-  placeOf(key: string, absent: ReadonlyArray<Absent>, seen: ReadonlyArray<Sighting>, now: number): Place | Redirect {
+  placeOf(
+    key: string,
+    absent: ReadonlyArray<Absent>,
+    seen: ReadonlyArray<Sighting>,
+    now: number,
+    link: Link | undefined
+  ): Place | Redirect {
     const owners: Array<readonly [address: string, owner: Owner]> = []
     for (const { owner: address, term } of absent) {
       const owner = this.#owner(address)
@@ -116,6 +132,7 @@ export class Terms {
       if (owner.since === undefined) owner.mayRun = sighting?.isDown === false
       owner.since ??= now
       owner.usedAt = now
+      if (link !== undefined) owner.witnesses.add(link, now)
       since = Math.max(since, owner.since)
       name += `.${owner.namespace.toString(36)}`
     }
@@ -142,6 +159,12 @@ export class Terms {
     return this.#isCurrent(prefix) ? place.slice(prefix.length) : undefined
   }
 
+  /** Notes that a client reaches an owner for which this node may still stand in. */
+  reached(address: string): void {
+    const owner = this.#owner(address)
+    owner.wasReached = owner.since !== undefined
+  }
+
   /** Ends the term of an owner that is back, and returns its next term. */
   returned(address: string, now: number): number {
     const owner = this.#owner(address)
@@ -166,7 +189,8 @@ export class Terms {
   }
 
   #move(owners: ReadonlyArray<Owner>, namespace: number): void {
-    for (const owner of owners) Object.assign(owner, { namespace, since: undefined })
+    for (const owner of owners)
+      Object.assign(owner, { namespace, since: undefined, wasReached: false, witnesses: new Witnesses() })
     for (const prefix of this.#prefixes) {
       if (!this.#isCurrent(prefix) && this.#prefixes.delete(prefix)) this.#prefixCharacters -= sizeOf(prefix)
     }
@@ -185,7 +209,16 @@ export class Terms {
     const address = named.slice(0, maxAddressLength)
     let owner = this.#owners.use(address)
     if (owner === undefined) {
-      owner = { term: this.#firstTerm, namespace: this.#firstTerm, since: undefined, usedAt: 0, mayRun: false }
+      const term = this.#firstTerm
+      owner = {
+        term,
+        namespace: term,
+        since: undefined,
+        usedAt: 0,
+        mayRun: false,
+        wasReached: false,
+        witnesses: new Witnesses()
+      }
       // The address is copied, since a slice would keep all of its request in memory.
       this.#owners.set(structuredClone(address), owner)
     }

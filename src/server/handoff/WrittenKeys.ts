@@ -11,7 +11,7 @@ import { fallbackPrefix } from "./Terms.ts"
 const maxKeys = 100_000
 export const maxCharacters = 4 * 1024 * 1024
 
-/** The size of a key in a list, in characters, with an allowance for its slot in the set. */
+/** The size of a key in a list, in characters, with an allowance for its slot in the map. */
 export const sizeOf = (key: string): number => key.length + 32
 
 /**
@@ -22,8 +22,8 @@ export const sizeOf = (key: string): number => key.length + 32
 export const fitsFilter = (key: string): boolean => !isTagVersion(key) && !key.startsWith(fallbackPrefix)
 
 export class WrittenKeys {
-  /** `null` if all keys count as written. */
-  listed: Set<string> | null = new Set()
+  /** Each key with the time of its last write, by the node's monotonic clock. `null` if all keys count as written. */
+  listed: Map<string, number> | null = new Map()
   /** Holds the keys that are not listed, once there have been too many. */
   filter: KeyFilter | undefined
   #characters = 0
@@ -37,21 +37,26 @@ export class WrittenKeys {
     return this.listed?.size === 0 && this.filter === undefined
   }
 
-  add(key: string): void {
-    if (this.listed === null || this.listed.has(key)) return
+  add(key: string, time: number): void {
+    if (this.listed === null) return
+    const before = this.listed.get(key)
+    if (before !== undefined) {
+      this.listed.set(key, Math.max(before, time))
+      return
+    }
     if (this.filter !== undefined && fitsFilter(key)) {
       this.filter.add(key)
       return
     }
     this.#characters += sizeOf(key)
-    if (this.listed.add(key).size <= maxKeys && this.#characters <= maxCharacters) return
+    if (this.listed.set(key, time).size <= maxKeys && this.#characters <= maxCharacters) return
     if (this.filter === undefined) this.#toFilter()
     else this.addEveryKey()
   }
 
   addAll({ filter, listed }: WrittenKeys): void {
     if (listed === null) this.addEveryKey()
-    else for (const key of listed) this.add(key)
+    else for (const [key, time] of listed) this.add(key, time)
     if (filter !== undefined) this.#toFilter()?.addAll(filter)
   }
 
@@ -70,7 +75,7 @@ export class WrittenKeys {
   #toFilter(): KeyFilter | undefined {
     if (this.listed === null) return undefined
     this.filter ??= new KeyFilter()
-    for (const key of this.listed) {
+    for (const key of this.listed.keys()) {
       if (!fitsFilter(key)) continue
       this.filter.add(key)
       this.listed.delete(key)

@@ -13,6 +13,11 @@ export interface NodeEntry {
   readonly value: JsonText
   /** Milliseconds since the epoch; `Infinity` is never. */
   readonly expiresAt: number
+  /**
+   * When the value was put or added, by the node's monotonic clock, so that the hint of an earlier write can spare it.
+   * A loaded value has no such time, and a snapshot keeps none.
+   */
+  readonly writtenAt?: number | undefined
 }
 
 /** How an entry came to be stored. A full node uses this to decide what to evict first. */
@@ -35,6 +40,7 @@ export interface Keyspace {
   onEvict?: ((key: string, value: JsonText) => void) | undefined
   /**
    * The entry of a key, which becomes the most recently used. With `isBeforeWrite`, the lookup need not count as a use.
+   * Without it, the entry may lack its `writtenAt`.
    */
   readonly use: (key: string, now: number, isBeforeWrite?: boolean) => NodeEntry | undefined
   /**

@@ -10,8 +10,8 @@ export const nextInBucket = 1
 export const newer = 2
 export const older = 3
 /**
- * The word that holds the key's length in bytes, above {@link flagBits} bits of flags: {@link isCount}, and the five
- * bits of `EvictionOrder`.
+ * The word that holds the key's length in bytes, above {@link flagBits} bits of flags: {@link isCount},
+ * {@link isDated}, and the five bits of `EvictionOrder`.
  */
 export const keyLengthAndFlags = 4
 /** The word that holds the time of the last use, as unsigned seconds since the epoch. */
@@ -22,10 +22,19 @@ export const expiresAt = 3
 
 export const headerBytes = 32
 
-export const flagBits = 6
+export const flagBits = 7
 
 /** The flag that marks an entry as the counter of a rate limit. */
 export const isCount = 32
+
+/** The flag of an entry whose value is followed by its `writtenAt`, a float of {@link dateBytes}. */
+export const isDated = 64
+
+export const dateBytes = 8
+
+/** The offset at which an entry's value ends. */
+export const valueEndOf = (memory: BlockMemory, entry: number): number =>
+  memory.sizeOf(entry) - (memory.word(entry, keyLengthAndFlags) & isDated ? dateBytes : 0)
 
 export const keyLengthOf = (memory: BlockMemory, entry: number): number =>
   memory.word(entry, keyLengthAndFlags) >>> flagBits

@@ -73,8 +73,19 @@ export interface ProcessOptions extends Pick<ClientOptions, "failover"> {
 }
 
 export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, roundTrip = 1) {
-  const node = CacheNode.make({ emulateQuirks })
-  const nodes = yield* Effect.all({ a: node, b: node, c: node })
+  const clock = yield* Clock.Clock
+  /** A node on a machine of its own, whose monotonic clock is ahead by so many seconds. */
+  const node = (uptime: bigint) =>
+    Effect.provideService(
+      CacheNode.make({ emulateQuirks }),
+      Clock.Clock,
+      Clocks.make({
+        wall: () => clock.currentTimeMillisUnsafe(),
+        monotonic: () => clock.monotonicTimeNanosUnsafe() + uptime * 1_000_000_000n,
+        sleep: (duration) => clock.sleep(duration)
+      })
+    )
+  const nodes = yield* Effect.all({ a: node(500n), b: node(90_000n), c: node(7n) })
   const down = new Map<string, Cut>()
   const db = { row: 100, loads: 0 }
   const load = Effect.sync(() => {
@@ -83,7 +94,6 @@ export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, ro
   })
   const logs: Array<string> = []
   const logger = Logger.layer([Logger.make(({ message }) => void logs.push(String(message)))])
-  const clock = yield* Clock.Clock
 
   const start = Effect.fnUntraced(function* (options: ProcessOptions = {}) {
     const { failover, isolatesCallers, near, nodes: listed = names, skew = 0, wrap = (client) => client } = options
@@ -93,6 +103,8 @@ export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, ro
     /** Its requests for the notes, and those that forward its writes. */
     const sent: Array<string> = []
     let isKilled = false
+    /** Stands for its connections. */
+    const link = { destroyed: false }
     const transport = FakeTransport.layer(
       (name, command, body) => {
         if (body.includes(JSON.stringify(rollCallKey))) sent.push(command)
@@ -100,7 +112,11 @@ export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, ro
         const cut = isKilled ? "refused" : (cuts.get(name) ?? down.get(name))
         if (cut === "refused") return Effect.fail({ reason: "Refused", detail: "" })
         if (cut === "silent") return Effect.delay(Effect.fail({ reason: "AttemptTimeout", detail: "" }), 1000)
-        const reply = nodes[name as Name].handle(command, body)
+        const to = nodes[name as Name]
+        const reply =
+          command === "writes"
+            ? to.handle(command, body)
+            : Effect.sync(() => to.unsafeHandle(command, body, clock.currentTimeMillisUnsafe(), link))
         return roundTrip === 0 ? reply : Effect.delay(reply, lags.get(name) ?? roundTrip)
       },
       { isolatesCallers }
@@ -126,6 +142,10 @@ export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, ro
     const inside = <A, E, R>(self: Effect.Effect<A, E, R>) =>
       Effect.provideService(Effect.provide(self, logger), Clock.Clock, own)
     const scope = yield* Scope.fork(yield* Effect.scope)
+    yield* Scope.addFinalizer(
+      scope,
+      Effect.sync(() => (link.destroyed = true))
+    )
     const context = yield* inside(Layer.buildWithScope(layer, scope))
     const service = wrap(yield* Effect.provide(GhostDB, context))
     const run = <A, E>(self: Effect.Effect<A, E, GhostDB>) => inside(Effect.provideService(self, GhostDB, service))
@@ -138,7 +158,7 @@ export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, ro
       write: run(Effect.sync(() => db.row++).pipe(prices.invalidating(key))),
       exit: Scope.close(scope, Exit.void),
       kill: Effect.sync(() => {
-        isKilled = true
+        isKilled = link.destroyed = true
       })
     }
   })

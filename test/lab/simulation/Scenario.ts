@@ -130,6 +130,8 @@ export interface Scenario {
   readonly keyspaceSize?: number | undefined
   /** The keys of entries that their owners have from the beginning, and that nobody replaces. */
   readonly kept?: ReadonlyArray<string>
+  /** Whether the commands on each key follow each other, so that each read has one right answer. */
+  readonly takesTurns?: boolean
   readonly clients: ReadonlyArray<ClientPlan>
   readonly operations: ReadonlyArray<Operation>
   readonly faults: ReadonlyArray<Fault>

@@ -381,7 +381,7 @@ export class SimulatedNode {
       return
     }
     const { Key: key, Value: value } = read(body)
-    const reply = this.cache.unsafeHandle(command, body, this.clock.currentTimeMillisUnsafe())
+    const reply = this.cache.unsafeHandle(command, body, this.clock.currentTimeMillisUnsafe(), connection.socket)
     const { Message: message, Returned: returned, Value: answer } = read(reply.body)
     this.executed({
       time: this.time.now,

@@ -300,12 +300,17 @@ class World {
     this.tracing = tracing
     this.random = Random.make(scenario.seed, "network")
     this.network = new Network(this.time, this.random, this.nodes, this.trace)
-    this.clock = Clocks.make({
+    this.clock = this.clockOf(0)
+    this.raftGroup = this.runSync(RaftGroup.make(Record.map(scenario.raft, Duration.millis)))
+  }
+
+  /** The clock of a node whose machine has booted so many milliseconds before the world began. */
+  private clockOf(uptime: number): Clock.Clock {
+    return Clocks.make({
       wall: () => Math.floor(epoch + this.time.now),
-      monotonic: () => BigInt(Math.floor(this.time.now * 1e6)),
+      monotonic: () => BigInt(Math.floor((uptime + this.time.now) * 1e6)),
       sleep: () => Effect.die(new Error("a node that sleeps"))
     })
-    this.raftGroup = this.runSync(RaftGroup.make(Record.map(scenario.raft, Duration.millis)))
   }
 
   /** Runs a node's synchronous effect with the world's clock. */
@@ -329,9 +334,12 @@ class World {
 
   run(): void {
     const { scenario, time } = this
+    const machines = Random.make(scenario.seed, "machines")
+    const isOneMachine = machines.chance(0.25)
     for (const { address, dialect } of scenario.nodes) {
+      const clock = this.clockOf(isOneMachine ? 0 : machines.between(0, 1e8))
       const options = { address, dialect, keyspaceSize: scenario.keyspaceSize, raftGroup: this.raftGroup }
-      this.nodes.set(address, SimulatedNode.make(options, time, this.random, this.clock, this.onExecution))
+      this.nodes.set(address, SimulatedNode.make(options, time, this.random, clock, this.onExecution))
     }
     for (const node of this.nodes.values()) for (const key of this.keptOn(node)) node.store(key)
     this.observeLeader()

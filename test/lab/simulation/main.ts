@@ -10,6 +10,8 @@
  *
  * `--partitions`: such worlds, in which clients with the default options lose single nodes for seconds.
  *
+ * `--turns`: worlds in which clients take turns at writing, while one is cut off or new ones read in an outage.
+ *
  * `--late`: such worlds, in which the last message of a handoff arrives late.
  */
 import { parseArgs } from "node:util"
@@ -21,6 +23,7 @@ import * as Partitions from "./partitions.ts"
 import * as Scenario from "./Scenario.ts"
 import { shrink } from "./shrink.ts"
 import { story } from "./story.ts"
+import * as Turns from "./turns.ts"
 import * as World from "./World.ts"
 
 const { values } = parseArgs({
@@ -35,6 +38,7 @@ const { values } = parseArgs({
     fresh: { type: "boolean", default: false },
     "when-down": { type: "boolean", default: false },
     partitions: { type: "boolean", default: false },
+    turns: { type: "boolean", default: false },
     late: { type: "boolean", default: false }
   }
 })
@@ -43,6 +47,7 @@ const { values } = parseArgs({
 const kinds = [
   ["defaults", Defaults.generate],
   ["partitions", Partitions.generate],
+  ["turns", Turns.generate],
   ["late", LateMessages.generate],
   ["when-down", Freshness.whenDown],
   ["fresh", Freshness.generate]

@@ -1,6 +1,6 @@
-/** The promise about needless loss. */
+/** The promises about needless loss. */
 import type { History } from "../World.ts"
-import { type Invariant, instant, ownerByFile } from "./common.ts"
+import { found, type Invariant, instant, keyOf, line, ownerByFile, valueOf } from "./common.ts"
 
 /** Whether a cut has held a `Settle` for so long that the peers' hints seem to begin after the owner stopped. */
 const hintsLookTooYoung = ({ executions, scenario }: History, owner: string): boolean => {
@@ -41,5 +41,28 @@ export const whatNobodyReplacedIsServedAgain: Invariant = (history) => {
   return last.outcome.answer.flatMap((key) => {
     const owner = ownerByFile(history, key) ?? ""
     return mayHaveLost(history, owner) || hintsLookTooYoung(history, owner) ? [] : [`${key} is missing on ${owner}`]
+  })
+}
+
+/**
+ * Where clients take turns, a read gets what the last write has left. A value on the owner may be missing while that is
+ * away, and one on a fallback node once the owner is back.
+ */
+export const theLastWriteStays: Invariant = (history) => {
+  const { entries, executions, scenario } = history
+  if (scenario.takesTurns !== true) return []
+  const writes = entries.filter(
+    ({ operation: { command }, outcome }) =>
+      command._tag !== "get" && outcome?._tag === "ok" && outcome.answer !== "NOT_STORED"
+  )
+  return entries.flatMap((read) => {
+    const [key, value] = [keyOf(read), found(read)]
+    const last = writes.findLast((write) => keyOf(write) === key && write.began < read.began)
+    if (key === undefined || value === undefined || last === undefined || value === (valueOf(last) ?? null)) return []
+    const stored = executions.find((one) => one.value === JSON.stringify(valueOf(last)) && one.message === "STORED")
+    const isBack = scenario.faults.some(({ until }) => last.began < until && until < read.began)
+    const isAway = scenario.faults.some(({ at, until }) => at < read.began && read.began < until)
+    const mayMiss = stored?.node === ownerByFile(history, key) ? isAway : isBack
+    return value === null && mayMiss ? [] : [`${line(read)}, after ${line(last)}`]
   })
 }

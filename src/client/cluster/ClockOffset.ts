@@ -1,0 +1,56 @@
+/**
+ * Relates the monotonic clocks of two nodes, so that an owner can tell which of its values are later than a fallback
+ * node's hint. The client reads the two clocks in turn. If the fallback node's shows 100, and after that the owner's
+ * shows 5,103, then the owner's is ahead by at most 5,003.
+ *
+ * The bound errs by the travel time between the two readings, and only to the safe side: a hint then seems later than
+ * it was, and still ends every earlier value.
+ */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { Status } from "../../core/model/HandoffMessages.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+
+/** A node's clock. Times of different incarnations cannot be compared. */
+export type Reading = Pick<Status, "clock" | "incarnation">
+
+/** Both clocks are read again up to so many times, since one pair of readings may have been held up. */
+const repeats = 3
+
+/** No repeat begins after so many milliseconds, since old values are served until the hints arrive. */
+const patience = 100
+
+/**
+ * Nodes on one machine share their clock. Two clocks count as one if no reading contradicts that, and the bound is
+ * below so many milliseconds. The clocks of two machines begin at their boots, and are hardly ever that close.
+ */
+const sameClock = 10
+
+/**
+ * The most milliseconds by which the owner's clock is ahead of the fallback node's, or undefined if a node tells no
+ * time. `first` is a reading of the fallback node's clock.
+ */
+export const atMost = Effect.fnUntraced(function* (
+  first: Reading,
+  readFallback: Effect.Effect<Reading, Fault>,
+  readOwner: Effect.Effect<Reading, Fault>,
+  clock: Clock.Clock
+): Effect.fn.Return<number | undefined, Fault> {
+  if (first.clock === undefined) return undefined
+  const until = Fibers.now(clock) + patience
+  const { clock: ownerTime, incarnation } = yield* readOwner
+  if (ownerTime === undefined) return undefined
+  let [least, most, latest] = [-Infinity, ownerTime - first.clock, ownerTime]
+  for (let done = 0; done < repeats && Fibers.now(clock) < until; done++) {
+    const fallback = yield* Effect.orElseSucceed(readFallback, (): Reading => ({}))
+    if (fallback.clock === undefined || fallback.incarnation !== first.incarnation) break
+    least = Math.max(least, latest - fallback.clock)
+    const owner = yield* readOwner
+    if (owner.clock === undefined || owner.incarnation !== incarnation) return undefined
+    latest = owner.clock
+    most = Math.min(most, latest - fallback.clock)
+    if (least <= 0 && 0 <= most && most < sameClock) return 0
+  }
+  return most
+})

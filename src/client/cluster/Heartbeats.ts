@@ -1,0 +1,58 @@
+/**
+ * Tells the fallback nodes that a client has used that it still misses their owners. A fallback node gives up the
+ * entries of an outage that nobody attests any longer, since the owner may have served meanwhile. A heartbeat is a
+ * `get` in the owner's place, so a node needs no message for it.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import { rollCallKey } from "../../core/model/Fallback.ts"
+import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import { protocolOf } from "../protocol/Dialects.ts"
+import type { Connections } from "../transport/Transport.ts"
+import type { Absences } from "./AbsentOwners.ts"
+import * as ClusterState from "./ClusterState.ts"
+import * as Routing from "./Routing.ts"
+import { request } from "./request.ts"
+import type { StateRef } from "./StateRef.ts"
+
+/**
+ * The milliseconds between heartbeats. For a silent owner, that is less than a new client waits for it, so their
+ * reports overlap even through a proxy that keeps no connections. For one that refuses, they only renew the lease of
+ * `server/handoff/Witnesses.ts`.
+ */
+const intervals = { silent: 500, down: 10_000 }
+
+/** Sends heartbeats while a node is dead, until the scope closes. */
+export const start = Effect.fnUntraced(function* (
+  ref: StateRef,
+  absences: Absences,
+  connections: Connections,
+  { attemptTimeout, failover }: Settings
+): Effect.fn.Return<void, never, Scope.Scope> {
+  if (connections.isolatesCallers === true || failover === "none") return
+  const clock = yield* Clock.Clock
+  /** The dead nodes whose keys this client takes to fallback nodes. */
+  const absentIn = ({ nodes }: ClusterState.ClusterState) =>
+    nodes.states.filter((state) => Routing.givesUpKeys(state, failover))
+
+  const send = (owner: string, node: string) =>
+    Effect.suspend(() => {
+      const { death, dialect, fences, fencesByKey } = ref.current.nodes.get(node) ?? {}
+      const keepsTerms = fences !== false && fencesByKey !== true && dialect !== undefined && dialect !== "raft"
+      if (death !== undefined || !keepsTerms) return Effect.void
+      const beat = absences.inPlaceOf([owner], protocolOf(dialect, fences), node).get(rollCallKey)
+      return Effect.ignore(request(connections, node, beat, Fibers.now(clock) + attemptTimeout))
+    })
+
+  const round = Effect.gen(function* () {
+    yield* ref.until(({ counts }) => counts.dead > 0)
+    yield* Effect.sleep(absentIn(ref.current).every(ClusterState.isDown) ? intervals.down : intervals.silent)
+    const beats = absentIn(ref.current).flatMap(({ node: owner }) =>
+      Array.from(absences.of(owner).fallbacks, (node) => send(owner, node))
+    )
+    yield* Effect.all(beats, { concurrency: "unbounded", discard: true })
+  })
+  yield* Fibers.forkScoped(Effect.forever(round))
+})
