@@ -41,9 +41,9 @@ const haveSameServices = (first: Context.Context<never>, second: Context.Context
   return one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
 }
 
-/** Whether a context names its scheduler. That of a batch always does, and any other seldom. */
+/** Whether a context names its scheduler. That of a batch always does, and any other seldom. In doubt, it does. */
 export const hasScheduler = (context: Context.Context<never>): boolean =>
-  Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined
+  Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined || !EffectInternals.namesSchedulers()
 
 class Watcher implements Supervisor.Supervisor {
   /** The fibers that are running, or ready to. */
@@ -83,6 +83,7 @@ class Watcher implements Supervisor.Supervisor {
   #beginsBatch(fiber: AnyFiber): boolean {
     const { context } = fiber
     const starter = Fiber.getCurrent()
+    if (starter !== undefined && !EffectInternals.namesSchedulers()) return true
     if (starter === undefined || starter.context === context || !hasScheduler(context)) return false
     if (haveSameServices(context, Context.add(starter.context, Scheduler.Scheduler, starter.cache.scheduler))) {
       this.announce(starter)

@@ -116,7 +116,9 @@ export const sinceOf = (fiber: AnyFiber): number | undefined => {
 /** The same for a group that its owner keeps, and that no other reads of the fiber use. */
 export const sinceIn = (group: Group, fiber: AnyFiber): number => {
   const forks = EffectInternals.childrenOf(fiber)
-  const hasWaited = group.turn !== thisTurn() || group.forks?.some((fork) => forks?.has(fork) !== true) === true
+  const mayHaveJoined =
+    !EffectInternals.showsChildren() || group.forks?.some((fork) => forks?.has(fork) !== true) === true
+  const hasWaited = group.turn !== thisTurn() || mayHaveJoined
   if (hasWaited || Fibers.now(group.clock) - group.beganAt > maxAge) group.restart()
   group.turn = thisTurn()
   group.forks = forks && [...forks]

@@ -11,6 +11,7 @@ import { constVoid } from "effect/Function"
 import * as Predicate from "effect/Predicate"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
+import * as Scheduler from "effect/Scheduler"
 import type * as Supervisor from "effect/Supervisor"
 import * as Probes from "./Probes.ts"
 
@@ -107,11 +108,33 @@ export const showsBatches: () => boolean = Probes.once(() => {
   return events.join() === "delayed,resolved"
 })
 
+/** Whether Effect adds a scheduler to the context of a resolver's batch, which is what tells it from other fibers. */
+export const namesSchedulers: () => boolean = Probes.once(() => {
+  let isNamed = false
+  const resolver = RequestResolver.make<Request.Request<void>>(() =>
+    Effect.map(Effect.context<never>(), (context) => {
+      isNamed = Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined
+    })
+  )
+  Effect.runFork(
+    Effect.request(Request.of<Request.Request<void>>()(), RequestResolver.setDelayEffect(resolver, Effect.void))
+  )
+  return isNamed
+})
+
 // Forks
 
 /** The running children of a fiber, which only a private member tells at once. Without that, it gives undefined. */
 export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
   "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
+
+/** Whether {@link childrenOf} works. */
+export const showsChildren: () => boolean = Probes.once(() => {
+  const shown = Effect.flatMap(Effect.forkChild(Effect.never, { startImmediately: true }), (child) =>
+    Effect.withFiber((fiber) => Effect.succeed(childrenOf(fiber)?.has(child) === true))
+  )
+  return Effect.runSync(shown)
+})
 
 // Contexts
 
@@ -253,14 +276,14 @@ const httpRequest = Context.Service<never, HttpRequest>("effect/http/HttpServerR
 /**
  * Returns a function that says whether the response has begun since this call, or undefined outside a request. The
  * request's fiber may go on for hours after that, to stream the response or to serve a WebSocket. If it cannot tell for
- * a WebSocket, it says yes.
+ * a WebSocket, it says yes. Without the response, it goes by the bytes that the socket has sent.
  */
 export const watchResponse = (context: Context.Context<never>): (() => boolean) | undefined => {
   const request = Context.getOrUndefined(context, httpRequest)
   if (request === undefined) return undefined
   const progress =
     request.headers?.upgrade === undefined
-      ? () => request.response?.headersSent
+      ? () => request.response?.headersSent ?? request.source?.socket?.bytesWritten
       : () => request.source?.socket?.bytesWritten ?? Number.NaN
   const before = progress()
   return () => progress() !== before
@@ -357,6 +380,13 @@ export const check = async (report: (missing: Probes.Missing) => void): Promise<
       "a resolver without Resolver.forCallers gives its tags to all running loads, and neither hits nor writes while a tenant is served"
     )
   }
+  if (!namesSchedulers()) {
+    lacks(
+      "the scheduler in the context of a resolver",
+      "any fiber may count as a resolver without Resolver.forCallers, which neither hits nor writes while a tenant is served"
+    )
+  }
+  if (!showsChildren()) lacks("the member _children of a fiber", "the reads in together do not share a confirmation")
   if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")
   isKeyProven = await probeTransaction()
   if (!isKeyProven) {

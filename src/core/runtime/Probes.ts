@@ -8,15 +8,15 @@ export interface Missing {
   readonly consequence: string
 }
 
-/** Runs a probe at its first use, and keeps the verdict. A probe that throws has failed. */
+/** Runs a probe at its first use, and keeps the verdict. A probe that throws, or still runs, has failed. */
 export const once = (probe: () => boolean): (() => boolean) => {
   let verdict: boolean | undefined
   return () => {
+    if (verdict !== undefined) return verdict
+    verdict = false
     try {
-      verdict ??= probe()
-    } catch {
-      verdict = false
-    }
+      verdict = probe()
+    } catch {}
     return verdict
   }
 }

@@ -33,7 +33,8 @@ type Compiled = readonly [text: string, parameters: ReadonlyArray<unknown>]
 const { compilers, instruments, sources } = perProcess("Observe/1/effect", () => ({
   /** By the key of each client's transactions, which its proxies and its form without transforms share. */
   sources: new WeakMap<object, Source>(),
-  compilers: new WeakSet<object>(),
+  /** The compilers that have a hook, each with whether it follows the state of the connections. */
+  compilers: new WeakMap<object, boolean>(),
   /** The tracers and transformers of this module, each with the one that it wraps. */
   instruments: new WeakMap<object, object | undefined>()
 }))
@@ -45,18 +46,36 @@ const sourceOf = (sql: SqlClient.SqlClient): Source =>
   )
 
 /**
- * Follows the state of a client's connections from now on, and says whether that works. A transformer would see only
- * the statements of loads, and one for the whole program could displace the user's. So its compiler gets a hook. The
- * client does not tell which connection a statement gets.
+ * Records a statement that a load sends without the instruments of its context, as by `runPromise`. Nothing tells of its
+ * end or its failure, so its wait has no excuse.
  */
-const watch = (statement: object, sql: SqlClient.SqlClient, source: Source): boolean => {
+const onUninstrumented = ([text, parameters]: Compiled, sql: SqlClient.SqlClient, source: Source): void => {
+  const [fiber, recordings] = [Fiber.getCurrent(), Callers.recordings()]
+  if (fiber === undefined || recordings.length === 0) return
+  if (instruments.has(Object(fiber.getRef(Statement.CurrentTransformer)))) return
+  record(recordings, source, { transaction: transactionOf(sql, fiber, recordings) }, Steps.of(text), parameters)
+  for (const recording of recordings) recording.onUnseen()
+}
+
+/**
+ * Sees all statements of a client from now on, and says whether that works. A transformer would see only the statements
+ * of loads, and one for the whole program could displace the user's. So its compiler gets a hook. That also follows the
+ * state of the connections, although the client does not tell which of them a statement gets.
+ */
+const watch = (statement: object, sql: SqlClient.SqlClient, source: Source, followsState = true): boolean => {
   const compiler = EffectInternals.compilerOf(statement)
-  if (compiler === undefined || compilers.has(compiler)) return compiler !== undefined
+  if (compiler === undefined) return false
+  const before = compilers.get(compiler)
+  if (before === true) return true
+  compilers.set(compiler, followsState)
+  if (followsState) Reflect.set(sql, "reserve", Reserved.followed(sql.reserve, source))
+  if (before !== undefined) return true
   const { compile } = compiler
-  compilers.add(compiler)
-  Reflect.set(sql, "reserve", Reserved.followed(sql.reserve, source))
-  compiler.compile = function (this: unknown, ...parts) {
+  compiler.compile = function (this: unknown, ...parts: ReadonlyArray<unknown>) {
     const compiled: Compiled = Reflect.apply(compile, this, parts)
+    // The compiler calls itself with a third argument for a part of a statement.
+    if (parts.length < 3) onUninstrumented(compiled, sql, source)
+    if (compilers.get(compiler) !== true) return compiled
     const steps = Steps.of(compiled[0])
     for (const { control } of steps) {
       if (control === "begin") source.change(source, openTransaction)
@@ -69,13 +88,14 @@ const watch = (statement: object, sql: SqlClient.SqlClient, source: Source): boo
 }
 
 /**
- * Follows the state of a pool's connections before any load has used it. A single connection needs none of that, since
- * its plans have the same state as its statements.
+ * Watches a client before any load has used it. The state of a single connection does not matter until then, since its
+ * plans have the same state as its statements.
  */
 export const follow = (sql: SqlClient.SqlClient): Effect.Effect<void> =>
-  Effect.map(Pool.hasOneConnection(sql), (isOnly) => {
-    if ("poolStats" in sql && !isOnly) watch(sql.unsafe(""), sql, sourceOf(sql))
-  })
+  Effect.map(
+    Pool.hasOneConnection(sql),
+    (isOnly) => void watch(sql.unsafe(""), sql, sourceOf(sql), "poolStats" in sql && !isOnly)
+  )
 
 /** The transactions by their connections, each with the client's service for its outermost level, once seen. */
 const transactions = new WeakMap<object, { level: object | undefined; readonly transaction: Transaction }>()
@@ -150,7 +170,8 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
     return Effect.succeed(statement)
   }
   const source = sourceOf(sql)
-  if (!watch(statement, sql, source)) for (const recording of recordings) recording.onUnseen()
+  // Not even `reads` makes up for the unknown state of the connections.
+  if (!watch(statement, sql, source)) for (const recording of recordings) recording.refuse("unseen")
   const compile = (withoutTransform?: boolean) => {
     const compiled = statement.compile(withoutTransform)
     onCompiled(compiled, sql, source, fiber, span, recordings)
@@ -159,6 +180,8 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
   // An object with the statement as its prototype would get a hidden class of its own, and slow down all statements.
   return Effect.succeed(Object.assign(Object.create(Object.getPrototypeOf(statement)), statement, { compile }))
 }
+
+instruments.set(observed, undefined)
 
 /** A transformer of the user's runs first. */
 const transformerAround =
@@ -196,7 +219,7 @@ const tracerAround = (outer: Tracer.Tracer): Tracer.Tracer => ({
 const wrappers = new WeakMap<object, object>()
 
 const wrapped = <A extends object>(outer: A, wrap: (outer: A) => A): A => {
-  if (outer === observed || instruments.has(outer)) return outer
+  if (instruments.has(outer)) return outer
   // Each wrapper has the type of what it wraps.
   const made = wrappers.getOrInsertComputed(outer, () => wrap(outer)) as A
   instruments.set(made, outer)
