@@ -16,6 +16,8 @@ const sentences = {
   random: () => "it reads Effect's random numbers; draw them outside the query",
   mutated: (what: string) => `${what} has changed during the load; give each call a value of its own`,
   uncopied: (what: string) => `its result has ${what}, which cannot be copied; give it a schema, or return plain data`,
+  getter: () =>
+    "a getter of its result, or its schema, reads who the caller is; return plain data, and compute that part outside the query",
   unrepeated: (what: string) =>
     `its keys never repeat, since ${what} differs from call to call; give the function only the data that it needs`,
   store: () =>

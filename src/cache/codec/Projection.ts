@@ -38,7 +38,7 @@ class Walk {
   readonly #ancestors = new Map<object, object>()
 
   copy(types: Types, value: unknown): unknown {
-    if (!SchemaNodes.isObject(value)) return value
+    if (!SchemaNodes.isObject(value)) return this.#whole(value)
     const members = meantMembers(types, value)
     const shapes = members.map(SchemaNodes.shape)
     const declared = shapes.filter((shape) => shape._tag === "Declared")
@@ -55,11 +55,16 @@ class Walk {
   }
 
   #whole(value: unknown): unknown {
+    // A function may close over its first caller.
+    this.isSeparate &&= typeof value !== "function"
     if (!SchemaNodes.isObject(value)) return value
     let copy: object | undefined
     if (!this.#ancestors.has(value)) {
       this.#ancestors.set(value, value)
       copy = Copies.withParts(value, (part) => this.#whole(part))
+      // That leaves out the members of a plain object that are no objects.
+      if (copy !== undefined && !ArrayBuffer.isView(copy))
+        this.isSeparate &&= !Object.values(copy).some(Predicate.isFunction)
       this.#ancestors.delete(value)
     }
     this.isSeparate &&= copy !== undefined

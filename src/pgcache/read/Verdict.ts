@@ -26,6 +26,7 @@ import type { Call } from "./Call.ts"
 import * as Deadlines from "./Deadlines.ts"
 import type { Load } from "./Load.ts"
 import * as Spies from "./Spy.ts"
+import * as Values from "./Values.ts"
 
 /** Prisma joins the calls of one tick into one statement, whoever has made them. */
 const ownTick = Effect.callback<void>((resume) => EventLoop.afterInput(() => resume(Effect.void)))
@@ -131,7 +132,8 @@ export const observed = <A, E, R>(
   const [waits, derive] = [Waits.watch(recording), cache.log.deriver.begin(true)]
   load.recording = recording
   Deadlines.begin(call, load, recording)
-  const run = Observe.inOwnFiber(load, recording, effect, (context) => {
+  const copied = mayStore ? Effect.flatMap(effect, (loaded) => Values.copyInLoad(call, load, loaded)) : effect
+  const run = Observe.inOwnFiber(load, recording, copied, (context) => {
     const spy = new Spies.Spy(context, waits)
     load.spy = spy
     spy.onRead = shortLived((name) => {
