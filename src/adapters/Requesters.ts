@@ -9,6 +9,7 @@ import type * as Fiber from "effect/Fiber"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Tracer from "effect/Tracer"
+import * as DriverTransactions from "../cache/context/DriverTransactions.ts"
 import * as Frames from "../cache/context/Frames.ts"
 import * as Namespaces from "../cache/context/Namespaces.ts"
 import * as Owners from "../cache/context/Owners.ts"
@@ -19,7 +20,8 @@ import * as Callers from "../core/runtime/Callers.ts"
 import * as ResolverBatch from "./ResolverBatch.ts"
 
 /** What stores know of the caller that has made a request. */
-export interface Requester extends Pick<Caller.Caller, "changes" | "loads" | "namespace" | "transaction"> {
+export interface Requester
+  extends Pick<Caller.Caller, "changes" | "driverTransaction" | "loads" | "namespace" | "transaction"> {
   readonly frame: Frames.Frame | undefined
   /**
    * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit that it runs
@@ -30,9 +32,10 @@ export interface Requester extends Pick<Caller.Caller, "changes" | "loads" | "na
 
 const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
   const caller = Caller.of(fiber)
-  const { changes, loads, namespace, transaction } = caller
+  const { changes, driverTransaction, loads, namespace, transaction } = caller
   return {
     changes,
+    driverTransaction,
     loads,
     namespace,
     transaction,
@@ -100,7 +103,8 @@ export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>):
 const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => {
   const services = isAmbiguous(entry) ? Callers.ofContext(entry.context) : ""
   const write = Callers.nameOf(of(entry).changes.findLast(({ isRunning }) => isRunning))
-  return `${of(entry).role} ${Callers.nameOf(of(entry).transaction?.id)} ${write} ${services}`
+  const { driverTransaction, role, transaction } = of(entry)
+  return `${role} ${Callers.nameOf(transaction?.id ?? driverTransaction)} ${write} ${services}`
 }
 
 /**
@@ -110,6 +114,7 @@ const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => 
 const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: () => void): Request.Entry<Req> => {
   const copy = Request.makeEntry<Req>({
     ...entry,
+    context: DriverTransactions.addTo(entry.context, of(entry).driverTransaction),
     completeUnsafe: (exit) => {
       onComplete()
       entry.completeUnsafe(exit)

@@ -5,6 +5,7 @@ import { Effect, Exit, Layer, Request, Schema } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import { tenants } from "../../src/cache/context/Namespaces.ts"
 import { defectOf } from "../support/exits.ts"
 import * as Postgres from "../support/postgres.ts"
 import * as Requests from "../support/Requests.ts"
@@ -251,6 +252,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         })
         expect(yield* missing(memoized())).toBe("users")
         expect(yield* missing(GhostDB.withNamespace(load(ofUsers), "acme"))).toBe("users")
+        tenants.exist = false
         expect(yield* missing(Effect.ignore(load(Effect.andThen(ofUsers, Effect.fail("not found")))))).toBe("users")
 
         interface Name extends Request.Request<string> {
@@ -325,6 +327,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         }
         for (const [means, { inLoad = Effect.void, own, write }] of Object.entries<Means>(allMeans)) {
           for (const [way, wrap] of Object.entries(ways)) {
+            tenants.exist = false
             let loads = 0
             const [store, count] = [storeOf(own), Effect.sync(() => void loads++)]
             const read: Read = (declare) => store.getOrElse("1", Effect.as(Effect.all([count, inLoad, declare]), "a"))

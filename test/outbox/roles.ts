@@ -29,7 +29,7 @@ export const entriesOf = (table: typeof members = members) =>
     read("where", table.where({ id: 7 })),
     read("all", table.all),
     GhostDB.withNamespace(read("where", table.where({ id: 7 })), "tenant")
-  ])
+  ]).pipe(GhostDB.withoutNamespace)
 
 export const entries = entriesOf()
 

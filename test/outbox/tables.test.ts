@@ -97,7 +97,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           a: GhostDB.withNamespace(usual.one!, "a"),
           b: GhostDB.withNamespace(usual.two!, "b"),
           pageOfA: GhostDB.withNamespace(page(usual.one!), "a"),
-          page: page(usual.two!),
+          page: GhostDB.withoutNamespace(page(usual.two!)),
           common: GhostDB.withNamespace(common.getOrElse("one", load(todos.where({ org: 1 }))), "a")
         }
         assert.strictEqual(

@@ -28,7 +28,10 @@ const readAll = (name: string) =>
       store.getOrElseMany(["many"], () => Effect.map(load(name), (one) => new Map([["many", one]]))),
       (found) => found.get("many")
     )
-  ]).pipe(Effect.map((values) => [...new Set(values)].join()))
+  ]).pipe(
+    GhostDB.withoutNamespace,
+    Effect.map((values) => [...new Set(values)].join())
+  )
 
 const on = (server: Postgres.Server, database = "postgres") =>
   Effect.provideServiceEffect(SqlClient.SqlClient, connect(server, database))

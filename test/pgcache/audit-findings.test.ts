@@ -120,14 +120,17 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       )
     })
 
-    const untracked =
-      /"list" cannot be cached, because it runs inside a transaction that is not tracked.*Transactions\.drizzle/
     for (const name of Object.keys(libraries)) {
-      it.effect.each(["a load", "a hit"])(`on ${name} finds %s in an untracked transaction`, (kind) =>
-        on(name)((db) => {
-          const read = listBy(select(db, ofUser))(1)
-          return Effect.andThen(kind === "a hit" ? read : Effect.void, db.untracked(read))
-        }).pipe(Effect.map(isFound(untracked)))
+      it.effect.each(["a load", "a hit"])(
+        `on ${name} finds nothing in what would be %s outside a plain transaction`,
+        (kind) =>
+          on(name)((db) => {
+            const read = listBy(select(db, ofUser))(1)
+            return Effect.andThen(
+              kind === "a hit" ? read : Effect.void,
+              db.untracked(Effect.andThen(db.run("select 1"), read))
+            )
+          }).pipe(Effect.map((verdict) => assert.deepStrictEqual(verdict, { ofReads: "", ofEnd: "", log: [] })))
       )
     }
 

@@ -100,7 +100,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           const written = Effect.andThen(db.run("savepoint a"), db.run("update users set name = 'Nobody'"))
           const undone = db.untracked(Effect.tap(Effect.andThen(written, read), db.run("rollback to a")))
           assert.deepStrictEqual([yield* undone, yield* read], ["Nobody", "Ann"])
-          assert.deepStrictEqual((yield* lastStats).notStored, { transaction: 1 })
+          assert.deepStrictEqual((yield* lastStats).notStored, { bypassed: 1 })
         })
       )
     }

@@ -59,6 +59,25 @@ describe.skipIf(!Postgres.isInstalled || !isInstalled)("PgCache beside Prisma 8"
       }).pipe(Effect.scoped)
     )
 
+    it.effect("on a wrapped pool sees the writes of a plain transaction inside it, and none after its rollback", () =>
+      Effect.gen(function* () {
+        const pool = yield* drivers.pg
+        const db = yield* prismaOn(PgCache.driver(pool))
+        const inProcess = yield* start(PgCache.layer([users], { driver: yield* secondPool(pool) }))
+        yield* find(db, 1)
+        let current = db
+        const name = inProcess(PgCache.query("name", (id: number) => find(current, id))(1))
+        yield* Effect.all([name, name])
+        const body = async (tx) => {
+          current = tx
+          throw new Error(String(await Effect.runPromise(Effect.andThen(rename(tx, "Nobody"), name))))
+        }
+        const { message } = yield* promised(() => db.transaction(body).catch((error) => error))
+        current = db
+        assert.deepStrictEqual([message, yield* name], ["Nobody", ["Ada"]])
+      }).pipe(Effect.scoped)
+    )
+
     it.effect("on a wrapped pool shows its queries, so that it needs no reads", () =>
       Effect.gen(function* () {
         const pool = yield* drivers.pg

@@ -89,7 +89,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       Effect.gen(function* () {
         const { loads, nameOf } = names()
         const readAll = Effect.all([
-          nameOf(1),
+          GhostDB.withoutNamespace(nameOf(1)),
           GhostDB.withNamespace(nameOf(1), "a"),
           GhostDB.withNamespace(nameOf(1), "b")
         ])
@@ -97,6 +97,16 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.lengthOf(loads, 3)
         yield* run("update users set name = 'Ann' where id = 1")
         assert.deepStrictEqual(yield* readAll, ["Ann", "Ann", "Ann"])
+      }))
+
+    test("is not cached for a caller who may have lost its namespace", (logged) =>
+      Effect.gen(function* () {
+        const { loads, nameOf } = names()
+        yield* Effect.all([nameOf(1), GhostDB.withNamespace(Effect.void, "a")])
+        yield* Effect.all([nameOf(1), nameOf(2), nameOf(2)], { concurrency: "unbounded" })
+        yield* GhostDB.withoutNamespace(nameOf(2))
+        assert.deepStrictEqual(loads.toSorted(), [1, 1, 2, 2, 2])
+        assert.lengthOf(logged("its hits back by GhostDB.withoutNamespace"), 1)
       }))
 
     test("runs its load for arguments that do not fit args", (logged) =>

@@ -114,8 +114,10 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
 }
 
 /** Whether a load can bring an entry back. Plain JSON has no mark of a load, and in doubt counts as written. */
-const isSurelyLoaded = <A, E, R>({ backend, entries }: Call<A, E, R>, { entry, json, key }: Found): boolean => {
+const isSurelyLoaded = <A, E, R>({ backend, caller, entries }: Call<A, E, R>, { entry, json, key }: Found): boolean => {
   if (Result.isFailure(entry)) return false
+  // A written copy of a row would hide a transaction's write as a loaded one does.
+  if (entries.areCopies === true && caller.driverTransaction !== undefined) return true
   if (entries.format.isExact) return entry.success.isLoaded
   return entries.origins.declared === true || PlainCopies.beforeRead(backend.context, [key])(key, json)
 }

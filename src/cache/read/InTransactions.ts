@@ -58,10 +58,12 @@ const isNearlyAll = ({ numbers, reads }: StoreStats.Recorder) => {
  * `key` is the first key that the call is about to load.
  */
 export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<void> => {
-  const { backend, bypass, caller, entries, transaction } = call
-  if (transaction?._tag === "Untracked") return Warnings.untracked(backend)
+  const { backend, bypass, caller, entries, isolation } = call
+  if (call.transaction?._tag === "Untracked") return Warnings.untracked(backend)
+  const transaction = call.transaction ?? caller.driverTransaction
   // A transaction inside another store's load is no mistake, and gets no warning.
-  if (transaction === undefined || bypass !== "transaction" || caller.loads.length > 0) return Effect.void
+  if (transaction === undefined || (bypass ?? isolation) !== "transaction" || caller.loads.length > 0)
+    return Effect.void
   const recorder = StoreStats.of(backend.context, entries.name)
   const own = ofStores.get(recorder) ?? new Repeats()
   ofStores.set(recorder, own)

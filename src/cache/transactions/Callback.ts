@@ -3,7 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as misuse from "../../core/model/misuse.ts"
-import * as DriverTransactions from "../context/DriverTransactions.ts"
+import { Mark } from "../context/TransactionMarks.ts"
 import * as Transaction from "./Transaction.ts"
 
 /** Calls `callback` in a new transaction, which commits if its promise is fulfilled, and otherwise rolls back. */
@@ -22,11 +22,10 @@ export const run = <Tx, A, E, R>(
         const { signal } = interruption
         let ofBody: Promise<Exit.Exit<A, E>> | undefined
         let rollBack: Error | undefined
-        const tracking = DriverTransactions.trackNext()
         const callback = async (tx: Tx) => {
           signal.throwIfAborted()
           const effect = Effect.suspend(() => misuse.effect("a transaction's body returns an effect", body(tx)))
-          ofBody = tracking(() => runPromiseExit(restore(effect), { signal }))
+          ofBody = runPromiseExit(restore(effect), { signal })
           const exit = await ofBody
           if (Exit.isFailure(exit)) {
             rollBack ??= new Error("the transaction's effect has failed")
@@ -36,8 +35,10 @@ export const run = <Tx, A, E, R>(
           return exit.value
         }
         const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownError>> => {
+          // Most libraries hide the connection. By this mark, a wrapped driver knows that the transaction is tracked.
+          const mark = new Mark(true)
           try {
-            return Exit.succeed(await begin(callback))
+            return Exit.succeed(await mark.run(() => begin(callback)))
           } catch (error) {
             // A library may give up while the body still runs, as Prisma does at its timeout.
             interruption.abort()
@@ -46,6 +47,8 @@ export const run = <Tx, A, E, R>(
             return exit !== undefined && (hasFailed || (rollBack !== undefined && error === rollBack))
               ? exit
               : Exit.fail(new Cause.UnknownError(error))
+          } finally {
+            mark.end()
           }
         }
         const finished = finish()

@@ -38,7 +38,8 @@ export const make = Effect.fnUntraced(function* (
   return {
     mayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
     aroundLoad: (call, load, effect) => {
-      if (!isChecked(call) || Transaction.of(call.fiber.context) !== undefined) return effect
+      if (!isChecked(call) || (Transaction.of(call.fiber.context) ?? DriverTransactions.of(call.fiber)) !== undefined)
+        return effect
       const checked = Effect.flatMap(Effect.exit(call.query.hasTtl ? effect : Dates.watch(load, effect)), (exit) =>
         Exit.hasInterrupts(exit)
           ? exit

@@ -3,6 +3,7 @@
  * the driver, it may borrow the connection meanwhile: see `Lender.ts`.
  */
 
+import * as Fiber from "effect/Fiber"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
@@ -14,7 +15,7 @@ import * as Waits from "../observe/Waits.ts"
 import * as Steps from "../text/Steps.ts"
 import type { Lease, Lendable, Lender } from "./Lender.ts"
 import * as Observed from "./Observed.ts"
-import { isCallerTracked, OpenTransaction } from "./OpenTransaction.ts"
+import { type Holder, OpenTransaction } from "./OpenTransaction.ts"
 import { Order } from "./Order.ts"
 import {
   type CompletionHook,
@@ -158,9 +159,9 @@ export class Connection implements Sender, Lendable {
   }
 
   /** Tells that a caller holds the connection from now on. A connection outside a pool is held for good. */
-  hold(isHolderTracked = false): this {
+  hold(holder?: Holder): this {
     this.#holder = { waiting: 0 }
-    this.#steps.hasTrackedHolder = isHolderTracked
+    this.#steps.holder = holder
     return this
   }
 
@@ -176,6 +177,8 @@ export class Connection implements Sender, Lendable {
     return whenFree(this, () => {
       this.#setTransaction(undefined)
       this.#steps.abandon()
+      this.#steps.holder?.mark?.end()
+      this.#steps.holder = undefined
       this.#checkout?.activity?.standstill.onProgress()
       this.#order = new Order()
       this.#line = { transaction: undefined }
@@ -301,7 +304,9 @@ export const inCallback = <A>(
   activity?: PoolActivity
 ): Promise<A> => {
   const [writes, blockedCallers] = [Writes.fromNow(writer), activity && blockedCallersOf(activity)]
-  const open = new OpenTransaction(writer, standstill, isCallerTracked())
+  const open = new OpenTransaction(writer, standstill)
+  // A fiber may take the transaction out of its callback, and go on with it.
+  if (Fiber.getCurrent() !== undefined) open.enter()
   const recordings = Callers.recordings()
   const line = { transaction: new Transaction(recordings) }
   // The driver's own BEGIN and COMMIT explain the waits before and after the body.
@@ -321,7 +326,7 @@ export const inCallback = <A>(
     }
     return Observed.follow(writer, line, statement, steps, (hasFailed) => void open.onAnswer(statement, hasFailed))
   })
-  const ended = begin({ ...sender, transaction: writes }, open)
+  const ended = open.run(() => begin({ ...sender, transaction: writes }, open))
   return withCompletionHook(ended, (hasFailed) => {
     endWait()
     standstill.onProgress()

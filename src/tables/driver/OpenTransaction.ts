@@ -1,9 +1,14 @@
-/** One transaction of a wrapped driver, as far as it concerns the loads that may run inside it. */
+/**
+ * One transaction of a wrapped driver, as far as it concerns the reads that may run inside it. Its code has a mark in
+ * its async context. Each statement checks that: if its sender lacks the mark, so may the code that reads the cache
+ * next, and from then on every caller counts as inside.
+ */
 
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
+import * as Marks from "../../cache/context/TransactionMarks.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
@@ -11,17 +16,32 @@ import * as Later from "../../core/runtime/Later.ts"
 import * as Callers from "../observe/Callers.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
-import { UncommittedReads } from "./UncommittedReads.ts"
 import { mayWrite } from "./Writes.ts"
 
 /** Whether a fiber in a tracked transaction is calling the driver, with no promise between them. */
-export const isCallerTracked = (): boolean => {
+const isCallerTracked = (): boolean => {
   const fiber = Fiber.getCurrent()
   return fiber !== undefined && Transaction.of(fiber.context)?._tag === "Tracked"
 }
 
+/** Who has taken a connection from its pool. */
+export interface Holder {
+  readonly isTracked: boolean
+  readonly mark?: Marks.Mark | undefined
+}
+
+/**
+ * Marks the code that asks a pool for a connection. Most libraries do so before their first `await`, so the body of
+ * their transaction inherits the mark. A load gets none, and keeps the hits of its inner reads.
+ */
+export const holder = (): Holder => ({
+  isTracked: isCallerTracked(),
+  mark: Callers.loads().length > 0 ? undefined : new Marks.Mark().enter()
+})
+
 export class OpenTransaction implements DriverTransactions.Open {
-  isOfHelper = false
+  readonly isTracked: boolean
+  isOfAll = false
   /** True if a commit that succeeds may still lack some writes, as after an error or the rollback of a savepoint. */
   mayLoseWrites = false
   /** Is told when the body of {@link during} begins and ends. */
@@ -31,23 +51,26 @@ export class OpenTransaction implements DriverTransactions.Open {
   readonly outcome = Deferred.await(this.#ended)
   /** The last query that was sent, until its answer. */
   #running: Statement | undefined
-  readonly #hasTrackedCaller: boolean
+  /** The marks that lead to it. */
+  readonly #marks: Array<Marks.Mark> = []
+  /** The one among them that it has made itself. */
+  #ownMark: Marks.Mark | undefined
   readonly #writer: Writer
   /** The loads that have begun it, to which its writes are their own. */
   readonly #owners = Callers.loads()
   #hasWritten = false
-  readonly #reads: UncommittedReads
   readonly #pool: Standstill | undefined
 
-  constructor(writer: Writer, pool: Standstill | undefined, hasTrackedCaller: boolean) {
+  constructor(writer: Writer, pool: Standstill | undefined, holder?: Holder) {
     this.#writer = writer
-    this.#reads = new UncommittedReads(writer)
     this.#pool = pool
-    this.#hasTrackedCaller = hasTrackedCaller
+    const ofHelper = Marks.find(({ isOfHelper, transaction }) => isOfHelper && transaction === undefined)
+    this.isTracked = ofHelper !== undefined || holder?.isTracked === true || isCallerTracked()
+    for (const mark of [ofHelper, holder?.mark]) if (mark !== undefined) this.#add(mark)
   }
 
-  get isTracked(): boolean {
-    return this.#hasTrackedCaller || this.isOfHelper
+  get hasCaller(): boolean {
+    return Marks.find(({ transaction }) => transaction === this) !== undefined
   }
 
   get isCommitted(): boolean {
@@ -58,10 +81,29 @@ export class OpenTransaction implements DriverTransactions.Open {
     return this.#running === undefined
   }
 
-  watch(): (table: string) => boolean {
-    const mayHaveShown = this.#reads.watch()
-    // The notes of a commit invalidate whatever a load has read before it.
-    return (table) => !this.#isCommitted && mayHaveShown(table)
+  #add(mark: Marks.Mark): Marks.Mark {
+    mark.transaction = this
+    this.#marks.push(mark)
+    return mark
+  }
+
+  /** The mark for the calling code, if that needs one. */
+  #markOfCaller(): Marks.Mark | undefined {
+    if (this.#owners.length > 0 || this.hasCaller) return undefined
+    this.#ownMark ??= this.#add(new Marks.Mark())
+    return this.#ownMark
+  }
+
+  /** Marks the calling code from here on. */
+  enter(): this {
+    this.#markOfCaller()?.enter()
+    return this
+  }
+
+  /** Marks a function, and not its caller. */
+  run<A>(f: () => A): A {
+    const mark = this.#markOfCaller()
+    return mark === undefined ? f() : mark.run(f)
   }
 
   /** Tells that it has a connection. */
@@ -80,14 +122,20 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** Tells that it has ended, and whether by a commit that the database has confirmed. */
   end(isCommit: boolean): void {
     this.close()
+    for (const mark of this.#marks) if (mark.transaction === this) mark.transaction = undefined
+    this.#ownMark?.end()
     this.#isCommitted = isCommit && !this.mayLoseWrites
     Later.complete(this.#ended, Exit.succeed(this.#isCommitted))
   }
 
-  /** Records one statement of a query. A load that is seen to send it may get any row that was written before. */
-  onStep(text: string): void {
-    if (!this.isTracked) this.#reads.add(text)
+  /**
+   * Records one statement of a query. A load that is seen to send it may get any row that was written before.
+   * `isShared` says that all callers' loads use this connection.
+   */
+  onStep(text: string, isShared = false): void {
     this.#hasWritten ||= mayWrite(this.#writer, text)
+    // A load's own transaction, as for row-level security, concerns no read until it writes.
+    if (!this.isTracked && (this.#hasWritten || this.#owners.length === 0)) this.isOfAll ||= isShared || !this.hasCaller
     if (!this.#hasWritten) return
     for (const load of Callers.loads()) {
       if (EnclosingLoads.isOfStore(load) && !this.#owners.includes(load)) load.readsIn(this)
@@ -115,7 +163,7 @@ export class OpenTransaction implements DriverTransactions.Open {
     }
     this.open()
     this.onBody?.(true)
-    const result = body()
+    const result = this.run(body)
     // The `then` of a query of postgres.js would send it.
     if (result instanceof Promise) Promise.prototype.then.call(result, close, close)
     else if (Object(result).then === undefined) close()

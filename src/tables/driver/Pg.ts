@@ -9,7 +9,7 @@ import { Connection, ofPool, type PoolActivity } from "./Connection.ts"
 import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
 import { Lender } from "./Lender.ts"
-import { isCallerTracked } from "./OpenTransaction.ts"
+import { type Holder, holder } from "./OpenTransaction.ts"
 import { backendPidsOf } from "./PgInternals.ts"
 import * as Leases from "./PgLeases.ts"
 import * as PoolClients from "./PgPoolClient.ts"
@@ -153,7 +153,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     const { begin, end, isOn } = PoolClients.install(client, connection, (parts) => sessions.onQuery(client, parts))
     WrappedClients.add(client, connection)
     let [release, own]: [PoolClient["release"], unknown] = [client.release, undefined]
-    const onCheckout = (isTracked: boolean) => {
+    const onCheckout = (by: Holder) => {
       // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace
       // it with one that commits, and gives a promise of that.
       if (client.release !== own) release = client.release
@@ -164,7 +164,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
         endCheckout()
         return connection.release(() => end(() => Reflect.apply(current, client, parts)))
       }
-      connection.hold(isTracked)
+      connection.hold(by)
       begin()
       own = client.release = shortLived((...parts: Array<unknown>) => {
         if (releasedBy === undefined) return releaseBy("user", parts)
@@ -193,20 +193,22 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   pool.prependListener?.("release", (error, client) => void (error || sessions.onRelease(client)))
   pool.prependListener?.("remove", (client) => sessions.onRemove(client))
   const connect = (callback?: Query.Callback) => {
-    const [isTracked, endWait] = [isCallerTracked(), Waits.onDriver(Callers.recordings())]
+    const [by, endWait] = [holder(), Waits.onDriver(Callers.recordings())]
     const checkOut = (client: PoolClient): PoolClient => {
       endWait()
-      hookOf(client).onCheckout(isTracked)
+      hookOf(client).onCheckout(by)
       return client
     }
     const fail = (error: unknown): never => {
       endWait()
+      by.mark?.end()
       throw error
     }
     if (!Query.isCallback(callback)) return pool.connect().then(checkOut, fail)
-    const bound = Callers.bound(callback)
+    const bound = Query.bound(callback)
     return withClient(pool, (error, client, done) => {
       endWait()
+      if (client === undefined) by.mark?.end()
       bound(error, client, client ? checkOut(client).release : done)
     })
   }

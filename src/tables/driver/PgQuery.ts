@@ -1,5 +1,7 @@
 /** Hooks node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. */
 import * as Predicate from "effect/Predicate"
+import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as Callers from "../observe/Callers.ts"
 import * as Outputs from "../observe/Outputs.ts"
@@ -12,6 +14,14 @@ export interface Queryable {
 }
 
 export const isCallback = (value: unknown): value is Callback => typeof value === "function"
+
+/** Keeps a callback in the loads and the transaction of the calling code. The driver calls it from a socket. */
+export const bound = (callback: Callback): Callback => {
+  const inLoads = Callers.bound(callback)
+  if (inLoads !== callback) return inLoads
+  const inContext = AsyncContext.bind((parts: Array<unknown>) => callback(...parts))
+  return (...parts) => inContext(parts)
+}
 
 /**
  * Reads the statement from the arguments of `query`, whose first is a text, a config object, or an object such as a
@@ -54,19 +64,19 @@ export const hook =
     const given = parts.findIndex(isCallback)
     const callback = given > 0 || !isClientsObject ? parts[given] : query.callback
     if (!isCallback(callback)) return send(sender, statement, () => self.query(...parts))
-    const bound = Callers.bound(callback)
+    const onAnswer = isPool && DriverTransactions.open.size === 0 ? Callers.bound(callback) : bound(callback)
     return sender.runOrQueue(() => {
       const completionHook = sender.observe(statement)
-      if (completionHook === undefined && bound === callback) return void self.query(...parts)
+      if (completionHook === undefined && onAnswer === callback) return void self.query(...parts)
       // Some versions write the callback into the config object, whose own callback the caller may use again.
       self.query(
         isClientsObject && given < 0 ? { ...query } : query,
         given === 1 ? undefined : values,
         (...all: Array<unknown>) => {
           const wait = completionHook?.(Boolean(all[0]), all[1])
-          if (wait === undefined) return bound(...all)
+          if (wait === undefined) return onAnswer(...all)
           // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
-          void wait.then(() => queueMicrotask(() => bound(...all)))
+          void wait.then(() => queueMicrotask(() => onAnswer(...all)))
         }
       )
     })

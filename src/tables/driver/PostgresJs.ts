@@ -9,7 +9,7 @@ import { Connection, inCallback, ofPool } from "./Connection.ts"
 import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
 import { Lender, outsideTransactionOnly } from "./Lender.ts"
-import type { OpenTransaction } from "./OpenTransaction.ts"
+import { type Holder, holder, type OpenTransaction } from "./OpenTransaction.ts"
 import * as Internals from "./PostgresJsInternals.ts"
 import * as Leases from "./PostgresJsLeases.ts"
 import * as Query from "./PostgresJsQuery.ts"
@@ -203,11 +203,11 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
 
   const watch = "transform" in options && !("batch" in client) ? Internals.reservations(options) : undefined
-  const hookReserved = (sql: Reserved, endCheckout: () => void) => {
+  const hookReserved = (sql: Reserved, endCheckout: () => void, by: Holder) => {
     const { guard = <A>(query: A) => query, isClosed } = watch?.() ?? {}
     const lease = async () =>
       outsideTransactionOnly(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
-    const connection = new Connection(writer, { lender, lease, activity: traffic }).hold()
+    const connection = new Connection(writer, { lender, lease, activity: traffic }).hold(by)
     const release = () =>
       connection.release(() => {
         endCheckout()
@@ -223,15 +223,16 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
   const reserve = (...parts: Array<unknown>) => {
     const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
-    const endWait = Waits.onDriver(Callers.recordings())
+    const [by, endWait] = [holder(), Waits.onDriver(Callers.recordings())]
     const reserved = original.then(
       (sql) => {
         endWait()
-        return hookReserved(sql, endCheckout)
+        return hookReserved(sql, endCheckout, by)
       },
       (error: unknown) => {
         endWait()
         endCheckout()
+        by.mark?.end()
         throw error
       }
     )

@@ -1,13 +1,15 @@
 /** Gives each transaction that a connection's statements begin an `OpenTransaction`, and keeps that up to date. */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
+import * as Callers from "../observe/Callers.ts"
 import type { Step } from "../text/Steps.ts"
-import { isCallerTracked, OpenTransaction } from "./OpenTransaction.ts"
+import { type Holder, OpenTransaction } from "./OpenTransaction.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 
 export class TransactionSteps {
-  /** Whether a fiber in a tracked transaction has taken the connection from its pool. */
-  hasTrackedHolder = false
+  holder: Holder | undefined
+  /** True once a load has used a connection outside a pool. Without a cache, any read would be in its transactions. */
+  #servesLoads = false
   #current: OpenTransaction | undefined
   readonly #writer: Writer
   readonly #pool: Standstill | undefined
@@ -20,21 +22,17 @@ export class TransactionSteps {
   /** Records a query, and gives the function to call at its answer, unless no transaction depends on that. */
   follow(statement: Statement, steps: ReadonlyArray<Step>): ((hasFailed: boolean) => void) | undefined {
     const before = this.#current
+    if (this.#pool === undefined && before === undefined) this.#servesLoads ||= Callers.loads().length > 0
     before?.onSent(statement)
     let committing: OpenTransaction | undefined
     for (const step of steps) {
-      if (step.control === undefined) this.#current?.onStep(step.text)
+      if (step.control === undefined) this.#current?.onStep(step.text, this.#servesLoads)
       else if (step.control === "commit" && this.#current === before) {
         committing = before
         before?.close()
         this.#current = undefined
       } else if (step.control !== "begin") this.abandon()
-      else
-        this.#current ??= new OpenTransaction(
-          this.#writer,
-          this.#pool,
-          this.hasTrackedHolder || isCallerTracked()
-        ).open()
+      else this.#current ??= new OpenTransaction(this.#writer, this.#pool, this.holder).enter().open()
     }
     const begun = this.#current === before ? undefined : this.#current
     begun?.onSent(statement)

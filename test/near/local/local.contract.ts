@@ -134,7 +134,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     Effect.gen(function* () {
       const { near, source, writer } = yield* setUp
       const query = Outbox.query("outer", () => Effect.andThen(GhostDB.dependsOn(["plan"]), source.effect), options)
-      const read = near.run(query(1))
+      const read = near.run(GhostDB.withoutNamespace(query(1)))
       for (const loads of [1, 2, 3]) {
         expect(yield* Effect.all([read, read])).toEqual([loads, loads])
         yield* writer(GhostDB.withNamespace(GhostDB.expireTags(["plan"]), "a"))

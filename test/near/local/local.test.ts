@@ -119,10 +119,10 @@ describe("a local query", () => {
       const committed = {
         isTracked: false,
         isIdle: true,
-        isOfHelper: false,
-        isCommitted: true,
-        outcome: Effect.succeed(true),
-        watch: () => () => true
+        isOfAll: false,
+        hasCaller: false,
+        isCommitted: false,
+        outcome: Effect.succeed(true)
       }
       yield* Effect.acquireUseRelease(
         Effect.sync(() => DriverTransactions.open.add(committed)),

@@ -110,13 +110,11 @@ describe("a transaction", () => {
     test(`lets loads keep its rows only if they are committed, after ${name}`, async ({ open, send }) => {
       send("begin")()
       const [own] = open()
-      const hasShown = own.watch()
       send(`${update} returning id`)()
-      expect(hasShown('"users"')).toBe(true)
       for (const text of texts) send(text)(text === failing)
       const outcome = outcomeOf(Effect.runPromise(own.outcome))
       await turns()
-      expect([outcome.value, hasShown('"users"'), open()]).toEqual([isCommitted, !isCommitted, []])
+      expect([outcome.value, own.isCommitted, open()]).toEqual([isCommitted, isCommitted, []])
     })
   }
 

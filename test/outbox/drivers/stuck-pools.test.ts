@@ -8,7 +8,7 @@ import { until } from "../../support/until.ts"
 import { serverLayer } from "../support.ts"
 import { rename } from "./kinds.ts"
 import { exec, names, promised, secondPool } from "./support.ts"
-import { begin, gate, load, pair, pools, sharingReaders, tracked, waiters, withService } from "./untracked.ts"
+import { apart, begin, gate, load, pair, pools, sharingReaders, tracked, waiters, withService } from "./untracked.ts"
 
 const [onPg, onPostgresJs] = [pair("promises on a Pool of pg"), pair("templates on postgres.js")]
 
@@ -163,7 +163,7 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool that is full", () => {
         withTimer(one, async (service) => {
           const all = await fill(service.db.transaction)
           const kept = [await keepsWaiting(service, pass(499)), await keepsWaiting(service, pass(101))]
-          await all[0].run("select 1")
+          await all[0].inBody("select 1")
           kept.push(await keepsWaiting(service, pass(499)))
           await all[0].commit()
           kept.push(await keepsWaiting(service, pass(5000)))
@@ -201,7 +201,7 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool that is full", () => {
           const keeper = await begin(outside.transaction)
           await keeper.run("select from owners for update")
           const slow = ["select from owners for share", "update items set owner = 2 where id = 9"].map((text) =>
-            db.transaction((tx) => tx.run(text))
+            apart(() => db.transaction((tx) => tx.run(text)))
           )
           const blocked =
             "select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'"

@@ -26,6 +26,12 @@ import {
 
 const [onPg, onPostgresJs] = [pair("promises on a Pool of pg"), pair("templates on postgres.js")]
 
+/** A read that has left its transaction, although its load uses that. Only such a read stores what it has loaded there. */
+const leaving =
+  ({ run }) =>
+  (tx, id) =>
+    run(Transactions.outside(names.getOrElse(id, load(tx, id))))
+
 /** Whether a load through the pool is stored at once, if `meanwhile` runs during it. */
 const isStoredBeside = async (service, id, meanwhile) => {
   const finish = await paused(service, service.db, id)
@@ -36,7 +42,7 @@ const isStoredBeside = async (service, id, meanwhile) => {
 
 /**
  * Runs a test with a local query of an item's name. `renameAndRead` is the body of a transaction that writes one item,
- * and then reads another, or the same, through the query.
+ * and then reads another, or the same, through the query and `Transactions.outside`.
  */
 const withLocalQuery = (test) =>
   withService(
@@ -46,7 +52,7 @@ const withLocalQuery = (test) =>
       const query = (f) => Outbox.query("local", f, { ...options, reads: (id) => [items.where({ id })] })
       const cached = (id) => settled(query(() => Effect.succeed("a miss"))(id))
       const renameAndRead = (written, id) => (tx) =>
-        tx.run(rename(written)).then(() => run(query(() => load(tx, id))(id)))
+        tx.run(rename(written)).then(() => run(Transactions.outside(query(() => load(tx, id))(id))))
       return test({ cached, db, renameAndRead })
     },
     Layer.provide(NearCache.layer({ capacity: 100, consistent: true }), GhostDBTest)
@@ -208,8 +214,9 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
       withService(onPg, (service) =>
         rolledBack(service.db, async (tx) => {
           await tx.run(rename(1))
-          const finish = await paused(service, tx, 1)
-          const [other] = await waiters(service, [names.getOrElse(1, load(service.db, 1))])
+          const outside = { run: (effect) => service.run(Transactions.outside(effect)) }
+          const finish = await paused(outside, tx, 1)
+          const [other] = await waiters(outside, [names.getOrElse(1, load(service.db, 1))])
           assert.deepStrictEqual([await finish(), await other], ["new", "old"])
         })
       )
@@ -248,8 +255,8 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
 
     for (const one of [onPg, onPostgresJs]) {
       it.effect(`delay an entry until the commit, and no write gets lost meanwhile: ${one.name}`, () =>
-        withService(one, async ({ db, read, run, settled }) => {
-          const cached = Effect.forEach([1, 2, 3, 4], isCached)
+        withService(one, async ({ db, run, settled }) => {
+          const [cached, read] = [Transactions.outside(Effect.forEach([1, 2, 3, 4], isCached)), leaving({ run })]
           const before = await db.transaction(async (tx) => {
             await tx.run(rename(1))
             for (const id of [1, 2, 3, 4]) await read(tx, id)
@@ -271,7 +278,7 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
           await db.transaction(async (tx) => {
             await tx.run(rename(9))
             const loaded = ["loaded"]
-            const given = await run(lists.getOrElse("key", Effect.as(load(tx, 1), loaded)))
+            const given = await run(Transactions.outside(lists.getOrElse("key", Effect.as(load(tx, 1), loaded))))
             for (const list of [loaded, given]) Reflect.set(list, 0, "changed")
           })
           assert.deepStrictEqual(await settled(lists.getOrElse("key", Effect.succeed([]))), ["loaded"], name)
@@ -285,7 +292,7 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
         const clock = Clocks.make({ wall: Date.now, monotonic: process.hrtime.bigint, sleep })
         await db.transaction(async (tx) => {
           await tx.run(rename(9))
-          await run(Effect.provideService(names.getOrElse(1, load(tx, 1)), Clock.Clock, clock))
+          await run(Effect.provideService(Transactions.outside(names.getOrElse(1, load(tx, 1))), Clock.Clock, clock))
           await run(GhostDB.awaitIdle)
         })
         assert.isFalse(await settled(isCached(1)))
@@ -312,12 +319,7 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
             run: (text) => db.transaction((own) => own.run(rename(10)).then(() => own.run(text)))
           }
           const stored = {
-            beforeAnyWrite: await read(tx, 1).then(() => run(isCached(1))),
-            otherTable: await isStoredBeside(service, 2, () =>
-              tx.run("insert into owners values (2)").then(() => tx.run("select id as line_items from owners"))
-            ),
-            writeWithoutRows: await isStoredBeside(service, 3, () => tx.run("delete from items where id = 8")),
-            earlierRead: await tx.run(select(9)).then(() => isStoredBeside(service, 4, ignore)),
+            sameTable: await isStoredBeside(service, 2, () => tx.inBody(rename(9)).then(() => tx.inBody(select(9)))),
             committed: await isStoredBeside(service, 5, () => tx.run(select(9)).then(tx.commit)),
             begunLater: await isStoredBeside(service, 6, () => rolledBack(db, (later) => later.run(rename(9)))),
             begunByTheLoad: await read(ownTransaction, 7).then(() => run(isCached(7)))
@@ -337,7 +339,7 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
             await run(Transactions.fromCallback(db.transaction)((tx) => names.getOrElse(2, load(tx, 2))))
             if (pools.includes(one)) await db.transaction(() => read(db, 3))
             assert.deepStrictEqual(warnings(), [])
-            for (const id of [4, 5]) await db.transaction((tx) => read(tx, id))
+            for (const id of [4, 5]) await db.transaction((tx) => leaving({ run })(tx, id))
             assert.lengthOf(warnings(), 1)
             assert.match(warnings()[0], /store "item".*Transactions\.drizzle/)
           },

@@ -35,8 +35,8 @@ const count = async (service, transaction) => {
       if (++counts.requests % 20 === 0) {
         const tx = await begin(transaction)
         yield
-        yield await tx.run(rename(id))
-        yield await tx.run(select(id))
+        yield await tx.inBody(rename(id))
+        yield await tx.inBody(select(id))
         await tx.commit()
       } else if (await service.run(isCached(id))) counts.hits++
       else {
@@ -61,7 +61,7 @@ describe.skipIf(!Postgres.isInstalled)("untracked transactions that read no stor
   layer(serverLayer, { excludeTestServices: true })((it) => {
     const connect = Effect.flatMap(database, (url) => pgPool(url, { max: callers }))
 
-    it.effect("cost under 5 % of the hits", () =>
+    it.effect("cost no more hits than tracked ones", () =>
       withService(
         { ...pair("promises on a Pool of pg"), connect },
         async (service) => {
@@ -70,7 +70,7 @@ describe.skipIf(!Postgres.isInstalled)("untracked transactions that read no stor
           const helper = Transactions.fromCallback(db.transaction)
           const tracked = await count(service, (body) => run(helper((tx) => promised(() => body(tx)))))
           const untracked = await count(service, db.transaction)
-          assert.isAbove(untracked.hits, 0.95 * tracked.hits, JSON.stringify({ tracked, untracked }))
+          assert.isAtLeast(untracked.hits, tracked.hits, JSON.stringify({ tracked, untracked }))
         },
         GhostDBTest
       )

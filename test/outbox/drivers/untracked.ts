@@ -1,5 +1,6 @@
 /** What the tests of untracked transactions share: a service that reads a store, and transactions that stay open. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
+import { AsyncResource } from "node:async_hooks"
 import { sql } from "drizzle-orm"
 import { drizzle as onPg } from "drizzle-orm/node-postgres"
 import { Clock, Effect, Request, Schema } from "effect"
@@ -82,19 +83,27 @@ export const rolledBack = async (db, body) => {
   return value
 }
 
-/** Begins a transaction, which stays open until its `commit` is called. */
+/** Starts a request, whose async context stays its own. */
+export const apart = (request) => new AsyncResource("request").runInAsyncScope(request)
+
+/**
+ * Begins a transaction, which stays open until its `commit` is called. The caller does not get its mark, so `run` sends
+ * a statement without that, and `inBody` with it.
+ */
 export const begin = async (transaction) => {
   const [begun, done] = [gate(), gate()]
-  const ended = transaction((tx) => {
-    begun.open({ tx })
-    return done.opened
-  })
-  const { tx } = await Promise.race([begun.opened, ended])
+  const ended = apart(() =>
+    transaction((tx) => {
+      begun.open({ tx, inBody: AsyncResource.bind((text) => tx.run(text)) })
+      return done.opened
+    })
+  )
+  const { inBody, tx } = await Promise.race([begun.opened, ended])
   const commit = () => {
     done.open()
     return ended
   }
-  return { ...tx, commit }
+  return { ...tx, commit, inBody }
 }
 
 /** The ways to track a transaction on a pool. `track` gives a function like a library's `transaction`. */

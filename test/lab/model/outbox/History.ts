@@ -59,7 +59,7 @@ export interface Read extends Span {
   readonly key: number
   readonly namespace: Namespace | undefined
   readonly isInTransaction: boolean
-  /** Its transaction is untracked, so it may hit. */
+  /** Its transaction is untracked, so it asks the cache, and hits in the previous release. */
   readonly isUntracked: boolean
   readonly isInLoad: boolean
   /** Its query names the wrong rows, so it may get an old value. */

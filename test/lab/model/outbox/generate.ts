@@ -297,14 +297,17 @@ class Episode {
     this.step(recovery > 0 ? recovery + checked : 400, ...this.reads())
   }
 
-  /** A driver's own transaction writes and reads the subject, and may roll that back. V40 excludes rules. */
+  /** A driver's own transaction writes and reads the cached subject, and may roll that back. */
   untracked(setting: Program, process: number): this {
     const { random, subject, table } = this
-    if (sourcesOf(setting, subject.store).some(({ rule }) => rule)) return this
+    // The previous release caches the rolled-back rows of a rule.
+    if (setting.processes[process]?.isReleased && sourcesOf(setting, subject.store).some(({ rule }) => rule))
+      return this
     const put: Statement = { do: "put", table, id: subject.keys[0]! }
     const inner: Transaction = { do: "transaction", actions: [put, subject], ...flag(random, 0.7, "rollsBack") }
     const outer: Transaction = random.chance(0.5) ? inner : { do: "transaction", actions: [inner] }
     this.step(400, { process, ...put }, { process, ...outer, isUntracked: true })
+    this.step(400, { process, ...subject }, { process, ...outer, isUntracked: true })
     this.step(400, ...this.reads())
     return this
   }

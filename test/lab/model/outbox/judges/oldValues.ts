@@ -43,7 +43,7 @@ export const oldValues = (timeline: Timeline, read: Read): ReadonlyArray<Finding
   // R7: what a transaction loads by itself is right by definition.
   if (read.isInTransaction) {
     const hasLoaded = loads.some((load) => load.read === read)
-    return hasLoaded || read.isUntracked
+    return hasLoaded || (read.isUntracked && timeline.planOf(read.life.process)?.isReleased)
       ? []
       : [{ rule: "R7, a hit in a transaction", detail: `${shown(read)} has not loaded` }]
   }
