@@ -7,7 +7,7 @@ import * as Exit from "effect/Exit"
 import type { Entry, Results } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import type { Written } from "../../core/model/Answer.ts"
-import { perOwner } from "../../core/model/perProcess.ts"
+import { perOwner, perProcess } from "../../core/model/perProcess.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import { checksumOf } from "../partitions/PlainCopies.ts"
 
@@ -24,8 +24,14 @@ const maxPutsOfKey = 8
 
 const ofClient = perOwner<ClientContext, { puts?: Lru<string, ReadonlyArray<Put>> }>("UncommittedJson/1", () => ({}))
 
+/** Whether any client has such puts. It spares the hits of other programs a lookup. */
+const inProcess = perProcess("UncommittedJson/1/inProcess", () => ({ exist: false }))
+
+const putsOf = (context: ClientContext) => (inProcess.exist ? ofClient(context).puts : undefined)
+
 const update = (context: ClientContext, key: string, change: (puts: ReadonlyArray<Put>) => ReadonlyArray<Put>) => {
   const own = ofClient(context)
+  inProcess.exist = true
   own.puts ??= new Lru(maxKeys)
   const puts = change(own.puts.get(key) ?? []).slice(-maxPutsOfKey)
   if (puts.length === 0) own.puts.delete(key)
@@ -34,7 +40,7 @@ const update = (context: ClientContext, key: string, change: (puts: ReadonlyArra
 
 /** The mark under which the client has put this JSON, if any. */
 export const markOf = (context: ClientContext, key: string, json: unknown): string | undefined => {
-  const puts = ofClient(context).puts?.use(key)
+  const puts = putsOf(context)?.use(key)
   if (puts === undefined) return undefined
   const checksum = checksumOf(json)
   return puts.findLast((put) => put.checksum === checksum)?.mark
@@ -42,7 +48,7 @@ export const markOf = (context: ClientContext, key: string, json: unknown): stri
 
 /** Notes that the client has stored an entry outside transactions, which may equal one that was rolled back. */
 export const stored = (context: ClientContext, { key, value }: Entry): void => {
-  if (ofClient(context).puts?.get(key) === undefined) return
+  if (putsOf(context)?.get(key) === undefined) return
   const checksum = checksumOf(value)
   update(context, key, (puts) => puts.filter((put) => put.checksum !== checksum))
 }
@@ -65,7 +71,7 @@ export const writing = (
   write: Results<Written>
 ): Results<Written> => {
   if (mark === undefined) {
-    if (ofClient(context).puts === undefined) return write
+    if (putsOf(context) === undefined) return write
     return Effect.map(write, (answers) => {
       entries.forEach((entry, at) => {
         if (answers[at]?._tag === "Success" && answers[at].success === "STORED") stored(context, entry)

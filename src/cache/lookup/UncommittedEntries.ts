@@ -1,12 +1,14 @@
 /** What a read makes of an entry that was put in an untracked transaction. `transactions/Uncommitted.ts` has the rule. */
+import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.ts"
+import * as Eager from "../../core/runtime/Eager.ts"
 import * as UncommittedJson from "../context/UncommittedJson.ts"
 import type { Found } from "../entry/EntryFormat.ts"
 import * as Freshness from "../entry/Freshness.ts"
 import * as Uncommitted from "../transactions/Uncommitted.ts"
 import type { Call } from "./Call.ts"
 import * as Classify from "./Classify.ts"
-import { type Miss, type Reply, unusable } from "./Verdict.ts"
+import { type Reply, unusable, type Verdict } from "./Verdict.ts"
 
 /** The mark of an entry whose transaction is not known to have committed. */
 export const markOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {
@@ -16,15 +18,32 @@ export const markOf = ({ context }: Backend, { entry, json, key }: Found): strin
   return mark === undefined || Uncommitted.isCommitted(mark) ? undefined : mark
 }
 
-/** The miss of a call that must load instead of using an entry. The load does not get it as the previous value either. */
-export const missOf = <A, E, R>(call: Call<A, E, R>, reply: Reply): Miss<never> | undefined => {
-  const { asked, backend, caller, entries, transaction } = call
-  if (reply._tag !== "Found" || asked.way === "get" || entries.isOnlyCopy === true) return undefined
-  const mark = markOf(backend, reply)
-  if (mark === undefined || (transaction?._tag === "Untracked" && Uncommitted.isOwn(transaction, mark)))
+/** The verdict for a marked entry that concerns the call. It is undefined for any other reply. */
+export const missOf = <A, E, R>(
+  call: Call<A, E, R>,
+  reply: Reply
+): Effect.Effect<Verdict<A, E>, never, R> | undefined => {
+  const { asked, backend, caller, entries } = call
+  if (reply._tag !== "Found" || (asked.way === "get" && caller.loads.length === 0)) return undefined
+  const mark = entries.isOnlyCopy === true ? undefined : markOf(backend, reply)
+  if (mark === undefined || (call.transaction?._tag === "Untracked" && Uncommitted.isOwn(call.transaction, mark)))
     return undefined
-  // The entry stays for as long as a `get` finds it.
-  return Freshness.of(reply, caller.clock.currentTimeMillisUnsafe(), Freshness.withoutReloads)._tag === "Fresh"
-    ? { ...unusable(reply, "transaction"), keepsEntry: true }
-    : unusable(reply, Classify.reasonOfEnded(reply))
+  return Effect.flatMap(entries.format.isExact ? readCommit(backend, mark) : Effect.void, () =>
+    Eager.toEffect(
+      asked.way === "get" || Uncommitted.isCommitted(mark) ? Classify.of(call, reply.key, reply) : withheld(call, reply)
+    )
+  )
 }
+
+/** Looks for the record of a commit that could not take its mark off. */
+const readCommit = (backend: Backend, mark: string): Effect.Effect<void> =>
+  Effect.match(backend.get(Uncommitted.recordKeyOf(mark), { fresh: true }), {
+    onFailure: () => undefined,
+    onSuccess: (read) => (read._tag === "Hit" ? Uncommitted.noteCommit(mark) : undefined)
+  })
+
+/** The entry stays for as long as a `get` finds it, and no load gets it as the previous value. */
+const withheld = <A, E, R>({ caller }: Call<A, E, R>, found: Found): Verdict<A, E> =>
+  Freshness.of(found, caller.clock.currentTimeMillisUnsafe(), Freshness.withoutReloads)._tag === "Fresh"
+    ? { ...unusable(found, "transaction"), keepsEntry: true }
+    : unusable(found, Classify.reasonOfEnded(found))

@@ -1,6 +1,7 @@
 /**
  * Puts values with the mark of `transactions/Uncommitted.ts`, and takes it off after the commit. An entry is read and
- * rewritten under a fence, so whatever anybody has written or removed since stays as it is.
+ * rewritten under a fence, so whatever anybody has written or removed since stays as it is. A server without fences
+ * could not ensure that, so its entries keep the mark, and a further key records the commit.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -82,15 +83,26 @@ const rewrite = Effect.fnUntraced(function* (backend: Backend, fill: Fill.Fill, 
   const reads = yield* backend.getMany([...keys.keys()], { fresh: true, strict: true, holdFor: 0, withTimeLeft: true })
   const now = yield* Clock.currentTimeMillis
   const due: Array<Entry> = []
+  const unfenced: Array<string> = []
+  let longest = 0
   const left = new Map<string, number>()
   for (const [[key, staleFor], read] of Batch.zip(keys, reads)) {
     const hit = Result.isSuccess(read) && read.success._tag === "Hit" ? read.success : undefined
     const value = hit && withoutMark(hit.value, mark)
-    if (value !== undefined)
-      due.push({ key, value, ttl: ttlForServer(Math.max(expiryOf(value) + staleFor - now, hit?.timeLeft ?? 0)) })
     if (value !== undefined || Result.isFailure(read)) left.set(key, staleFor)
+    if (value === undefined) continue
+    const timeLeft = Math.max(expiryOf(value) + staleFor - now, hit?.timeLeft ?? 0)
+    if (fill.lacksFences(key)) {
+      unfenced.push(key)
+      longest = Math.max(longest, timeLeft)
+    } else due.push({ key, value, ttl: ttlForServer(timeLeft) })
   }
   const answers = due.length === 0 ? [] : [...(yield* fill.store(due, { strict: true }))]
+  if (unfenced.length > 0) {
+    const record = { key: Uncommitted.recordKeyOf(mark), value: true, ttl: ttlForServer(longest) }
+    const answer = yield* Effect.result(Batch.only(backend.put([record], { strict: true })))
+    for (const key of unfenced) answers.push([key, answer])
+  }
   for (const [key, answer] of answers) if (Result.getOrUndefined(answer) === "STORED") left.delete(key)
   return { keys: left, hasOutage: reads.some(Result.isFailure) || answers.some(([, one]) => Result.isFailure(one)) }
 })

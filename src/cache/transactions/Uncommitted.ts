@@ -35,7 +35,7 @@ const onConnection = perOwner<object, { all: ReadonlyArray<Puts> }>("Uncommitted
 
 const putsBeside = (id: object) => onConnection(SqlTransaction.levelOf(id).connection)
 
-/** The latest marks whose transactions this process has committed. It serves their entries before the marks are off. */
+/** The latest marks whose transactions are known to have committed. Entries that still have them are served. */
 const committed = perProcess("Uncommitted/1/committed", () => new Lru<string, true>(10_000))
 
 /**
@@ -58,7 +58,7 @@ export const putsOf = (
     const commit = Effect.suspend(() => {
       if (--open > 0) return Effect.void
       puts.isCommitted = true
-      if (puts.keys.size > 0) committed.set(puts.mark, true)
+      if (puts.keys.size > 0) noteCommit(puts.mark)
       return onCommit(puts)
     })
     return Effect.map(
@@ -70,8 +70,14 @@ export const putsOf = (
     )
   })
 
+/** The key that records a commit on servers without fences. It is no entry, so it has the ledger's kind. */
+export const recordKeyOf = (mark: string): string => `\u0001ledger:commit:${mark}`
+
+/** Notes that the transaction with this mark has committed. */
+export const noteCommit = (mark: string): void => void committed.set(mark, true)
+
 /** Whether this process knows that the transaction with this mark has committed. */
-export const isCommitted = (mark: string): boolean => committed.get(mark) === true
+export const isCommitted = (mark: string): boolean => committed.use(mark) === true
 
 /** Whether a mark is of the caller's own transaction, and of no savepoint that has ended, perhaps by a rollback. */
 export const isOwn = ({ id }: Untracked, mark: string): boolean =>

@@ -81,6 +81,29 @@ it.effect("a put between the commit's read and its write stays", () =>
   }).pipe(Effect.scoped, provided)
 )
 
+it.effect("without fences, the commit rewrites no entry, and other processes find its record", () =>
+  Effect.gen(function* () {
+    const written: Array<string> = []
+    const own = yield* tapped((command, key, send) => {
+      if (command === "put") written.push(key)
+      return send
+    })
+    yield* inProcess(own)(untrackedTransaction()(rows.put("a", "put")))
+    const [entry, record = "", ...others] = written
+    assert.deepStrictEqual([entry, record.includes(":commit:"), others], ["row:a", true, []])
+    // This process has not seen the transaction of the copies.
+    const db = backendOf(yield* GhostDB)
+    const copy = Effect.fnUntraced(function* (key: string, mark: string) {
+      const renamed = (text: string) => text.replace(record.split(":").at(-1) ?? "", mark)
+      const value = JSON.parse(renamed(JSON.stringify(Object(yield* db.get(key)).value)))
+      yield* db.put([{ key: renamed(key), value, ttl: 3600 }])
+    })
+    const mark = crypto.randomUUID()
+    const before = yield* Effect.andThen(copy("row:a", mark), read)
+    assert.deepStrictEqual([before, yield* Effect.andThen(copy(record, mark), read)], ["row", "put"])
+  }).pipe(Effect.scoped, Effect.provide([TestCluster.layer({ emulateQuirks: true }), Logger.layer([])]))
+)
+
 it.effect("the mark comes off after an outage at the commit, which does not fail the transaction", () =>
   Effect.gen(function* () {
     let isDown = false
