@@ -66,11 +66,11 @@ const served = makeFolder("served")
 
 const copyProgram = (file: string, to: string) => copyFileSync(join(root, file), to)
 
-/** Bundles the contract into one JavaScript file for each way to run it, in a folder where the package is installed. */
-const writeContract = async (path: string) => {
+/** Bundles programs into one JavaScript file each, in a folder where the package is installed. */
+const bundle = async (names: ReadonlyArray<string>, path: string) => {
   await build({
     absWorkingDir: root,
-    entryPoints: ["live", "fetch", "worker", "shared"].map((name) => `test/lab/package/entries/${name}.ts`),
+    entryPoints: names.map((name) => `test/lab/package/entries/${name}.ts`),
     outdir: path,
     outExtension: { ".js": ".mjs" },
     bundle: true,
@@ -80,6 +80,9 @@ const writeContract = async (path: string) => {
     logLevel: "error"
   })
 }
+
+/** Bundles the contract for each way to run it. */
+const writeContract = (path: string) => bundle(["live", "fetch", "worker", "shared"], path)
 
 /** Runs three nodes during `use`, and names them in the `gdb.conf` in `path`. */
 const serving = <A>(path: string, use: () => Promise<A>): Promise<A> =>
@@ -276,18 +279,29 @@ const audits = async () => {
   }
 }
 
-/** Runs `PgCache` on PGlite, on each runtime. */
+/** Runs `PgCache` on PGlite, and the checks of its users' separation, on each runtime. */
 const pgcache = async () => {
   const path = makeFolder("pgcache")
   await install(path, tarball, "effect", "@electric-sql/pglite")
   copyProgram("test/lab/package/entries/pgcache.ts", join(path, "pgcache.ts"))
-  for (const [name, commandOf] of Object.entries(commands)) {
-    await cell("runtimes", `${name}, PgCache on PGlite`, async () => {
-      const [command = "", ...args] = await commandOf()
-      const printed = await support.succeed(command, [...args, "pgcache.ts"], path)
-      ok(printed.trim() === "passed", printed)
-      return "passes"
-    })
+  await bundle(["separation"], path)
+  const withoutFrames = async () => [process.execPath, "--no-async-context-frame"]
+  const programs = [
+    ["PgCache on PGlite", "pgcache.ts", "passed"],
+    ["PgCache keeps its users apart", "separation.mjs", JSON.stringify({ wrong: [], uncached: [] })]
+  ] as const
+  for (const [name, commandOf] of Object.entries({
+    ...commands,
+    "Node.js without its async context frame": withoutFrames
+  })) {
+    for (const [title, file, expected] of programs) {
+      await cell("runtimes", `${name}, ${title}`, async () => {
+        const [command = "", ...args] = await commandOf()
+        const printed = await support.succeed(command, [...args, file], path)
+        ok(printed.trim().split("\n").at(-1) === expected, printed)
+        return "passes"
+      })
+    }
   }
 }
 
