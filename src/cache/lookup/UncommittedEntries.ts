@@ -26,8 +26,9 @@ export const missOf = <A, E, R>(
   const { asked, backend, caller, entries } = call
   if (reply._tag !== "Found" || (asked.way === "get" && caller.loads.length === 0)) return undefined
   const mark = entries.isOnlyCopy === true ? undefined : markOf(backend, reply)
-  if (mark === undefined || (call.transaction?._tag === "Untracked" && Uncommitted.isOwn(call.transaction, mark)))
-    return undefined
+  if (mark === undefined) return undefined
+  const sql = call.transaction?._tag === "Untracked" ? call.transaction.id : undefined
+  if (Uncommitted.isOwn({ sql, driver: caller.driverTransaction }, mark)) return undefined
   return Effect.flatMap(entries.format.isExact ? readCommit(backend, mark) : Effect.void, () =>
     Eager.toEffect(
       asked.way === "get" || Uncommitted.isCommitted(mark) ? Classify.of(call, reply.key, reply) : withheld(call, reply)

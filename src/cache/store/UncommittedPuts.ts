@@ -15,15 +15,15 @@ import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as UncommittedJson from "../context/UncommittedJson.ts"
 import { expiryOf, marking, withoutMark } from "../entry/EntryFormat.ts"
 import * as Fill from "../flight/Fill.ts"
+import { placeOf } from "../removals/Invalidation.ts"
 import * as Uncommitted from "../transactions/Uncommitted.ts"
-import type { Untracked } from "../transactions/Untracked.ts"
 import type * as Writes from "./Writes.ts"
 
 /** Makes a put or an add mark its values until the transaction has committed. */
 export const marked =
-  (transaction: Untracked, write: typeof Writes.put): typeof Writes.put =>
+  (around: Uncommitted.Around, write: typeof Writes.put): typeof Writes.put =>
   (backend, entries, values, settings, caller) =>
-    Effect.flatMap(Uncommitted.putsOf(transaction, backend, caller.fiber, unmark), (puts) => {
+    Effect.flatMap(Uncommitted.putsOf(around, backend, placeOf(backend, caller.fiber), unmark), (puts) => {
       if (puts.isCommitted) return write(backend, entries, values, settings, caller)
       const format = marking(entries.format, puts.mark)
       // A forked fiber's write may outlast the commit.

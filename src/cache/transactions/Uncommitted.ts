@@ -7,20 +7,25 @@
  * `store/UncommittedPuts.ts` sets the mark and takes it off, and `lookup/UncommittedEntries.ts` heeds it.
  */
 import * as Effect from "effect/Effect"
-import type * as Fiber from "effect/Fiber"
 import type { Backend } from "../../core/backend/Backend.ts"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { perOwner, perProcess } from "../../core/model/perProcess.ts"
 import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as SqlTransaction from "../../core/runtime/SqlTransaction.ts"
-import { placeOf } from "../removals/Invalidation.ts"
+import * as DriverTransactions from "../context/DriverTransactions.ts"
 import { random } from "../tags/TagIds.ts"
-import type { Untracked } from "./Untracked.ts"
 
-/** What one transaction or savepoint has put through one back end. All of it commits or rolls back together. */
-export interface Puts {
-  /** The `id` of the transaction or savepoint. */
-  readonly id: object
+/** The untracked transactions of a caller, of which it has one at least. */
+export interface Around {
+  /** The `id` of its innermost transaction or savepoint of Effect SQL. */
+  readonly sql: object | undefined
+  /** The transaction of a wrapped driver that it is in, or may be in. */
+  readonly driver: DriverTransactions.Open | undefined
+}
+
+/** What callers in the same transactions have put through one back end. All of it commits or rolls back together. */
+export interface Puts extends Around {
   readonly backend: Backend
   /** Behind a wrapper, equal keys mean the same entry only for callers with the same place. */
   readonly place: string
@@ -30,44 +35,83 @@ export interface Puts {
   isCommitted: boolean
 }
 
-/** The puts of the transaction and the savepoints that were last open on a connection. */
-const onConnection = perOwner<object, { all: ReadonlyArray<Puts> }>("Uncommitted/1/puts", () => ({ all: [] }))
+const ofOwner = perOwner<object, { all: ReadonlyArray<Puts> }>("Uncommitted/1/puts", () => ({ all: [] }))
 
-const putsBeside = (id: object) => onConnection(SqlTransaction.levelOf(id).connection)
+/** The puts of a transaction and its savepoints, which in Effect SQL share only their connection. */
+const putsBeside = ({ driver, sql }: Around) =>
+  ofOwner(sql === undefined ? Object(driver) : SqlTransaction.levelOf(sql).connection)
+
+const isOpen = ({ driver, sql }: Around): boolean =>
+  (sql === undefined || EffectInternals.isOpen(sql)) && (driver === undefined || DriverTransactions.open.has(driver))
 
 /** The latest marks whose transactions are known to have committed. Entries that still have them are served. */
 const committed = perProcess("Uncommitted/1/committed", () => new Lru<string, true>(10_000))
 
+/** The marks that wait only for drivers' transactions. The code after such a commit may run before this file hears of it. */
+const awaited = perProcess("Uncommitted/1/awaited", () => new Map<string, ReadonlyArray<DriverTransactions.Open>>())
+
+/** The drivers' transactions that the calling code may be in, given that it may be in this one. */
+const candidatesOf = (driver: Around["driver"]): ReadonlyArray<DriverTransactions.Open> => {
+  if (driver === undefined) return []
+  if (!driver.isOfAll || driver.hasCaller) return [driver]
+  return [...new Set([driver, ...DriverTransactions.open.values().filter(({ isOfAll }) => isOfAll)])]
+}
+
 /**
- * The puts of a caller's transaction. `onCommit` runs once all transactions that the caller is in have committed, since
- * a value may come from any of their databases. If those have ended already, it runs at once.
+ * The puts of the calling fiber's transactions. `onCommit` runs once they all have committed, since a value may come
+ * from any of their databases. Effect SQL runs it at once if its transactions have ended already.
  */
 export const putsOf = (
-  { id }: Untracked,
+  around: Around,
   backend: Backend,
-  caller: Fiber.Fiber<unknown, unknown>,
+  place: string,
   onCommit: (puts: Puts) => Effect.Effect<void>
 ): Effect.Effect<Puts> =>
-  Effect.suspend(() => {
-    const [beside, place] = [putsBeside(id), placeOf(backend, caller)]
-    const known = beside.all.find((one) => one.id === id && one.backend === backend && one.place === place)
+  Effect.withFiber((fiber) => {
+    const { driver, sql } = around
+    const [beside, drivers] = [putsBeside(around), candidatesOf(driver)]
+    const isSame = (one: Puts) =>
+      one.sql === sql && one.driver === driver && one.backend === backend && one.place === place
+    const known = drivers.length > 1 ? undefined : beside.all.find(isSame)
     if (known !== undefined) return Effect.succeed(known)
-    const puts: Puts = { id, backend, place, mark: random(), keys: new Map(), isCommitted: false }
-    const transactions = SqlTransaction.allIn(caller.context)
-    let open = transactions.length
+    const puts: Puts = { sql, driver, backend, place, mark: random(), keys: new Map(), isCommitted: false }
     const commit = Effect.suspend(() => {
-      if (--open > 0) return Effect.void
       puts.isCommitted = true
-      if (puts.keys.size > 0) noteCommit(puts.mark)
+      noteCommit(puts.mark)
       return onCommit(puts)
     })
-    return Effect.map(
-      Effect.forEach(transactions, ({ afterCommit }) => afterCommit(commit)),
-      () => {
-        beside.all = [...beside.all.filter((one) => !one.isCommitted && EffectInternals.isOpen(one.id)), puts]
-        return puts
+    const transactions = sql === undefined ? [] : SqlTransaction.allIn(fiber.context)
+    const last = drivers.length === 0 ? commit : afterDrivers(drivers, puts, commit)
+    let open = transactions.length
+    const counted = Effect.suspend(() => (--open > 0 ? Effect.void : last))
+    const waiting = open === 0 ? last : Effect.forEach(transactions, ({ afterCommit }) => afterCommit(counted))
+    return Effect.map(waiting, () => {
+      if (drivers.length < 2) beside.all = [...beside.all.filter((one) => !one.isCommitted && isOpen(one)), puts]
+      return puts
+    })
+  })
+
+/**
+ * Runs `commit` in the background if the transactions commit. Only then is it a task of the client, since a caller
+ * inside them may wait for those tasks. A client that closes lets it finish.
+ */
+const afterDrivers = (
+  drivers: ReadonlyArray<DriverTransactions.Open>,
+  { backend, mark }: Puts,
+  commit: Effect.Effect<void>
+): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    awaited.set(mark, drivers)
+    const ended = Effect.flatMap(
+      Effect.forEach(drivers, ({ outcome }) => outcome),
+      (outcomes) => {
+        awaited.delete(mark)
+        if (outcomes.includes(false)) return Effect.void
+        noteCommit(mark)
+        return ClientContext.fork(backend.context, Effect.uninterruptible(commit))
       }
     )
+    return Effect.asVoid(Effect.forkDetach(ended))
   })
 
 /** The key that records a commit on servers without fences. It is no entry, so it has the ledger's kind. */
@@ -77,8 +121,12 @@ export const recordKeyOf = (mark: string): string => `\u0001ledger:commit:${mark
 export const noteCommit = (mark: string): void => void committed.set(mark, true)
 
 /** Whether this process knows that the transaction with this mark has committed. */
-export const isCommitted = (mark: string): boolean => committed.use(mark) === true
+export const isCommitted = (mark: string): boolean =>
+  committed.use(mark) === true || awaited.get(mark)?.every(({ isCommitted }) => isCommitted) === true
 
-/** Whether a mark is of the caller's own transaction, and of no savepoint that has ended, perhaps by a rollback. */
-export const isOwn = ({ id }: Untracked, mark: string): boolean =>
-  EffectInternals.isOpen(id) && putsBeside(id).all.some((one) => one.mark === mark && EffectInternals.isOpen(one.id))
+/** Whether a mark is surely of the caller's own transaction, and of no savepoint that may have rolled back. */
+export const isOwn = (around: Around, mark: string): boolean => {
+  const { driver, sql } = around
+  if ((sql ?? driver) === undefined || !isOpen(around) || driver?.isOfAll || driver?.mayLoseWrites) return false
+  return putsBeside(around).all.some((one) => one.mark === mark && one.driver === driver && isOpen(one))
+}

@@ -1,0 +1,97 @@
+/** Values that are put in a transaction which the application runs by itself on a wrapped driver. */
+// @ts-nocheck: These tests call several versions of several drivers by their shapes.
+import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Option, Schema } from "effect"
+import { GhostDB, Transactions } from "effect-ghostdb"
+import { backendOf } from "../../../src/core/backend/Service.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { serverLayer } from "../support.ts"
+import { rename } from "./kinds.ts"
+import { pairs } from "./support.ts"
+import { apart, begin, gate, pair, rolledBack, withService } from "./untracked.ts"
+
+const options = { ttl: "1 hour", readTimeout: "1 minute" }
+const rows = GhostDB.store("row", Schema.String, options)
+const copies = GhostDB.store("copy", Schema.String, { ...options, transactional: true })
+const counters = GhostDB.store("counter", Schema.String, { ...options, transactional: false })
+const plain = GhostDB.forSchema(Schema.String, { ...options, prefix: "plain:" })
+
+const read = (store, key = "a") => store.getOrElse(key, Effect.succeed("row"))
+const putAll = (value) => Effect.forEach([rows, copies, counters, plain], (store) => store.put("a", value))
+const readAll = Effect.forEach([rows, copies, counters, plain], (store) => read(store))
+
+/** Another process can go only by the stored entry. */
+const isUnmarked = Effect.flatMap(GhostDB, (db) =>
+  Effect.map(
+    backendOf(db).get("row:a"),
+    (entry) => entry._tag === "Hit" && !JSON.stringify(entry).includes("uncommitted")
+  )
+)
+
+describe.skipIf(!Postgres.isInstalled)("a put in a plain transaction", () => {
+  layer(serverLayer, { excludeTestServices: true })((it) => {
+    for (const one of pairs) {
+      it.effect(`is served after a commit, and only found after a rollback: ${one.name}`, () =>
+        withService(one, async ({ db, run }) => {
+          await rolledBack(db, (tx) => tx.run(rename(1)).then(() => run(putAll("undone"))))
+          assert.deepStrictEqual(await run(readAll), ["row", "row", "undone", "row"])
+          assert.deepStrictEqual(await run(rows.get("a")), Option.some("undone"))
+
+          await db.transaction((tx) => rolledBack(tx, () => run(rows.put("a", "of a savepoint"))))
+          assert.strictEqual(await run(read(rows)), "row")
+
+          await db.transaction((tx) => tx.run(rename(1)).then(() => run(putAll("put"))))
+          assert.deepStrictEqual(await run(readAll), ["put", "put", "put", "put"])
+          await run(until(isUnmarked))
+        })
+      )
+    }
+
+    for (const one of [pair("promises on a Pool of pg"), pair("templates on postgres.js")]) {
+      it.effect(`is not served after a COMMIT that a deferred constraint fails: ${one.name}`, () =>
+        withService(one, async ({ db, run }) => {
+          const refused = db.transaction(async (tx) => {
+            await tx.run("create table twice (id int unique deferrable initially deferred)")
+            await tx.run("insert into twice values (1), (1)")
+            await run(rows.put("a", "undone"))
+          })
+          assert.match(String(await refused.catch((error) => error)), /duplicate key/)
+          assert.strictEqual(await run(read(rows)), "row")
+        })
+      )
+
+      it.effect(`is served only to its own transaction before the end, unless it is put outside: ${one.name}`, () =>
+        withService(one, async ({ db, run }) => {
+          const [isPut, mayEnd] = [gate(), gate()]
+          const request = apart(() =>
+            rolledBack(db, async (tx) => {
+              await tx.run(rename(1))
+              await run(
+                Effect.all([rows.put("a", "put"), Transactions.outside(rows.put("b", "put")), GhostDB.awaitIdle])
+              )
+              isPut.open()
+              await mayEnd.opened
+              return run(read(rows))
+            })
+          )
+          await Promise.race([isPut.opened, request])
+          const beside = await run(Effect.andThen(rows.put("c", "put"), read(rows))).finally(mayEnd.open)
+          assert.deepStrictEqual([beside, await request], ["row", "put"])
+          assert.deepStrictEqual(await run(Effect.all([read(rows, "b"), read(rows, "c")])), ["put", "put"])
+        })
+      )
+
+      it.effect(`waits for each transaction that its caller may be in: ${one.name}`, () =>
+        withService(one, async ({ db, run }) => {
+          const [first, second] = [await begin(db.transaction), await begin(db.transaction)]
+          await Promise.all([first.run("select 1"), second.run("select 1")])
+          await run(rows.put("a", "put"))
+          await first.commit()
+          const between = await run(Transactions.outside(read(rows))).finally(second.commit)
+          assert.deepStrictEqual([between, await run(read(rows))], ["row", "put"])
+        })
+      )
+    }
+  })
+})
