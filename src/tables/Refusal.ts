@@ -6,7 +6,7 @@ const sentences = {
     "it waits for something that the cache cannot see; wrap its pool in PgCache.driver, keep streams, cursors and other work outside the query, or name all its rows in the option reads",
   no_statement: () => "it has read no table",
   transaction: () =>
-    "it runs inside a transaction that is not tracked, where a hit hides the transaction's own writes; begin that with Transactions.drizzle, Transactions.kysely, Transactions.prisma or Transactions.fromCallback",
+    "it runs inside a transaction that is not tracked, and that its caller is not known to be in, so a hit could hide the transaction's own writes; begin that with Transactions.drizzle, Transactions.kysely, Transactions.prisma or Transactions.fromCallback",
   session: (change: string) =>
     `a connection of its pool has changed its state (${change}); make settings local to a transaction inside the query, or give them to the pool's configuration`,
   failed_statement: () =>

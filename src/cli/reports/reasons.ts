@@ -19,7 +19,7 @@ const ofReads: Readonly<Record<"hit" | MissReason | "unknown", string>> = {
   outage: "no server answered",
   unapplied: "the outbox had not applied the invalidations of a table that the entry had read",
   negative: "the entry was a cached failure or absence for another method",
-  namespace: "the caller might work for several tenants",
+  namespace: "the caller might work for several tenants, or had no namespace",
   off: "the cache was turned off",
   unknown
 }
