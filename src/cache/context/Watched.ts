@@ -45,9 +45,15 @@ const haveSameServices = (first: Context.Context<never>, second: Context.Context
 export const hasScheduler = (context: Context.Context<never>): boolean =>
   Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined || !EffectInternals.namesSchedulers()
 
+/** Is told that a fiber gets the answer to a request. That `isAnnounced` if its batch has known of the fiber. */
+export type OnAnswer = (fiber: AnyFiber, isAnnounced: boolean) => void
+
 class Watcher implements Supervisor.Supervisor {
   /** The fibers that are running, or ready to. */
   readonly awake = new Set<AnyFiber>()
+  /** The first fibers of the running batches that watched fibers have begun. */
+  readonly batches = new Set<AnyFiber>()
+  onAnswer: OnAnswer | undefined = undefined
   /** The fibers that wait for something without a name, as a request is. They are examined only when somebody asks. */
   readonly #unexamined = new Set<AnyFiber>()
   readonly #requesters = new Set<AnyFiber>()
@@ -97,13 +103,17 @@ class Watcher implements Supervisor.Supervisor {
   }
 
   onStart(fiber: AnyFiber, parent: AnyFiber | undefined): void {
-    if (parent === undefined && this.#beginsBatch(fiber)) fiber.setContext(marked(fiber))
+    if (parent === undefined && this.#beginsBatch(fiber)) {
+      fiber.setContext(marked(fiber))
+      this.batches.add(fiber)
+    }
     this.#interrupted = undefined
     this.awake.add(fiber)
   }
 
   onEnd(fiber: AnyFiber, exit: Exit.Exit<unknown, unknown>): void {
     this.awake.delete(fiber)
+    this.batches.delete(fiber)
     if (exit._tag === "Failure" && fiber.getRef(InBatch)) this.#interrupted = fiber.context
   }
 
@@ -115,8 +125,13 @@ class Watcher implements Supervisor.Supervisor {
   }
 
   onUnblock(fiber: AnyFiber): void {
-    if (!this.#unexamined.delete(fiber) && this.#requesters.delete(fiber)) this.#listed = undefined
+    const [wasUnexamined, wasRequester] = [this.#unexamined.delete(fiber), this.#requesters.delete(fiber)]
+    if (wasRequester) this.#listed = undefined
     this.awake.add(fiber)
+    if (this.onAnswer === undefined) return
+    // If Effect does not show requests, any wait that a fiber ends may be one.
+    if (EffectInternals.showsRequests() ? EffectInternals.awaitsRequest(fiber) : Fiber.getCurrent() !== undefined)
+      this.onAnswer(fiber, !wasUnexamined && !wasRequester)
   }
 }
 
@@ -155,6 +170,14 @@ export const run = <A, E, R>(effect: Effect.Effect<A, E, R>, cleared: Mark): Eff
 
 /** The watched fibers that wait for a batch which does not know of them. */
 export const requesters = (): ReadonlyArray<AnyFiber> => watcher.requesters()
+
+/** Tells a function of each answer that a watched fiber gets, from now on. It takes the place of an earlier one. */
+export const onAnswers = (onAnswer: OnAnswer): void => {
+  watcher.onAnswer = onAnswer
+}
+
+/** Whether a running batch that a watched fiber has begun passes the test. */
+export const hasBatch = (test: (batch: AnyFiber) => boolean): boolean => watcher.batches.values().some(test)
 
 /** Says that the request which the current fiber is making goes to a resolver that knows its callers. */
 export const announceRequest = (): void => {

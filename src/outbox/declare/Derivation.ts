@@ -1,7 +1,7 @@
 /**
  * Adds the rows of a load's statements to those that it declares, so that a forgotten table or a wrong `where` leaves no
- * old value. It only adds: a load that cannot be observed or planned is stored by its declarations, and one that declares
- * no table is left to its other invalidations.
+ * old value. A load that cannot be observed or planned is stored by its declarations, and one that declares no table is
+ * left to its other invalidations. Only the answer of a foreign batch keeps a load from being stored.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -18,6 +18,7 @@ import type { Rule } from "../../tables/declare/Rule.ts"
 import * as Derive from "../../tables/derive/Derive.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
 import { Recording } from "../../tables/observe/Recording.ts"
+import * as SharedBatches from "../../tables/observe/SharedBatches.ts"
 import * as Names from "./Names.ts"
 
 /** For each client, the functions by which its outboxes begin a derivation. */
@@ -44,8 +45,8 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
       const [{ statements }, declared] = [recording, [...(load.tables ?? [])]]
       // A plan might wait for the very connection that the transaction holds.
       const isInTransaction = recording.refusal?.reason === "transaction"
-      // A whole table covers its rows. Where a load names its own rows of a batch, the others would only cost hits.
-      const covered = new Set(recording.hasBatch || load.isOfBatch ? declared : load.wholeTables)
+      // A whole table covers its rows.
+      const covered = new Set(load.wholeTables)
       let all: ReadonlyArray<Derive.Derived> | undefined
       const derived = Effect.suspend(() =>
         all === undefined ? Effect.forEach(begun, (finish) => finish(statements, covered)) : Effect.succeed(all)
@@ -53,6 +54,7 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
       const ask = Effect.map(derived, (all) => all.map(foundOf))
       if (isAudited)
         DerivedRows.seen.set(load, { declared, hasStatements: statements.length > 0, isInTransaction, ask })
+      if (addsRows && declared.length > 0 && recording.hasForeignAnswer) load.isUnguarded = true
       const isInterrupted = Exit.hasInterrupts(exit)
       if (!addsRows || declared.length === 0 || statements.length === 0 || isInTransaction || isInterrupted) return exit
       return Effect.flatMap(derived, (answers) => {
@@ -124,6 +126,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   yield* Effect.acquireRelease(
     Effect.sync(() => {
       all.add(begin)
+      SharedBatches.follow()
       DerivedRows.observers.set(cache, observer)
     }),
     () => Effect.sync(() => all.delete(begin) && all.size === 0 && DerivedRows.observers.delete(cache))

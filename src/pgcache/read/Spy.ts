@@ -12,6 +12,7 @@ import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Random from "effect/Random"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
@@ -23,6 +24,7 @@ import { Recording } from "../../tables/observe/Recording.ts"
 import * as Stores from "../../tables/observe/Stores.ts"
 import * as Waits from "../../tables/observe/Waits.ts"
 import * as Services from "./Services.ts"
+import * as StoreReads from "./StoreReads.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
@@ -121,6 +123,12 @@ class Window extends Map<string, unknown> implements Fibers.Lister {
   }
 }
 
+/** The spy that is told of the reads from a context. */
+const spyOf = (context: Context.Context<never>): Spy | undefined => {
+  const window = Context.getOrUndefined(context, Fibers.Lister)
+  return window instanceof Window ? window.spy : undefined
+}
+
 export class Spy implements Waits.Reader {
   /** The services that the load has read, each with its text at that time. */
   readonly read = new Map<string, string>()
@@ -134,6 +142,10 @@ export class Spy implements Waits.Reader {
   readonly #waits: Waits.Waits
   /** The step in which the services were last copied, until a fiber has taken that copy on. */
   #copy: { readonly fiber: AnyFiber | undefined; readonly step: number | undefined } | undefined
+  /** The names that a batch may have read, be they in `read` or not. */
+  #shared: Set<string> | undefined
+  /** True if the services were copied after the load's end, so that its batch may read any of them unseen. */
+  #hasLateCopy = false
 
   constructor(caller: Context.Context<never>, waits: Waits.Waits) {
     this.#caller = caller
@@ -149,11 +161,13 @@ export class Spy implements Waits.Reader {
   /** `from` is the caller's context, or a copy in which the load may have replaced that service. */
   onGet(name: string, value: unknown, from: Context.Context<never>): void {
     const { recording } = this.#waits
-    if (!recording.isOpen) return
+    // Its batch may go on for other loads, which need to know what that reads.
+    if (!recording.isOpen && !recording.hasBegunBatch) return
     const key = keyUnlessPlumbing(name)
     if (name === Random.Random.key) this.readsRandom ||= Waits.recordingOf(Fiber.getCurrent()) === recording
     if (key === null) return
     this.serviceReads++
+    this.#share(name)
     if (this.read.has(name)) return
     const callers = from === this.#caller ? value : quietly(() => Context.getOrUndefined(this.#caller, key))
     if (callers === undefined || Object.is(callers, value)) this.#note(key)
@@ -165,7 +179,7 @@ export class Spy implements Waits.Reader {
   }
 
   /** Also notes the stores that the load reads, as do the loads around it. Call it in the load's async context. */
-  watchStores(): void {
+  watchStores(query: object): void {
     const { recording } = this.#waits
     // The load may have entered a store of its own by the time of a read, and only its caller's belongs in the key.
     const note = AsyncContext.bind((name: string) => quietly(() => this.#note(Services.keyOf(name))))
@@ -175,18 +189,21 @@ export class Spy implements Waits.Reader {
       if (Services.isOfTracing(Stores.peek(storage))) return
       this.storeReads++
       const name = Services.nameOfStorage(storage)
+      this.#share(name)
       if (!this.read.has(name)) note(name)
+      StoreReads.note(query, name, this.read.get(name) ?? "")
     })
     if (!Stores.hook()) recording.refuse("unseen")
   }
 
   onCopy(): void {
+    this.#hasLateCopy ||= !this.#waits.recording.isOpen
     if (!this.#waits.recording.isOpen) return
     this.serviceReads++
     if (this.#copy !== undefined && !this.#isCopying()) this.readAll()
     const fiber = Fiber.getCurrent()
     this.#copy = { fiber, step: fiber?.currentOpCount }
-    if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.#sees(fiber.context))) this.#followGuest(fiber)
+    if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.sees(fiber.context))) this.#followGuest(fiber)
     if (this.#waits.onFiber !== undefined) return
     for (const one of this.#waits.fibers) this.#follow(one)
     this.#waits.onFiber = shortLived((one) => {
@@ -212,18 +229,59 @@ export class Spy implements Waits.Reader {
     return undefined
   }
 
-  join(other: Waits.Reader | undefined, theirs: Context.Context<never>, own: Context.Context<never>): boolean {
-    if (!(other instanceof Spy) || !other.#sees(theirs)) return false
+  sees(context: Context.Context<never>): boolean {
+    return spyOf(context) === this
+  }
+
+  join({ context, readers, within }: Waits.Surroundings, own: Context.Context<never>): boolean {
+    const other = spyOf(context)
+    if (other === undefined) return false
+    const spies = [this, other, ...readers].filter((reader) => reader instanceof Spy)
+    const storages = new Set(
+      spies.flatMap((spy) => spy.#readByBatches().flatMap(([name]) => Services.storageOf(name) ?? []))
+    )
+    // A load that has ended is told of no further store.
+    const compared = other.#waits.recording.isOpen ? storages : Services.allStorages()
+    for (const storage of compared) {
+      const print = () => quietly(() => Services.printOf(own, Services.keyOf(Services.nameOfStorage(storage))))
+      if (within(print) !== print()) return false
+    }
+    if (other !== this && !this.#joinServices(other, context, own)) return false
+    for (const storage of storages) this.#waits.recording.onStore?.(storage)
+    return true
+  }
+
+  /** Takes on the reads of another load, whose batch has the context `theirs`, unless they would differ in `own`. */
+  #joinServices(other: Spy, theirs: Context.Context<never>, own: Context.Context<never>): boolean {
+    const { hasLeftBatch, recording } = other.#waits
+    // `forCallers` gives each part the context of a caller who is still there.
+    if (hasLeftBatch && !Context.get(theirs, EnclosingLoads.IsPartOfBatch)) return false
+    const hasOwnState = recording.refusal?.reason === "transaction" || recording.refusal?.reason === "session"
+    if (hasOwnState || recording.isInOuterTransaction || other.#hasLateCopy) return false
     // A transaction may have settings of its own, and an old snapshot.
     if ((SqlTransaction.of(theirs) ?? SqlTransaction.of(own)) !== undefined) return false
     const provided = [...other.#providedIn(theirs), ...this.#providedIn(own)].map(Services.keyOf)
     const isSame = (key: Context.Key<never, unknown>) => Services.printOf(theirs, key) === Services.printOf(own, key)
-    if (!quietly(() => provided.every(isSame) && other.differenceTo(this.#caller) === undefined)) return false
+    const read = other.#readByBatches()
+    const isOfCaller = ([name, print]: readonly [string, string]) =>
+      Services.printOf(this.#caller, Services.keyOf(name)) === print
+    if (!quietly(() => provided.every(isSame) && read.every(isOfCaller))) return false
     // Nothing shows whether the batch has read these, and this load may have them from its caller.
     for (const key of provided) Context.getOrUndefined(own, key)
-    for (const name of other.read.keys()) if (!this.read.has(name)) this.#note(Services.keyOf(name))
+    for (const [name] of read) if (!this.read.has(name)) this.#note(Services.keyOf(name))
     this.readsRandom ||= other.readsRandom
     return true
+  }
+
+  #share(name: string): void {
+    if (Waits.isApartFromBatches(this.#waits)) return
+    this.#shared ??= new Set()
+    this.#shared.add(name)
+  }
+
+  /** The part of `read` that the other callers of its batches depend on. */
+  #readByBatches(): ReadonlyArray<readonly [name: string, print: string]> {
+    return [...this.read].filter(([name]) => name === Services.all || this.#shared?.has(name))
   }
 
   /** The names of the services that the load has put in place of its caller's. */
@@ -236,11 +294,6 @@ export class Spy implements Waits.Reader {
   #note(key: Context.Key<never, unknown>): void {
     this.read.set(key.key, Services.printOf(this.#caller, key))
     this.onRead?.(key.key)
-  }
-
-  #sees(context: Context.Context<never>): boolean {
-    const window = Context.getOrUndefined(context, Fibers.Lister)
-    return window instanceof Window && window.spy === this
   }
 
   #isCopying(): boolean {
@@ -261,7 +314,7 @@ export class Spy implements Waits.Reader {
   #follow(fiber: AnyFiber): void {
     const { setContext } = fiber
     fiber.setContext = shortLived((context) => {
-      const isSeen = !this.#waits.recording.isOpen || this.#sees(context)
+      const isSeen = !this.#waits.recording.isOpen || this.sees(context)
       if (!isSeen && this.#isCopying()) this.#copy = undefined
       setContext.call(fiber, isSeen ? context : Observe.instrumented(this.around(context)))
     })

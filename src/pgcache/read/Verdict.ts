@@ -17,7 +17,7 @@ import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Derived } from "../../tables/derive/Derive.ts"
 import * as Callers from "../../tables/observe/Callers.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
-import { Recording } from "../../tables/observe/Recording.ts"
+import { foreignBatch, Recording } from "../../tables/observe/Recording.ts"
 import * as Waits from "../../tables/observe/Waits.ts"
 import * as Refusal from "../../tables/Refusal.ts"
 import * as WriteDetection from "../../tables/text/WriteDetection.ts"
@@ -26,6 +26,7 @@ import type { Call } from "./Call.ts"
 import * as Deadlines from "./Deadlines.ts"
 import type { Load } from "./Load.ts"
 import * as Spies from "./Spy.ts"
+import * as StoreReads from "./StoreReads.ts"
 import * as Values from "./Values.ts"
 
 /** Prisma joins the calls of one tick into one statement, whoever has made them. */
@@ -106,6 +107,12 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
   // Callers may share a failure, which would otherwise reach a database in trouble once for each of them.
   if (hasFailed && refusal?.reason === "failed_statement") load.isUnguarded = true
   else if (refusal !== undefined) load.refuse(refusal)
+  if (
+    recording.hasUnseenPromise &&
+    load.spy &&
+    StoreReads.hasForeign(query, recording.beganAt, load.spy.read, call.context)
+  )
+    load.refuse(foreignBatch)
   const isDerived = !hasFailed && load.position !== undefined
   if (!isDerived && statements.some(({ text }) => WriteDetection.mayWrite(text, noFunctions)))
     load.refuse(Refusal.make("writes"))
@@ -140,7 +147,7 @@ export const observed = <A, E, R>(
       query.services.learn([name], context)
       load.onRead?.()
     })
-    spy.watchStores()
+    spy.watchStores(query)
     if (!Spies.works()) spy.readAll()
     return Observe.instrumented(Spies.works() ? spy.around(context) : context)
   })

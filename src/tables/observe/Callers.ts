@@ -1,5 +1,6 @@
 /** Finds the recordings of the loads that the calling code works for, be that a fiber or a promise. */
 import * as Fiber from "effect/Fiber"
+import * as Watched from "../../cache/context/Watched.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import { perProcess } from "../../core/model/perProcess.ts"
 import type { Recording } from "./Recording.ts"
@@ -25,6 +26,10 @@ export const register = (load: EnclosingLoads.Load, recording: Recording): void 
 export const unregister = (load: EnclosingLoads.Load): void => void shared.recordings.delete(load)
 
 export const loads = (): EnclosingLoads.Loads => EnclosingLoads.ofCaller(Fiber.getCurrent())
+
+/** Whether a fiber works for a resolver's batch, or for a part that `forCallers` has split off. */
+export const isInBatch = (fiber: Watched.AnyFiber): boolean =>
+  fiber.getRef(Watched.InBatch) || fiber.getRef(EnclosingLoads.IsPartOfBatch)
 
 const none: ReadonlyArray<Recording> = []
 

@@ -5,10 +5,10 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
-import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Callers from "./Callers.ts"
 import * as EffectSql from "./EffectSql.ts"
 import type { Recording } from "./Recording.ts"
+import * as SharedBatches from "./SharedBatches.ts"
 import * as Time from "./Time.ts"
 import * as Waits from "./Waits.ts"
 
@@ -54,13 +54,12 @@ export const inOwnFiber = <A, E, R>(
   )
 }
 
-/** A fiber without a parent, and with just its starter's services, would pass for a resolver's batch. This tells it apart. */
-const OfLoad = Fibers.reference<object | undefined>("effect-ghostdb/Observe/load", undefined)
-
 /** Records only the statements of an effect that runs as `load`. */
 export const statements = <A, E, R>(
   load: EnclosingLoads.Load,
   recording: Recording,
   effect: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
-  inOwnFiber(load, recording, effect, (context) => Context.add(EffectSql.instrumented(context), OfLoad, load))
+  inOwnFiber(load, recording, effect, (context) =>
+    Context.add(EffectSql.instrumented(context), SharedBatches.Owner, recording)
+  )

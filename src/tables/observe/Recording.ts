@@ -2,6 +2,7 @@
 import type * as Context from "effect/Context"
 import * as Fiber from "effect/Fiber"
 import * as Watched from "../../cache/context/Watched.ts"
+import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as Refusal from "../Refusal.ts"
 import * as Settings from "../text/Settings.ts"
 import type { Step } from "../text/Steps.ts"
@@ -57,6 +58,13 @@ export interface Batch {
   beganAt: number | undefined
 }
 
+/** The refusal of an answer from another caller's batch, for which the option `reads` is no remedy. */
+export const foreignBatch: Refusal.Refusal = {
+  ...Refusal.make("unseen"),
+  message:
+    "a batch has answered it that may have run with another caller's services or stores; put the user into each request, and complete the requests in the resolver's own effect"
+}
+
 /** A parameter as it is now. A load may go on to change a list or a date. */
 const copyOf = (value: unknown): unknown => {
   if (value instanceof Date) return new Date(value)
@@ -67,6 +75,8 @@ export class Recording {
   /** Those of the loads that this one is a part of. */
   readonly outer: ReadonlyArray<Recording>
   readonly statements: Array<Sent> = []
+  /** The tick at which its load has begun. */
+  readonly beganAt = ReadGroups.tick()
   /** The context in which the load has begun, until it ends. */
   context: Context.Context<never> | undefined
   /** Counts the begin and the end of what explains a wait, if its waits are watched. */
@@ -86,8 +96,10 @@ export class Recording {
   clockReads = 0
   /** Whether one of its statements may have served other callers too, whose rows it has then read as well. */
   hasBatch = false
-  /** Whether it has begun a resolver's batch, which may serve other loads too. */
+  /** Whether a resolver's batch runs with its context, and may serve other loads too. */
   hasBegunBatch = false
+  /** True if a batch has answered it that may have run with another caller's services or stores. */
+  hasForeignAnswer = false
   /** True if it has run in a transaction of an outer load, whose settings are not those of its other callers. */
   isInOuterTransaction = false
 
@@ -110,7 +122,7 @@ export class Recording {
   }
 
   /** Takes on what another load has done since it began a batch that has served this one. */
-  join(other: Recording, batch: Batch): void {
+  join(other: Recording, batch: Pick<Batch, "statements" | "clockReads">): void {
     if (!this.isOpen) return
     for (const sent of other.statements.slice(batch.statements))
       if (!this.statements.includes(sent)) this.statements.push(sent)
@@ -120,6 +132,12 @@ export class Recording {
 
   refuse(reason: Refusal.Reason, subject?: string): void {
     if (this.isOpen) this.refusal ??= Refusal.make(reason, subject)
+  }
+
+  refuseBatch(): void {
+    if (!this.isOpen) return
+    this.hasForeignAnswer = true
+    this.refusal ??= foreignBatch
   }
 
   /** Records a statement that reads or writes. */

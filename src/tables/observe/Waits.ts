@@ -9,6 +9,9 @@
  *
  * Suppose that one promise asks a wrapped pool, and then a bare one. After the first answer, the ticks run out while no
  * statement is under way and the promise still waits, which gives it away. Only a faster one beside a seen one escapes.
+ *
+ * The option `reads` makes up for a wait that nothing explains, since it names the rows. It does not make up for a batch
+ * that may have run with another caller's services or stores, so such an answer is a refusal.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -18,6 +21,7 @@ import * as Watched from "../../cache/context/Watched.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import { perProcess } from "../../core/model/perProcess.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Callers from "./Callers.ts"
@@ -28,10 +32,27 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 /** How often a library may go from its microtasks to a tick and back before it sends its next statement. */
 const mostTicks = 8
 
+/** Where a batch runs. Effect gives it the context of its first caller, and the async context of the one who fills it. */
+export interface Surroundings {
+  readonly context: Context.Context<never>
+  /** Calls a function in its async context. */
+  readonly within: (f: () => string) => string
+  /** The readers of those two callers, which are told of the stores that it reads. */
+  readonly readers: ReadonlyArray<Reader | undefined>
+}
+
 /** What notes the services that a load reads. */
 export interface Reader {
-  /** Takes on the reads of another load, whose batch has the context `theirs`, unless they would differ in `own`. */
-  join(other: Reader | undefined, theirs: Context.Context<never>, own: Context.Context<never>): boolean
+  /** Whether a context has the services of its load. */
+  sees(context: Context.Context<never>): boolean
+  /** Takes on what a batch may have read, unless that would differ for a request with the context `own`. */
+  join(batch: Surroundings, own: Context.Context<never>): boolean
+}
+
+/** A batch that a load has begun. */
+interface Begun extends Batch, Pick<Surroundings, "within"> {
+  /** The load whose request has started its fiber. */
+  readonly starter: Waits
 }
 
 /** The waits of one load. */
@@ -41,6 +62,8 @@ export class Waits {
   /** Is told of each fiber that starts. */
   onFiber: ((fiber: AnyFiber) => void) | undefined
   reader: Reader | undefined
+  /** True if it has given up a request. Its batch may then run with the services of the next caller. */
+  hasLeftBatch = false
   /** How often a statement or the like has begun or ended. */
   events = 0
   /** Whether the last of those was in the present turn of the event loop. */
@@ -98,7 +121,7 @@ interface Runner {
   blockedAt: number
   awaitsRequest: boolean
   /** The batch for which it works. */
-  readonly batch: Batch | undefined
+  readonly batch: Begun | undefined
 }
 
 const runners = perProcess("Observe/1/runners", () => new WeakMap<object, Runner>())
@@ -120,20 +143,42 @@ const isRequesting = (runner: Runner, fiber: AnyFiber): boolean => {
   return runner.awaitsRequest
 }
 
+/** Whether a load has a running batch that no other caller has filled. */
+const hasOwnBatch = (waits: Waits): boolean =>
+  waits.fibers.values().some((fiber) => runners.get(fiber)?.batch?.starter === waits)
+
+/** What a request has ended with: something that the load has seen, something that it has not, or another caller's answer. */
+type Answer = "seen" | "unseen" | "foreign"
+
 /**
- * Whether a request's answer comes from what its load has seen. `server` is the fiber that gives it. The batch of another
- * load must have begun its work after the request, since a resolver may also hand on the answer to an earlier one.
+ * Judges the answer that the fiber `server` gives to a request. The load has seen what the batch of another has done only
+ * if that began its work after the request, since a resolver may also hand on the answer to an earlier one.
  */
-const isServed = ({ blockedAt, waits }: Runner, fiber: AnyFiber, server: AnyFiber | undefined): boolean => {
-  const runner = server && runners.get(server)
-  if (server === undefined || runner?.batch === undefined) return false
-  const { batch, waits: other } = runner
-  if (other === waits) return true
-  if (!other.recording.isFaultless || (batch.beganAt ?? Infinity) < blockedAt) return false
-  if (waits.reader?.join(other.reader, server.context, fiber.context) !== true) return false
-  waits.recording.join(other.recording, batch)
-  return true
+const answerOf = ({ blockedAt, waits }: Runner, fiber: AnyFiber, server: AnyFiber): Answer => {
+  const { reader, recording } = waits
+  const { batch, waits: other } = runners.get(server) ?? {}
+  if (batch === undefined || other === undefined) {
+    const isInterrupted = !Callers.isInBatch(server)
+    waits.hasLeftBatch ||= isInterrupted
+    return isInterrupted && other === waits ? "unseen" : "foreign"
+  }
+  // `forCallers` runs a part of a batch with the services of that part's first caller.
+  recording.hasBegunBatch ||= reader?.sees(server.context) === true
+  if (other === waits && batch.starter === waits) return "seen"
+  const surroundings = { context: server.context, within: batch.within, readers: [other.reader, batch.starter.reader] }
+  if (reader?.join(surroundings, fiber.context) !== true) return "foreign"
+  if (other === waits) return "seen"
+  const isRecorded = other.recording.isFaultless && other.reader?.sees(server.context) === true
+  if (!isRecorded || (batch.beganAt ?? Infinity) < blockedAt) return "unseen"
+  recording.join(other.recording, batch)
+  return "seen"
 }
+
+const begin = ({ recording }: Waits, starter: Waits): Begun => ({
+  ...recording.beginBatch(),
+  within: AsyncContext.bind((f: () => string) => f()),
+  starter
+})
 
 const forkHooks = new WeakMap<AnyFiber, (fork: AnyFiber) => void>()
 
@@ -147,10 +192,11 @@ const supervisor: Supervisor.Supervisor = {
     const starter = runners.get(parent ?? Fiber.getCurrent() ?? fiber)
     const [recording] = parent === undefined ? Callers.recordingsOf(EnclosingLoads.of(fiber)) : []
     const waits = recording === undefined ? starter?.waits : recording.waits
-    if (!(waits instanceof Waits) || !waits.recording.isOpen) return
+    // A batch may go on for its other callers after the load that has begun it.
+    if (!(waits instanceof Waits) || (!waits.recording.isOpen && starter?.batch === undefined)) return
     const excuses = starter?.waits === waits ? starter.excuses : 0
     const beginsBatch = parent === undefined && starter?.excuses === 0 && fiber.getRef(Watched.InBatch)
-    const batch = beginsBatch ? waits.recording.beginBatch() : starter?.waits === waits ? starter.batch : undefined
+    const batch = beginsBatch ? begin(waits, starter.waits) : starter?.waits === waits ? starter.batch : undefined
     const { events } = waits
     runners.set(fiber, { waits, excuses, events, awaitsPromise: false, blockedAt: 0, awaitsRequest: false, batch })
     waits.fibers.add(fiber)
@@ -181,9 +227,18 @@ const supervisor: Supervisor.Supervisor = {
     waits.onPromise(-1)
     // No fiber is running when a promise ends.
     const server = Fiber.getCurrent()
-    if (server === undefined ? runner.awaitsRequest : isRequesting(runner, fiber)) {
-      if (!isServed(runner, fiber, server)) waits.recording.onUnseen()
-    } else if (events === waits.events || !waits.isActive) waits.recording.onUnseen(true)
+    const isKnownRequest = runner.awaitsRequest
+    // If Effect does not show requests, any wait that a fiber ends may be one.
+    const isRequest = EffectInternals.showsRequests() ? isRequesting(runner, fiber) : server !== undefined
+    if (isRequest && server !== undefined) {
+      const answer = answerOf(runner, fiber, server)
+      if (answer === "foreign") waits.recording.refuseBatch()
+      else if (answer === "unseen") waits.recording.onUnseen()
+    }
+    // Nothing shows which batch a promise works for.
+    else if (isRequest && !hasOwnBatch(waits)) waits.recording.refuseBatch()
+    else if (isKnownRequest) waits.recording.onUnseen()
+    else if (events === waits.events || !waits.isActive) waits.recording.onUnseen(true)
   }
 }
 
@@ -203,6 +258,12 @@ export const recordingOf = (fiber: AnyFiber | undefined): Recording | undefined 
 
 /** Whether a fiber works for a batch that a load has begun. */
 export const isOfBatch = (fiber: AnyFiber): boolean => runners.get(fiber)?.batch !== undefined
+
+/** Whether the calling code is a fiber of this load that works for no batch, so that no other load depends on its reads. */
+export const isApartFromBatches = (waits: Waits): boolean => {
+  const fiber = Fiber.getCurrent()
+  return fiber !== undefined && runners.get(fiber)?.waits === waits && !Callers.isInBatch(fiber)
+}
 
 /** Excuses a fiber's waits until the result is called. A sleep `isIdle`, since it explains no promise around it. */
 export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
@@ -224,8 +285,8 @@ export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
 
 /** Runs an effect whose waits are excused. */
 export const excused = <A, E, R>(effect: Effect.Effect<A, E, R>, isIdle = false): Effect.Effect<A, E, R> => {
-  const begin = Effect.withFiber((fiber) => Effect.succeed(excuse(fiber, isIdle)))
-  return Effect.acquireUseRelease(begin, () => effect, Effect.sync)
+  const begun = Effect.withFiber((fiber) => Effect.succeed(excuse(fiber, isIdle)))
+  return Effect.acquireUseRelease(begun, () => effect, Effect.sync)
 }
 
 /** Says that a wrapped driver works for these loads, until the result is called. */

@@ -12,7 +12,9 @@ export const Value = Schema.Struct({
   /** The organisations whose rows it has declared, also through other queries and through its batch. */
   declared: Schema.Array(Schema.Number),
   /** How many DDL statements had been sent before its load, and before those of the queries inside it. */
-  definitions: Schema.Number
+  definitions: Schema.Number,
+  /** The user for whom its batch has run, if that has read one. */
+  user: Schema.optionalKey(Schema.Number)
 })
 export type Value = typeof Value.Type
 

@@ -219,6 +219,10 @@ export const faults = {
     rule: "an old value",
     planted: replacing(Recording.prototype, "join", () => () => {})
   },
+  "reads excuses the batch of another user": {
+    rule: "a wrong answer",
+    planted: replacing(Recording.prototype, "refuseBatch", () => () => {})
+  },
   "a caller waits for its plan": {
     rule: "a wait in vain",
     planted: Effect.acquireRelease(

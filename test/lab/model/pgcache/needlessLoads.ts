@@ -91,6 +91,11 @@ const judgeOf = (by: Process, history: History) => {
   const followsRefusals = ({ query }: Read, time: number) =>
     [...definitions, ...(withoutReads.includes(query) ? outages : [])].some(({ began }) => began < time)
 
+  /** A load in a transaction is not observed, so the cache cannot tell with which stores its batch runs. */
+  const mayHaveForeignBatch = (read: Read) =>
+    ["batched", "book"].includes(read.query) &&
+    reads.some((other) => other.by === by && other.isInTransaction && other.query === "batched" && overlap(other, read))
+
   /** Why a read may find nothing in memory at a time. */
   const excuseOf = (read: Read, time: number) => {
     if (read.isInTransaction) return "a transaction"
@@ -98,6 +103,7 @@ const judgeOf = (by: Process, history: History) => {
     if (!isConfirmed(read)) return "an outage"
     const witness = latestOf(witnesses.filter(({ ended, key }) => key === read.key && ended < time))
     if (witness === undefined || isLearning(witness)) return "a first read"
+    if (mayHaveForeignBatch(witness)) return "a foreign batch"
     const hasLoaded = loads[witness.value!.load]!.read === witness
     const span = { began: hasLoaded ? positionOf(witness) : witness.from, ended: time }
     // After an early answer, only a caller who waits for that load finds its value.
@@ -168,7 +174,7 @@ const judgeOf = (by: Process, history: History) => {
       { rule, detail: `${describe(read)} loaded at ${began.toFixed(1)}, ${why}` }
     ]
     // It is not stored if the first load of its batch has ended, or has read other services.
-    if (read.query === "requested") return []
+    if (read.query === "requested" || read.query === "asked") return []
     const abandoned = abandonedBy(load)
     if (abandoned !== undefined)
       return found("a load that ends with its first caller", `for ${describe(abandoned)} too`)

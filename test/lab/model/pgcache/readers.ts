@@ -66,7 +66,7 @@ class PartOf extends Request.TaggedClass("PartOf")<{ readonly org: number }, Par
 
 const names = ["plain", "local", "derived", "late", "whole", "batched", "page", "book"] as const
 const personal = ["ofService", "ofStore", "profile"] as const
-type Name = (typeof names | typeof personal)[number] | "joined" | "requested"
+type Name = (typeof names | typeof personal)[number] | "joined" | "requested" | "asked"
 
 /** An interrupted statement would be cancelled, which may hit the next one on its connection. */
 const select = (some: ReadonlyArray<number>) =>
@@ -106,6 +106,16 @@ export const make = (
       const cells = yield* Effect.provideService(select(batch.map(({ org }) => org)), SqlClient.SqlClient, sql)
       for (const request of batch)
         yield* Requests.succeed(request, { cells: cells.filter(({ org }) => org === request.org), declared: [] })
+    })
+  )
+  /** Its batch reads the user of its first caller. */
+  const personalResolver = Requests.makeBatched((batch: ReadonlyArray<PartOf>) =>
+    Effect.gen(function* () {
+      const cells = yield* Effect.provideService(select(batch.map(({ org }) => org)), SqlClient.SqlClient, sql)
+      const user =
+        (chance(0.5) ? storage.getStore() : Option.getOrUndefined(yield* Effect.serviceOption(User)))?.id ?? 0
+      for (const request of batch)
+        yield* Requests.succeed(request, { cells: cells.filter(({ org }) => org === request.org), declared: [], user })
     })
   )
   const gathered = Latch.makeUnsafe()
@@ -196,6 +206,7 @@ export const make = (
     requested: queryOf("requested", undefined, (org) =>
       Effect.tap(Effect.request(new PartOf({ org }), plainResolver), select([0]))
     ),
+    asked: queryOf("asked", own, (org) => Effect.request(new PartOf({ org }), personalResolver)),
     ofService: queryOf("ofService", undefined, (org) => Effect.tap(direct(org), Effect.serviceOption(User))),
     ofStore: queryOf("ofStore", own, (org) =>
       Effect.tap(
@@ -336,6 +347,19 @@ export const make = (
     return Effect.forEach([int(0, 2), int(0, 2)], ofUser, { concurrency: pick([1, 2]) })
   })
 
+  /** Several users share a batch, and may get the first one's answer, as without a cache. No later read may. */
+  const inOneBatch = Effect.gen(function* () {
+    const callers = [int(0, 2), int(0, 2)].map((user) => ({ user, argument: fresh() }))
+    const ask = ({ argument, user }: (typeof callers)[number]) => read("asked", argument, { ...usual(), user })
+    yield* Effect.forEach(callers, ask, { concurrency: "unbounded" })
+    for (const caller of callers) {
+      const loads = history.loads.length
+      const { load, user } = yield* ask(caller)
+      if (load < loads && user !== caller.user)
+        history.surprises.push(`${by.name} has kept the answer of another user's batch`)
+    }
+  })
+
   /** A patient caller must not wait for its plan. The next one needs no load. */
   const unplanned = Effect.gen(function* () {
     const argument = fresh()
@@ -376,6 +400,7 @@ export const make = (
     [namespace === "" ? 1 : 0, () => crowd],
     [namespace === "" ? 0.1 : 0, () => overtaking],
     [namespace === "" ? 1 : 0, () => ofUsers],
+    [namespace === "" ? 0.5 : 0, () => inOneBatch],
     [namespace === "" && !history.program.hasHungLoads ? 0.15 : 0, () => unplanned],
     [namespace === "" ? 0.25 : 0, () => probing],
     [namespace === "" ? 0.7 : 0, () => read("joined", pick(orgs), usual())],

@@ -1,0 +1,49 @@
+/**
+ * Follows the batches that answer the loads of an outbox, whose waits are not watched. Effect runs a resolver's batch with
+ * the context of its first caller, so only that caller's load records the statements. Each other load takes them on with
+ * its answer. It is not stored if they were not recorded, or if the batch has had other services than the request: nothing
+ * shows which of them it has read.
+ */
+import * as Fiber from "effect/Fiber"
+import * as Watched from "../../cache/context/Watched.ts"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import * as Services from "../../core/runtime/Callers.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Callers from "./Callers.ts"
+import type { Recording } from "./Recording.ts"
+
+/**
+ * The recording of the load whose context this is. A fiber without a parent, and with just its starter's services, would
+ * pass for a resolver's batch, so this also tells the load's own fiber apart.
+ */
+export const Owner = Fibers.reference<Recording | undefined>("effect-ghostdb/Observe/owner", undefined)
+
+const onAnswer: Watched.OnAnswer = (fiber, isAnnounced) => {
+  const own = fiber.getRef(Owner)
+  if (own === undefined) return
+  const [server, recordings] = [Fiber.getCurrent(), Callers.recordingsOf(EnclosingLoads.of(fiber))]
+  // Nothing shows which batch a promise works for.
+  const isOwn = server === undefined && Watched.hasBatch((batch) => batch.getRef(Owner) === own)
+  const owner = isOwn ? own : server?.getRef(Owner)
+  if (owner === own) {
+    own.hasBegunBatch = true
+    // It has given the request up, so its batch may run with the context of the next caller.
+    if (server !== undefined && !Callers.isInBatch(server)) own.onUnseen()
+    return
+  }
+  // A store's own resolver passes the tags of each entry on to its caller, and does not run as a part of that caller.
+  const servedLoads = server && EnclosingLoads.of(server)
+  if (isAnnounced && servedLoads !== undefined && !EnclosingLoads.of(fiber).some((load) => servedLoads.includes(load)))
+    return
+  const isAlike =
+    server !== undefined &&
+    owner?.isFaultless === true &&
+    Services.ofContext(server.context) === Services.ofContext(fiber.context)
+  for (const recording of recordings) {
+    if (isAlike) recording.join(owner, { statements: 0, clockReads: 0 })
+    else recording.refuseBatch()
+  }
+}
+
+/** Begins to follow the answers of all loads that have an {@link Owner}. */
+export const follow = (): void => Watched.onAnswers(onAnswer)
