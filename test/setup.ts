@@ -4,7 +4,6 @@ import { afterEach, beforeEach, chai } from "@effect/vitest"
 import { Option } from "effect"
 import * as FastCheck from "fast-check"
 import { tenants } from "../src/cache/context/Namespaces.ts"
-import * as KnownTenants from "../src/cache/entry/KnownTenants.ts"
 import * as StorePrefixes from "../src/core/backend/StorePrefixes.ts"
 import * as Patience from "../src/pgcache/log/Patience.ts"
 import { registry } from "../src/pgcache/read/Namesakes.ts"
@@ -18,8 +17,6 @@ import * as Planner from "../src/tables/derive/Planner.ts"
 Patience.limits.silence = Infinity
 // And any plan for late.
 Planner.limits.wait = 3_600_000
-// And a write could read the list of tenants again, among the requests that a test counts.
-KnownTenants.limits.maxAge = 600_000
 
 // Files share their process, and a store would refuse the keys under the longer prefixes of earlier files.
 StorePrefixes.all.clear()

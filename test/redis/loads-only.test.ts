@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger, Option, Schema } from "effect"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { knownTenantsContract } from "../cache/context/known-tenants.contract.ts"
+import { jobsContract } from "../cache/context/jobs.contract.ts"
 import { loadsOnlyContract } from "../cache/removals/loads-only.contract.ts"
 import { uncommittedPutsContract } from "../cache/transactions/uncommitted-puts.contract.ts"
 import { inProcess } from "../support/clusters.ts"
@@ -24,7 +24,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
     uncommittedPutsContract(Effect.map(twoProcesses, ({ clients }) => clients)))
 
   describe("a write outside any namespace", () =>
-    knownTenantsContract(
+    jobsContract(
       Effect.map(Effect.flatMap(freePort, start), (server) => Redis.make({ url: urlOf(server), ...patient }))
     ))
 

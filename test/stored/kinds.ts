@@ -1,5 +1,18 @@
 /** Every kind of entry that the package stores, written and read by the functions that users call. */
-import { Clock, Deferred, Effect, Fiber, Option, Redacted, Request, Schema, type Scope, Struct } from "effect"
+import {
+  Clock,
+  Deferred,
+  Effect,
+  Exit,
+  Fiber,
+  Option,
+  Record,
+  Redacted,
+  Request,
+  Schema,
+  type Scope,
+  Struct
+} from "effect"
 import { RateLimiter } from "effect/persistence"
 import { GhostDB, Resolver, Stats } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
@@ -772,18 +785,15 @@ const sinceA6505fa: Kinds = {
     read: () => aroundRemoval("1", "2"),
     expected: [Option.some("1"), Option.none()]
   },
+  // No process reads the list, so the value is loaded again: it may have missed a removal outside namespaces.
   "a tenant's value, which a delete outside finds by the list of tenants": {
     write: () => byAcme(named("listed").getOrElse("1", Effect.succeed("row"))),
     read: () =>
-      Effect.all([
-        byAcme(named("listed").get("1")),
-        // A delete leaves the list to a retry if its server is slow.
-        Effect.ignore(named("listed").delete("1")).pipe(
-          Effect.andThen(byAcme(named("listed").get("1"))),
-          Effect.repeat({ until: Option.isNone, times: 20 })
-        )
-      ]),
-    expected: [Option.some("row"), Option.none()]
+      Effect.andThen(
+        Effect.andThen(named("listed").delete("1"), byAcme(named("listed").getOrElse("1", Effect.succeed("new")))),
+        byAcme(named("listed").get("1"))
+      ),
+    expected: Option.some("new")
   },
   "a value with undefined beside null": {
     write: () => nullish().put("1", [null, undefined, 1]),
@@ -807,6 +817,32 @@ const sinceF3e4f6a: Kinds = {
   }
 }
 
+const ofTenants = {
+  usual: () => named("followed"),
+  plain: () => GhostDB.forSchema(Schema.String, { prefix: "followed-plain:", ttl: "1 hour", readTimeout: "1 minute" })
+}
+
+const sinceFollowing: Kinds = {
+  "a tenant's values, which follow the versions of their keys outside": {
+    write: () => byAcme(Effect.all(Record.map(ofTenants, (store) => store().getOrElse("1", Effect.succeed("row"))))),
+    read: () =>
+      Effect.forEach(Object.values(ofTenants), (store) =>
+        Effect.all([byAcme(store().get("1")), Effect.andThen(store().delete("1"), byAcme(store().get("1")))])
+      ),
+    expected: Array(2).fill([Option.some("row"), Option.none()])
+  },
+  "a tenant's written value with its marker": {
+    write: () => byAcme(named("marked").put("1", "cart")),
+    read: () =>
+      Effect.all([
+        byAcme(named("marked").get("2")),
+        Effect.map(Effect.exit(named("marked").delete("1")), Exit.hasDies),
+        byAcme(named("marked").get("1"))
+      ]),
+    expected: [Option.none(), true, Option.some("cart")]
+  }
+}
+
 export const kinds: Kinds = {
   ...sinceFirst,
   ...since7e3bb5f,
@@ -818,5 +854,6 @@ export const kinds: Kinds = {
   ...sinceC0bb0de,
   ...since68d9281,
   ...sinceA6505fa,
-  ...sinceF3e4f6a
+  ...sinceF3e4f6a,
+  ...sinceFollowing
 }

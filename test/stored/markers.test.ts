@@ -5,7 +5,7 @@ import { expect, it } from "@effect/vitest"
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")
 
 /** The numbers of the earlier releases. */
-const numbers = "0\\.(?:[1-9]|1[0-2])\\.0"
+const numbers = "0\\.(?:[1-9]|1[0-3])\\.0"
 const mention = new RegExp(
   `(?<![\\d.]|since )(${numbers})(?!\\.?\\d)|\\b(earlier|older|old|previous|former|last) releases?\\b|\\breleases (before|up to)\\b`,
   "i"

@@ -5,21 +5,23 @@
  *
  * | an expected tag | comes from                                                 | if its version has not come with the lookup |
  * | --------------- | ---------------------------------------------------------- | ------------------------------------------- |
- * | is **named**    | the options: a list, or a function of the key              | a load reads or makes it before it begins   |
+ * | is **named**    | the options, or a tenant's key outside namespaces          | a load reads or makes it before it begins   |
  * | is **guessed**  | the patterns of the store's entries, or the key's last one | nobody waits for it                         |
  *
  * Guesses cover the tags of `dependsOn`, of declared tables, of inner entries, and those that are made of the value.
  */
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
+import * as StoreUse from "../context/StoreUse.ts"
 import * as KeyText from "../keys/KeyText.ts"
 import type { Settings } from "../options/Settings.ts"
 import * as StoreStats from "../stats/StoreStats.ts"
 import type { Subject } from "../tags/KeyParts.ts"
 import type { Expected } from "../tags/Prefetched.ts"
 import { TagPatterns } from "../tags/TagPatterns.ts"
-import type { Entries } from "./Entries.ts"
+import { type Entries, loadsFollowOutside } from "./Entries.ts"
 
 /** A store as one call uses it. */
 interface Use<A, R> {
@@ -75,9 +77,17 @@ export const named = <A, R>(
   return entries.tagKeys(fixedTags.length === 0 && ofKey.length < 2 ? ofKey : [...new Set([...fixedTags, ...ofKey])])
 }
 
+/** Whether a tenant's entry may follow its key outside namespaces. Not if the store has shown only written values. */
+const mayFollowOutside = <A, R>({ backend, entries }: Use<A, R>): boolean => {
+  if (!loadsFollowOutside(entries)) return false
+  const { hasFollowers, hasWrittenValues } = StoreUse.of(backend.context, entries.name.text)
+  return hasFollowers || !hasWrittenValues
+}
+
 export const of = <A, R>(use: Use<A, R>, key: string): Expected => {
   const { asked, entries, settings } = use
-  const own = named(entries, settings, settings.tagsOfKey && asked.idOf(key))
+  const ofOptions = named(entries, settings, settings.tagsOfKey && asked.idOf(key))
+  const own = mayFollowOutside(use) ? [...ofOptions, ReservedKeys.outsideVersion(key)] : ofOptions
   const guessed = guess(use, key)
   return own.length === 0 && guessed.length === 0 ? nothing : { named: own, guessed }
 }

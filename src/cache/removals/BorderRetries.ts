@@ -14,39 +14,28 @@ import * as Marking from "../tags/Marking.ts"
 import { placeOf } from "./Invalidation.ts"
 import * as RetryQueue from "./RetryQueue.ts"
 
-/** Gives the key that waits in the queue for a key, and the way back. */
-export interface Alias {
-  readonly of: (key: string) => string
-  readonly keyOf: (alias: string) => string
-}
-
-/** For a key or a tag outside namespaces. Like any tenant's waiting removal, the alias hides its loaded entries. */
-export const ofOutside: Alias = {
-  of: (key) => ReservedKeys.inNamespace(Owners.everybody, key),
-  keyOf: (alias) => ReservedKeys.outOfNamespace(alias).text
-}
-
-/** For the entries of a key in all tenants. It hides nothing, since the store may have no tenants. */
-export const ofTenants: Alias = {
-  of: (key) => ReservedKeys.tenants("") + key,
-  keyOf: (alias) => alias.slice(ReservedKeys.tenants("").length)
-}
+/**
+ * The key that waits in the queue for a key or a tag outside namespaces. Like any tenant's waiting removal, it hides the
+ * loaded entries there.
+ */
+const aliasOf = (key: string): string => ReservedKeys.inNamespace(Owners.everybody, key)
 
 /** Makes the function that has `send` repeated for keys until it reports no outage for them. */
 export const make = (
   backend: Backend,
-  alias: Alias,
   send: (keys: ReadonlyArray<string>) => Results<unknown>
 ): ((keys: ReadonlyArray<string>) => Effect.Effect<void>) => {
   const sender: Backend = {
     ...backend,
     delete: (aliases) =>
-      Effect.map(send(aliases.map(alias.keyOf)), (all) => all.map(Result.map(() => "REMOVED" as const)))
+      Effect.map(send(aliases.map((alias) => ReservedKeys.outOfNamespace(alias).text)), (all) =>
+        all.map(Result.map(() => "REMOVED" as const))
+      )
   }
   return (keys) =>
     Effect.withFiber((caller) => {
       if (keys.length === 0 || !ClientContext.willClose(backend.context)) return Effect.void
-      const removal = { backend: sender, kind: "entries", keys: keys.map(alias.of) } as const
+      const removal = { backend: sender, kind: "entries", keys: keys.map(aliasOf) } as const
       const place = placeOf(backend, caller)
       // They have a backlog of their own, since they may wait for a dead node while the client's other removals succeed.
       return RetryQueue.of(backend.context).offer(`border ${place}`, removal.keys, (retries) =>
@@ -72,7 +61,7 @@ const ofTags = new WeakMap<Backend, ReturnType<typeof make>>()
 export const use = (context: ClientContext.ClientContext): void => {
   Marking.hooksOf(context).onFallback ??= (given, keys) => {
     const backend = given.base ?? given
-    const closing = () => make(backend, ofOutside, (keys) => closeOnOwners(backend, keys))
+    const closing = () => make(backend, (keys) => closeOnOwners(backend, keys))
     return ofTags.getOrInsertComputed(backend, closing)(keys)
   }
 }

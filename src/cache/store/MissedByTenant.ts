@@ -7,39 +7,17 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { Backend } from "../../core/backend/Backend.ts"
-import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as WithReadTimeout from "../../core/backend/WithReadTimeout.ts"
 import { illegal, shown } from "../../core/model/shown.ts"
+import * as StoreUse from "../context/StoreUse.ts"
 import * as Entries from "../entry/Entries.ts"
 import * as Freshness from "../entry/Freshness.ts"
 import * as PlainCopies from "../partitions/PlainCopies.ts"
 import * as Warnings from "../Warnings.ts"
 
-/** What a client has done with a store. */
-export interface Use {
-  isUsedOutside: boolean
-  isPutByTenants: boolean
-  isWarned: boolean
-}
-
-const storesOf = ClientContext.slot(() => new Map<string, Use>())
-
-/** The most stores that a client remembers, since a program may make a store for each of its users. */
-const mostStores = 1000
-
 /** A check waits at most this many milliseconds for its answer. */
 const readTimeout = 500
-
-export const useOf = (context: ClientContext.ClientContext, store: string): Use => {
-  const stores = storesOf(context)
-  let use = stores.get(store)
-  if (use === undefined) {
-    use = { isUsedOutside: false, isPutByTenants: false, isWarned: false }
-    if (stores.size < mostStores) stores.set(store, use)
-  }
-  return use
-}
 
 /** A store outside any namespace. */
 interface Outside<A, R> {
@@ -70,7 +48,7 @@ const writtenOutside = Effect.fnUntraced(function* <A, R>(
 })
 
 const warn = <A, R>({ client: { context }, entries: { name } }: Outside<A, R>): Effect.Effect<void> => {
-  useOf(context, name.text).isWarned = true
+  StoreUse.of(context, name.text).isWarned = true
   return Warnings.missedOutside(context, name.text)
 }
 

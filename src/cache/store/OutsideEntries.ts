@@ -3,8 +3,8 @@
  * if it is read before its tenant is known, and it must not survive the logout. A written entry there is somebody's own
  * data, and stays.
  *
- * The other way round, a write outside namespaces ends the loaded entries of the tenants that `KnownTenants.ts` lists. A
- * version that all tenants shared would cost each of their hits a further key.
+ * The other tenants' loaded entries depend on the version of that key, unless the store has the option `namespace`. So
+ * the write leaves that version and closes it, which ends only the outer entries that have read the key outside.
  */
 
 import * as Effect from "effect/Effect"
@@ -12,18 +12,18 @@ import * as Result from "effect/Result"
 import type { Backend, KeyResult, Read, Results, WriteOptions } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as FailOpen from "../../core/backend/FailOpen.ts"
-import { withMiddleware } from "../../core/backend/Middleware.ts"
+import { aroundWrites, withMiddleware } from "../../core/backend/Middleware.ts"
 import * as Outage from "../../core/backend/Outage.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
-import * as Owners from "../context/Owners.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import { envelopes, nothing } from "../entry/EntryFormat.ts"
-import type * as KnownTenants from "../entry/KnownTenants.ts"
 import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as PlainCopies from "../partitions/PlainCopies.ts"
 import * as BorderRetries from "../removals/BorderRetries.ts"
 import * as Sparing from "../removals/Sparing.ts"
+import * as Marking from "../tags/Marking.ts"
 
 /** Ends the loaded entries of keys, and their running loads. */
 type End = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<KeyResult<unknown>>>
@@ -65,15 +65,25 @@ const endPlain: End = (backend, keys) =>
     endLoaded(backend, keys, (key) => ({ ...envelopes, writtenIn: (json) => (isLoaded(key, json) ? undefined : json) }))
   )
 
-/** The other side of the border. */
-interface Across {
-  /** Finds the keys there whose loaded entries a key's write ends. With an `outage`, there may be more. */
-  readonly find: (backend: Backend) => Effect.Effect<{
-    readonly othersOf: (key: string) => ReadonlyArray<string>
-    readonly outage?: NoMoreServers | undefined
-  }>
-  readonly alias: BorderRetries.Alias
-}
+const deleteAll: End = (backend, keys) => backend.delete(keys)
+
+/**
+ * Makes a way to end entries that spares the tenants' entries. The closing comes last, or an outer load could open the
+ * version again and still read the old entry.
+ */
+const sparingTenants =
+  (end: End): End =>
+  (backend, keys) => {
+    const { count, fences, get, getMany, holds, release } = backend
+    const writes = aroundWrites(backend, (_, options, write) => write({ ...options, keepsVersions: true }))
+    const keeping = withMiddleware(backend, { ...writes, count, fences, get, getMany, holds, release })
+    return Effect.flatMap(end(keeping, keys), (results) =>
+      Effect.match(Marking.close(backend, keys.map(KeyVersion.of)), {
+        onSuccess: () => results,
+        onFailure: (error) => results.map(() => Result.fail(error))
+      })
+    )
+  }
 
 type Outages = ReadonlyMap<string, NoMoreServers>
 
@@ -85,42 +95,33 @@ const failing = <A>(keys: ReadonlyArray<string>, results: ReadonlyArray<KeyResul
     return outage === undefined ? result : Result.fail(outage)
   })
 
-const crossing = (backend: Backend, end: End, across: Across): Backend => {
+/** Which entries of a store can be loaded again: all, those with the mark, or the plain JSON of this client's loads. */
+export type Loaded = "all" | "marked" | "plain"
+
+const ends: Record<Loaded, End> = { all: deleteAll, marked: endMarked, plain: endPlain }
+
+const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Backend => {
   const strict = FailOpen.strict(backend)
-  /** Ends the keys' other entries, and gives the outages of that, by the write's keys. */
-  const endOthers = Effect.fnUntraced(function* (
-    keys: ReadonlyArray<string>,
-    othersOf: (key: string) => ReadonlyArray<string>
-  ): Effect.fn.Return<Outages> {
-    const own = new Map(keys.map((key) => [key, othersOf(key)]))
-    // A retry may have the same key of several tenants.
-    const others = [...new Set([...own.values()].flat())]
-    const answers = new Map(Batch.zip(others, others.length === 0 ? [] : yield* end(strict, others)))
-    return new Map(
-      [...own].flatMap(([key, theirs]) => {
-        const outage = theirs.flatMap((one) => answers.get(one) ?? []).find(Outage.isOutageResult)
-        return outage === undefined ? [] : [[key, outage.failure] as const]
+  const end = sparesTenants ? sparingTenants(ends[loaded]) : ends[loaded]
+  /** A fallback node passes on only a plain removal, so any other must reach the owner itself. */
+  const awayAmong = (keys: ReadonlyArray<string>): Outages =>
+    new Map(
+      (loaded === "all" ? [] : keys).flatMap((key) => {
+        const outage = DeadOwners.outageOf(backend, key)
+        return outage === undefined ? [] : [[key, outage] as const]
       })
     )
-  })
-  /** A fallback node passes on only a plain removal, so any other must reach the owner itself. */
-  const awayAmong = (keys: ReadonlyArray<string>, othersOf: (key: string) => ReadonlyArray<string>): Outages =>
-    new Map(
-      (end === deleteAll ? [] : keys).flatMap((key) =>
-        othersOf(key)
-          .flatMap((one) => DeadOwners.outageOf(backend, one) ?? [])
-          .map((outage) => [key, outage] as const)
-      )
+  /** Ends the entries of keys outside. It gives the outages of that, and the keys that are `due` once more. */
+  const endOutside = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
+    const before = awayAmong(keys)
+    const answers = [...Batch.zip(keys, yield* end(strict, keys))]
+    const outages: Outages = new Map(
+      answers.flatMap(([key, one]) => (Outage.isOutageResult(one) ? [[key, one.failure] as const] : []))
     )
-  const retry = BorderRetries.make(
-    backend,
-    across.alias,
-    Effect.fnUntraced(function* (keys) {
-      const { othersOf, outage } = yield* across.find(backend)
-      if (outage !== undefined) return keys.map(() => Result.fail(outage))
-      const [before, outages] = [awayAmong(keys, othersOf), yield* endOthers(keys, othersOf)]
-      return failing(keys, keys.map(Result.succeed), new Map([...before, ...awayAmong(keys, othersOf), ...outages]))
-    })
+    return { outages, due: new Map([...before, ...awayAmong(keys), ...outages]) }
+  })
+  const retry = BorderRetries.make(backend, (keys) =>
+    Effect.map(endOutside(keys), ({ due }) => failing(keys, keys.map(Result.succeed), due))
   )
   /** Runs a write beside its crossing. A key that has failed on its own side is left to the write's caller. */
   const beside = Effect.fnUntraced(function* <A extends string>(
@@ -129,29 +130,33 @@ const crossing = (backend: Backend, end: End, across: Across): Backend => {
     write: (options: WriteOptions | undefined) => Results<A>
   ) {
     const ofEntries = keys.filter((key) => typeof key === "string" && !ReservedKeys.isTagVersion(key))
-    if (ofEntries.length === 0) return [yield* write(options), noOutages] as const
+    const pairs = ofEntries.flatMap((own) => {
+      const outside = ReservedKeys.outside(own)
+      return outside === undefined ? [] : { own, outside }
+    })
+    if (pairs.length === 0) return [yield* write(options), noOutages] as const
     let isDropped = false
     const onDropped = () => {
       isDropped = true
       options?.onDropped?.()
     }
-    const crossed = Effect.flatMap(across.find(backend), ({ othersOf, outage }) => {
-      const before = awayAmong(ofEntries, othersOf)
-      return Effect.map(endOthers(ofEntries, othersOf), (outages) => {
-        const due = new Map([...before, ...awayAmong(ofEntries, othersOf), ...outages])
-        return { outages, unfinished: outage === undefined ? [...due.keys()] : ofEntries }
-      })
-    })
-    const [results, { outages, unfinished }] = yield* Effect.zip(write({ ...options, onDropped }), crossed, {
+    // A retry may have the same key of several tenants.
+    const crossed = endOutside([...new Set(pairs.map(({ outside }) => outside))])
+    const [results, { due, outages }] = yield* Effect.zip(write({ ...options, onDropped }), crossed, {
       concurrent: true
     })
-    if (unfinished.length > 0) {
-      const answers = Batch.zip(keys, results.map(Result.getOrUndefined))
-      const isDone = (answer?: string) =>
-        answer === "STORED" || answer === "REMOVED" || (answer === "NOT_FOUND" && !isDropped)
-      yield* retry(unfinished.filter((key) => isDone(answers.get(key))))
-    }
-    return [results, outages] as const
+    if (due.size === 0) return [results, noOutages] as const
+    const answers = Batch.zip(keys, results.map(Result.getOrUndefined))
+    const isDone = (answer?: string) =>
+      answer === "STORED" || answer === "REMOVED" || (answer === "NOT_FOUND" && !isDropped)
+    yield* retry(pairs.flatMap(({ outside, own }) => (due.has(outside) && isDone(answers.get(own)) ? outside : [])))
+    const failed: Outages = new Map(
+      pairs.flatMap(({ outside, own }) => {
+        const outage = outages.get(outside)
+        return outage === undefined ? [] : [[own, outage] as const]
+      })
+    )
+    return [results, failed] as const
   })
   // A write that reported a failure would be retried as a removal, although its value is stored.
   const storing =
@@ -197,54 +202,11 @@ const crossing = (backend: Backend, end: End, across: Across): Backend => {
   })
 }
 
-const deleteAll: End = (backend, keys) => backend.delete(keys)
+/** Removals are grouped by their back end, so each back end has one middleware of each kind. */
+const made = new WeakMap<Backend, Map<string, Backend>>()
 
-/** Removals are grouped by their back end, so each back end has one such middleware. */
-const middleware = (end: End, across: Across) => {
-  const made = new WeakMap<Backend, Backend>()
-  return (backend: Backend): Backend => made.getOrInsertComputed(backend, () => crossing(backend, end, across))
-}
-
-const outsideOf = (key: string): ReadonlyArray<string> => {
-  const outside = ReservedKeys.outside(key)
-  return outside === undefined ? [] : [outside]
-}
-
-const toOutside: Across = {
-  find: () => Effect.succeed({ othersOf: outsideOf }),
-  // The alias is that key in a further namespace, so its crossing leads to the same entry.
-  alias: { of: (key) => BorderRetries.ofOutside.of(ReservedKeys.outOfNamespace(key).text), keyOf: (alias) => alias }
-}
-
-/** The back end for a tenant's writes to a store whose entries say whether they were loaded. */
-export const endingLoaded = middleware(endMarked, toOutside)
-
-/** The back end for a tenant's writes to a store whose values can all be loaded again. */
-export const endingAll = middleware(deleteAll, toOutside)
-
-/** The back end for a tenant's writes to a store of plain JSON. */
-export const endingPlain = middleware(endPlain, toOutside)
-
-interface Tenants {
-  readonly tenants: (backend: Backend) => Effect.Effect<KnownTenants.Names>
-}
-
-const ofStores = new WeakMap<Tenants, (backend: Backend) => Backend>()
-
-const ends = { all: deleteAll, marked: endMarked, plain: endPlain }
-
-/** Which entries of a store can be loaded again: all, those with the mark, or the plain JSON of this client's loads. */
-export type Loaded = keyof typeof ends
-
-/** The back end for the writes of a caller who is outside any namespace, and has not said that it means to be. */
-export const endingTenants = (backend: Backend, views: Tenants, entries: Loaded): Backend => {
-  const toTenants: Across = {
-    find: (backend) =>
-      Effect.map(views.tenants(backend), ({ names, outage }) => ({
-        othersOf: (key: string) => names.map((tenant) => Owners.keyOf(tenant, key)),
-        outage
-      })),
-    alias: BorderRetries.ofTenants
-  }
-  return ofStores.getOrInsertComputed(views, () => middleware(ends[entries], toTenants))(backend)
-}
+/** The back end for a tenant's writes. `sparesTenants` if other tenants' entries follow the versions outside. */
+export const ending = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Backend =>
+  made
+    .getOrInsertComputed(backend, () => new Map())
+    .getOrInsertComputed(`${loaded} ${sparesTenants}`, () => crossing(backend, loaded, sparesTenants))

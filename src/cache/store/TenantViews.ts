@@ -1,15 +1,13 @@
 /**
  * The views of a store. A view is the store with one owner's keys and tags. No code beneath it knows of namespaces.
  */
-import * as Effect from "effect/Effect"
-import type { Backend } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { illegal, shown } from "../../core/model/shown.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Owners from "../context/Owners.ts"
+import * as StoreUse from "../context/StoreUse.ts"
 import * as Entries from "../entry/Entries.ts"
-import * as KnownTenants from "../entry/KnownTenants.ts"
 import type { Fixed } from "../keys/StoreKeys.ts"
 import * as Settings from "../options/Settings.ts"
 import type { NamespaceRule } from "../options/StoreOptions.ts"
@@ -53,18 +51,8 @@ export class Views<A, R, K> {
 
   /** Whether tenants have used the store, and the user has not said that callers outside any namespace do so too. */
   expectsNamespace(context: ClientContext): boolean {
-    const { family } = this.entries
-    return family !== undefined && (this.#ofTenants !== undefined || KnownTenants.of(context, family).hasAny)
-  }
-
-  /** The tenants that have lately used this object, or have loaded entries of the store in any process. */
-  tenants(backend: Backend): Effect.Effect<KnownTenants.Names> {
-    const { family } = this.entries
-    if (family === undefined) return Effect.succeed({ names: [] })
-    return Effect.map(KnownTenants.of(backend.context, family).names(backend), ({ names, outage }) => {
-      const own = Array.from(this.#ofTenants ?? [], ([owner]) => owner).filter(Owners.isTenant)
-      return { names: [...new Set([...own, ...names])], outage }
-    })
+    const { lacksRule, name } = this.entries
+    return lacksRule === true && (this.#ofTenants !== undefined || StoreUse.of(context, name.text).isLoadedByTenants)
   }
 
   /** The view of a caller who works for this owner. It throws if the store demands a namespace, and there is none. */
@@ -94,6 +82,7 @@ export class Views<A, R, K> {
     const entries = {
       ...this.entries,
       owner,
+      followsOutside: isTenant && Entries.reachesTenants(this.entries),
       settings: Settings.ofOwner(this.entries.settings, owner),
       // A `clear` outside any namespace ends the entries of all tenants, as an `expireTags` does.
       tagKeys: isTenant

@@ -6,11 +6,13 @@
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import type { Backend, CommandError, FillKind } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as Fill from "../flight/Fill.ts"
 import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as Marks from "./Marks.ts"
@@ -45,13 +47,19 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
     const states = yield* read(backend, keys)
     const now = yield* Clock.currentTimeMillis
     const marked = new Map<string, TagState.Version>()
+    const removed: Array<string> = []
     for (const [key, state] of states) {
       all.set(key, state)
       const marks = marksFor(key, state)
       // A running load may not have met the tag yet, so a missing version needs the mark too.
       const version = state._tag === "Version" ? state : TagState.first(state, now + TagVersions.shortestLife)
-      if (marks !== undefined) marked.set(key, { ...version, ...marks, isHeld: undefined })
+      if (marks === undefined) continue
+      // Without a fence, writing a key's version could undo its removal. Removing it instead only costs loads.
+      if (KeyVersion.is(key) && !fill.isFenced(key)) removed.push(key)
+      else marked.set(key, { ...version, ...marks, isHeld: undefined })
     }
+    if (removed.length > 0) yield* Effect.fromResult(Result.all(yield* backend.delete(removed, { strict: true })))
+    for (const key of removed) all.set(key, TagState.missing())
     const entries = Array.from(marked, ([key, version]) => ({
       ...TagVersions.entryOf(key, version, now),
       ttl: ttlForServer(Math.max(version.until - now, TagVersions.shortestLife))
@@ -143,13 +151,15 @@ export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Eff
   })
 }
 
-/** Closes the versions that tags have outside any namespace. */
+/** Closes the versions that tags or keys have outside any namespace. */
 export const close = (backend: Backend, outside: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
   if (outside.length === 0) return Effect.void
   const closing: Change = (state, first) =>
     TagState.isClosed(state) || isOvertaken(state, first, "outside") ? undefined : { outside: Marks.closed }
-  // A load names a table before its query, and a new version would end all tenants' local values of that table.
-  const isUsed = ([key, state]: readonly [string, State]) => state._tag === "Version" || !TableTagPrefix.isKey(key)
+  // A load gets the version of a table or a key before it reads that, so a missing one needs no mark. A table's new
+  // version would also end all tenants' local values of that table.
+  const isUsed = ([key, state]: readonly [string, State]) =>
+    state._tag === "Version" || !(TableTagPrefix.isKey(key) || KeyVersion.is(key))
   return Effect.asVoid(
     Effect.flatMap(read(backend, outside), (first) => mark(backend, new Map([...first].filter(isUsed)), closing))
   )

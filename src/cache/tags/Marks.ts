@@ -6,8 +6,11 @@
  * For example, a page outside any namespace and Acme's session both record the version `7f` of the tag `users`. Globex
  * expires `users`, which sets `outside` to `closed`. The page is invalid, and the session stays. The page's next load
  * opens the version with a random mark, and records that. Until it does, further tenants' expiries write nothing.
+ *
+ * A tenant's write of a key closes that key's version outside namespaces in the same way.
  */
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 
 export interface Marks {
   /** A new mark ends all loaded entries. The commit of an untracked transaction sets one. */
@@ -44,8 +47,8 @@ export const haveEnded = (seen: string, marks: Marks): boolean =>
 export const outsideOf = (keys: Iterable<string>): ReadonlySet<string> => {
   const outside = new Set<string>()
   for (const key of keys) {
-    const one = ReservedKeys.outside(key)
-    if (one !== undefined) outside.add(one)
+    const one = ReservedKeys.outside(KeyVersion.ownerOf(key))
+    if (one !== undefined) outside.add(KeyVersion.is(key) ? KeyVersion.of(one) : one)
   }
   return outside
 }

@@ -152,7 +152,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     store: keys && internals?.entries.name.text,
     entriesOf: (note) => Result.try({ try: () => entriesOf(note), catch: String }),
     lacksNamespace: (context) => unnamed?.expectsNamespace(context) === true,
-    crossing: internals && ((backend, clock) => Border.ofRule(internals, namespace !== undefined, backend, clock)),
+    crossing: internals && namespace && ((backend) => Border.ofRule(internals, backend)),
     warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)
   }
 }

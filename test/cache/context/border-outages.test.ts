@@ -20,7 +20,6 @@ type Act = Effect.Effect<unknown, unknown, GhostDB>
 const inAcme = GhostDB.withNamespace("acme")
 const load = (store: Store, row: string) => store.getOrElse("a", Effect.succeed(row))
 const outage = Result.fail(new NoMoreServers({ failures: [] }))
-const list = ReservedKeys.tenants("store:plan:")
 
 /** Runs a command whose failover may need some time. */
 const inTime = <A, E>(command: Effect.Effect<A, E>) =>
@@ -82,20 +81,16 @@ for (const options of [{}, { transactional: false }, { transactional: true }]) {
         )
       })
 
-      // Outside any namespace, a `refresh` stores nothing.
-      for (const key of name === "refresh" ? [] : [ReservedKeys.inNamespace("acme", "plan:a"), list]) {
-        test(`${name} outside ends a tenant's entry later, if ${key.slice(1)} is out of reach`, function* (given) {
-          const { down, reader, recover, writer } = given
-          yield* reader(inAcme(load(make(options), "old")))
-          down.add(key)
-          const store = make(options)
-          yield* writer(Effect.andThen(store.put("b", "first"), put(store)))
-          assert.deepStrictEqual(yield* writer(store.get("a")), Option.some("own"))
-          yield* recover()
-          const found = yield* reader(Effect.all([inAcme(load(store, "new")), load(store, "")]))
-          assert.deepStrictEqual(found, ["new", "own"])
-        })
-      }
+      // Outside any namespace, a `refresh` stores nothing. With `transactional: false`, the tenant's value is written.
+      if (name === "refresh" || options.transactional === false) continue
+      test(`${name} outside ends a tenant's entry that is out of reach`, function* ({ down, reader, writer }) {
+        yield* reader(inAcme(load(make(options), "old")))
+        down.add(ReservedKeys.inNamespace("acme", "plan:a"))
+        const store = make(options)
+        yield* writer(put(store))
+        const found = yield* reader(Effect.all([inAcme(load(store, "new")), load(store, "")]))
+        assert.deepStrictEqual(found, ["new", "own"])
+      })
     }
   })
 }
@@ -120,16 +115,17 @@ test("the writer does not read the loaded entry outside before the retry", funct
   assert.strictEqual(yield* writer(load(store, "new")), "new")
 })
 
-test("a removal outside is retried while a fallback node has only a part of the list", function* (given) {
+test("a removal on a fallback node ends the tenants' entries, also once the key's node is back", function* (given) {
   const [{ nodes, ownerOf, reader, recover, writer }, store] = [given, make()]
   const names = Array.from({ length: 20 }, (_, at) => `tenant${at}`)
-  const tenant = names.find((name) => ownerOf(ReservedKeys.inNamespace(name, "plan:a")) !== ownerOf(list))!
-  yield* writer(inAcme(load(store, "old")))
-  yield* reader(GhostDB.withNamespace(load(make(), "old"), tenant))
-  yield* nodes.stop(ownerOf(list))
+  const [one, other] = names.filter((name) => ownerOf(ReservedKeys.inNamespace(name, "plan:a")) !== ownerOf("plan:a"))
+  const read = (tenant: string | undefined, row: string) => reader(GhostDB.withNamespace(load(make(), row), tenant!))
+  yield* Effect.all([read(one, "old"), read(other, "old")])
+  yield* nodes.stop(ownerOf("plan:a"))
   yield* inTime(writer(store.delete("a")))
-  yield* recover(nodes.start(ownerOf(list), { keep: true }))
-  assert.strictEqual(yield* reader(GhostDB.withNamespace(load(make(), "new"), tenant)), "new")
+  assert.strictEqual(yield* inTime(read(one, "new")), "new")
+  yield* recover(nodes.start(ownerOf("plan:a"), { keep: true }))
+  assert.strictEqual(yield* inTime(read(other, "new")), "new")
 })
 
 const expiries: ReadonlyArray<readonly [string, string, (store: Store) => Act]> = [

@@ -1,6 +1,6 @@
 /** A tenant's writes to a key that also has an entry outside any namespace. */
 import { assert, describe, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Logger, Option, Schema, type Scope } from "effect"
+import { Deferred, Effect, Exit, Fiber, Logger, Option, Schema, type Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { GhostDB, NearCache, TestCluster, Transactions } from "effect-ghostdb"
 import { tenants } from "../../../src/cache/context/Namespaces.ts"
@@ -221,32 +221,23 @@ describe("a write outside any namespace", () => {
     Effect.gen(function* () {
       yield* GhostDB.withNamespace(store.getOrElse("a", Effect.succeed("row")), "acme")
       yield* GhostDB.withNamespace(store.put("a", "cart"), "globex")
-      yield* Effect.provide(removal, Logger.layer([]))
+      const exit = yield* Effect.exit(Effect.provide(removal, Logger.layer([])))
       const left = yield* Effect.forEach(["acme", "globex"], (tenant) => GhostDB.withNamespace(store.get("a"), tenant))
-      return left.map(Option.getOrNull)
+      return [...left.map(Option.getOrNull), Exit.hasDies(exit) ? "refused" : exit._tag]
     })
 
   test("reaches the tenants of another object for the same store", function* () {
-    assert.deepStrictEqual(yield* leftBy(make(), make().delete("a")), [null, "cart"])
-  })
-
-  test("ends the plain JSON that this client has loaded, unless somebody has replaced it", function* () {
-    const json = GhostDB.forSchema(Schema.String, { prefix: "json:" })
-    const other = yield* (yield* TestCluster).client()
-    const inEach = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
-      Effect.forEach(["acme", "globex"], (tenant) => GhostDB.withNamespace(effect, tenant))
-    yield* inEach(json.getOrElse("a", Effect.succeed("row")))
-    yield* Effect.provideService(GhostDB.withNamespace(json.put("a", "cart"), "globex"), GhostDB, other)
-    yield* Effect.provide(json.delete("a"), Logger.layer([]))
-    assert.deepStrictEqual(yield* inEach(json.get("a")), [Option.none(), Option.some("cart")])
+    assert.deepStrictEqual(yield* leftBy(make(), make().delete("a")), [null, "cart", "refused"])
   })
 
   for (const [name, remove] of Object.entries(removals)) {
-    test(`ends the tenants' loaded entries by ${name}, unless it is meant for none`, function* () {
+    test(`by ${name} leaves written values, and ends the loaded ones unless the store keeps its sides apart`, function* () {
       const [usual, optional] = [make(), make({ namespace: "optional" })]
-      assert.deepStrictEqual(yield* leftBy(usual, remove(usual)), [null, "cart"])
-      assert.deepStrictEqual(yield* leftBy(usual, GhostDB.withoutNamespace(remove(usual))), ["row", "cart"])
-      assert.deepStrictEqual(yield* leftBy(optional, remove(optional)), ["row", "cart"])
+      assert.deepStrictEqual(yield* leftBy(optional, remove(optional)), ["row", "cart", "Success"])
+      assert.deepStrictEqual(yield* leftBy(usual, GhostDB.withoutNamespace(remove(usual))), [null, "cart", "Success"])
+      const first = name.startsWith("invalidating") ? "row" : null
+      const end = name === "put" || name === "refresh" ? "Success" : "refused"
+      assert.deepStrictEqual(yield* leftBy(usual, remove(usual)), [first, "cart", end])
     })
   }
 })

@@ -163,14 +163,16 @@ for (const [name, start, isSkipped] of servers) {
 
   describe.skipIf(isSkipped)(`on ${name}`, () => {
     it.live(
-      "without the option namespace, a tenant's first load takes four more round trips, and no other read any",
+      "without the option namespace, a key's first load makes its version outside, and a hit takes one round trip",
       () =>
         Effect.gen(function* () {
           const { here } = yield* two
           const read = (tenant: string, id: number) =>
             here.tripsOf(GhostDB.withNamespace(rows.getOrElse(id, declaring("rows", `row:${id}`)), tenant))
           for (const id of [1, 2, 3]) yield* Effect.all([read("a", id), read("b", id)])
-          expect(yield* Effect.all([read("c", 51), read("c", 51), read("c", 52)])).toEqual([7, 1, 3])
+          // On Redis, the new version shares the round trip of the claim.
+          const miss = name === "nodes" ? 4 : 3
+          expect(yield* Effect.all([read("c", 51), read("c", 51), read("c", 52)])).toEqual([miss, 1, miss])
         })
     )
 

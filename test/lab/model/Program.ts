@@ -174,7 +174,7 @@ export interface Write {
   readonly withOther?: true
   readonly keepStale?: true
   readonly gives?: (typeof unstorables)[number]
-  /** Its key has a written value outside any namespace. */
+  /** Its key has a written value on the other side of the tenants' border. */
   readonly meetsWritten?: true
 }
 

@@ -1,4 +1,7 @@
-/** R17: a tenant's removal is a defect if it leaves a written entry outside any namespace, and tenants put none. */
+/**
+ * R17: a tenant's removal is a defect if it leaves a written entry outside any namespace, and tenants put none. So is a
+ * removal outside that leaves a tenant's written entry.
+ */
 import { Effect } from "effect"
 import type { Action, Program, Write } from "./Program.ts"
 import type { Scene } from "./Scene.ts"
@@ -18,24 +21,30 @@ const isPut = ({ steps }: Program, store: number, side: "inside" | "outside"): b
 
 export const mayBeRefused = ({ entryOf, history, namespace }: Scene, action: Write): boolean => {
   const { expiry, namespace: rule, transactional } = entryOf(action.store, action.key, namespace).options
-  if (namespace === undefined || rule !== undefined || transactional === true || /^(put|add)/.test(action.do))
-    return false
+  if (rule !== undefined || /^(put|add)/.test(action.do)) return false
+  const { program } = history
+  if (namespace === undefined) {
+    if (program.steps.every((step) => step.namespace === undefined)) return false
+    const hasWritten = transactional === undefined ? isPut(program, action.store, "inside") : !transactional
+    return hasWritten || program.clients.some(({ isReleased }) => isReleased)
+  }
+  if (transactional === true) return false
   return expiry === undefined || isPut(history.program, action.store, "outside")
 }
 
 const isRefusalDue = (scene: Scene, action: Write): boolean => {
   const { changes, program } = scene.history
-  const outside = scene.entryOf(action.store, action.key, undefined)
-  const last = changes.findLast(({ entry, tag }) => entry === outside || (entry ?? tag) === undefined)
+  const other = scene.entryOf(action.store, action.key, scene.namespace === undefined ? "y" : undefined)
+  const last = changes.findLast(({ entry, tag }) => entry === other || (entry ?? tag) === undefined)
   return (
     action.meetsWritten === true &&
     mayBeRefused(scene, action) &&
     last?.value?.isAbandoned === false &&
-    (outside.options.ttl?.millis ?? 0) > 60_000 &&
+    (other.options.ttl?.millis ?? 0) > 60_000 &&
     program.server.kind !== "off" &&
     program.troubles.length === 0 &&
     !program.clients.some(({ isReleased }) => isReleased) &&
-    !isPut(program, action.store, "inside")
+    (scene.namespace === undefined || !isPut(program, action.store, "inside"))
   )
 }
 
@@ -49,7 +58,10 @@ export const unlessMisplaced = <E, R>(
     Effect.tap(() =>
       Effect.sync(() => {
         if (isRefusalDue(scene, action))
-          scene.history.breaches.push({ rule: "R17, a logout that leaves its session", detail: "it was no defect" })
+          scene.history.breaches.push({
+            rule: "R17, a removal that leaves a written value",
+            detail: "it was no defect"
+          })
       })
     ),
     Effect.catchDefect((defect) =>

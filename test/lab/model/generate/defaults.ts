@@ -15,7 +15,7 @@ export const withDefaultOptions = (setting: Setting): Setting => ({
  * Ends a program with two keys outside any namespace. One is loaded, and one is written, perhaps while a tenant writes
  * both. Every client then reads them. Two loads also meet in the batch of a plain resolver, whose tags are then expired.
  * A tenant then expires the tags of a loaded and a written value, and removes the latter. At last, a job outside any
- * namespace removes what a tenant has loaded.
+ * namespace removes what a tenant has loaded, and perhaps what it has put.
  */
 export const withWrittenValues = (random: Draw, program: Program): Program => {
   const { int, pick } = random
@@ -48,7 +48,14 @@ export const withWrittenValues = (random: Draw, program: Program): Program => {
     { ...step(21_000, { do: "delete", store, key: 1, meetsWritten: true }), namespace: "x" },
     { ...step(21_500, { do: "getOrElse", store, key: 0 }), namespace: "y" },
     step(28_000, { do: "delete", store, key: 0 }),
-    { ...step(32_000, { do: "getOrElse", store, key: 0 }), namespace: "y" }
+    { ...step(32_000, { do: "getOrElse", store, key: 0 }), namespace: "y" },
+    ...(random.chance(0.5)
+      ? []
+      : [
+          { ...step(32_500, { do: "put", store, key: 0 }), namespace: "y" as const },
+          step(36_000, { do: "delete", store, key: 0, meetsWritten: true }),
+          { ...step(36_500, { do: "get", store, key: 0 }), namespace: "y" as const }
+        ])
   ]
   return { ...program, steps: [...program.steps, ...steps] }
 }

@@ -106,25 +106,13 @@ const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
   )
 }
 
-/** A writer that has found no tenants goes by that for so many milliseconds, and a loader by its last look (V8). */
-const listLasts = 5100
-
 /** R17: whether a write outside any namespace surely ends what a tenant has loaded, in whichever process. */
-const endsInside = (time: Timeline, change: Change, value: Value): boolean => {
-  const { askedAt, by, entry, isWritten } = value
-  if (isWritten || change.by === undefined || change.hasLeft || change.isAdd || !crossesFrom(change, entry))
-    return false
-  const { changes, program } = time.history
-  const since = askedAt - listLasts
-  return (
-    change.isDone &&
-    entry.options.expiry !== undefined &&
-    value.ended + listLasts < change.began &&
-    !program.clients.some(({ isReleased }) => isReleased) &&
-    !changes.some((one) => one.entry === undefined && one.tag === undefined && one.ended > since) &&
-    [by, change.by].every((one) => time.isCalm(one, {}, since, Infinity))
-  )
-}
+const endsInside = ({ history }: Timeline, change: Change, { entry, isWritten }: Value): boolean =>
+  crossesFrom(change, entry) &&
+  change.by !== undefined &&
+  !change.isAdd &&
+  (isWritten ? entry.options.transactional === true : entry.options.transactional !== false) &&
+  !history.program.clients.some(({ isReleased }) => isReleased)
 
 /**
  * R22: whether a change may spare a value that was put or added, because the removal that it repeats has come before.

@@ -1,0 +1,31 @@
+/** What a client has seen of a store on each side of the tenants' border. It decides which checks are worth a request. */
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+
+export class StoreUse {
+  isUsedOutside = false
+  isPutByTenants = false
+  isLoadedByTenants = false
+  /** Whether the client has stored or found a tenant's entry that follows its key outside namespaces. */
+  hasFollowers = false
+  /** Whether it has stored or found a tenant's written value, or the marker of one. */
+  hasWrittenValues = false
+  /** Whether a removal outside namespaces has looked for such a marker. */
+  isChecked = false
+  /** Whether the log has said that a tenant's write has left a written entry outside. */
+  isWarned = false
+}
+
+const storesOf = ClientContext.slot(() => new Map<string, StoreUse>())
+
+/** The most stores that a client remembers, since a program may make a store for each of its users. */
+const mostStores = 1000
+
+export const of = (context: ClientContext.ClientContext, store: string): StoreUse => {
+  const stores = storesOf(context)
+  let use = stores.get(store)
+  if (use === undefined) {
+    use = new StoreUse()
+    if (stores.size < mostStores) stores.set(store, use)
+  }
+  return use
+}

@@ -1,0 +1,29 @@
+/** The step of a lookup that keeps a tenant's entry within reach of a removal outside namespaces. */
+import * as Effect from "effect/Effect"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import type * as Eager from "../../core/runtime/Eager.ts"
+import * as StoreUse from "../context/StoreUse.ts"
+import * as TenantMarkers from "../tags/TenantMarkers.ts"
+import type { Call } from "./Call.ts"
+import { unusable, type Verdict } from "./Verdict.ts"
+
+/** Revises the verdict on an entry that a call has found in a view that `followsOutside`. */
+export const heed = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): Eager.Maybe<Verdict<A, E>> => {
+  if (verdict._tag === "Miss" || verdict.found.entry._tag === "Failure") return verdict
+  const { backend, caller, entries, settings } = call
+  const { found } = verdict
+  const { expiresAt, inner, isLoaded } = verdict.found.entry.success
+  const use = StoreUse.of(backend.context, entries.name.text)
+  if (inner?.[ReservedKeys.outOfNamespace(found.key).text] !== undefined) {
+    use.hasFollowers = true
+    return verdict
+  }
+  // COMPAT(0.13.0, data): What that release has loaded follows no version, and so may have missed a removal.
+  if (isLoaded && entries.origins.declared !== false) return unusable(found, "version")
+  use.hasWrittenValues = true
+  const now = caller.clock.currentTimeMillisUnsafe()
+  const lifetime = entries.format.isExact ? expiresAt - now + settings.staleFor : settings.longest
+  const marker = found.compared?.states.get(TenantMarkers.keyOf(found.key))
+  const renewal = TenantMarkers.renew(backend, { key: found.key, lifetime }, marker, now)
+  return renewal === undefined ? verdict : Effect.as(renewal, verdict)
+}
