@@ -22,6 +22,7 @@ import * as WriteTimes from "../../src/cache/context/WriteTimes.ts"
 import * as Reports from "../../src/cache/stats/Reports.ts"
 import * as Marking from "../../src/cache/tags/Marking.ts"
 import * as TagVersions from "../../src/cache/tags/TagVersions.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../src/core/backend/Service.ts"
 import { settle } from "../support/cache.ts"
 import * as Requests from "../support/Requests.ts"
@@ -814,6 +815,17 @@ const sinceF3e4f6a: Kinds = {
     write: () => Effect.exit(untrackedTransaction()(Effect.andThen(prices().put("tea", 1), Effect.fail("rollback")))),
     read: () => Effect.all([prices().getOrElse("tea", Effect.succeed(100)), prices().get("tea")]),
     expected: [100, Option.some(1)]
+  },
+  "the record of a commit, as on a server without fences": {
+    write: () =>
+      Effect.gen(function* () {
+        yield* Effect.exit(untrackedTransaction()(Effect.andThen(prices().put("rum", 2), Effect.fail("rollback"))))
+        const backend = Service.backendOf(yield* GhostDB)
+        const [, mark = ""] = /"uncommitted":"(\w+)"/.exec(JSON.stringify(yield* backend.get("price:rum"))) ?? []
+        yield* backend.put([{ key: ReservedKeys.commit(mark), value: true, ttl: 3660 }])
+      }),
+    read: () => prices().getOrElse("rum", never),
+    expected: 2
   }
 }
 

@@ -1,6 +1,7 @@
 /** What a read makes of an entry that was put in an untracked transaction. `transactions/Uncommitted.ts` has the rule. */
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
 import * as UncommittedJson from "../context/UncommittedJson.ts"
 import type { Found } from "../entry/EntryFormat.ts"
@@ -19,7 +20,7 @@ export const markOf = ({ context }: Backend, { entry, json, key }: Found): strin
 }
 
 /** The verdict for a marked entry that concerns the call. It is undefined for any other reply. */
-export const missOf = <A, E, R>(
+export const verdictOf = <A, E, R>(
   call: Call<A, E, R>,
   reply: Reply
 ): Effect.Effect<Verdict<A, E>, never, R> | undefined => {
@@ -38,7 +39,7 @@ export const missOf = <A, E, R>(
 
 /** Looks for the record of a commit that could not take its mark off. */
 const readCommit = (backend: Backend, mark: string): Effect.Effect<void> =>
-  Effect.match(backend.get(Uncommitted.recordKeyOf(mark), { fresh: true }), {
+  Effect.match(backend.get(ReservedKeys.commit(mark), { fresh: true }), {
     onFailure: () => undefined,
     onSuccess: (read) => (read._tag === "Hit" ? Uncommitted.noteCommit(mark) : undefined)
   })

@@ -10,6 +10,7 @@ import type { Backend, Entry } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { announce } from "../../core/backend/Middleware.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { keyError } from "../../core/model/keyError.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as UncommittedJson from "../context/UncommittedJson.ts"
@@ -99,7 +100,7 @@ const rewrite = Effect.fnUntraced(function* (backend: Backend, fill: Fill.Fill, 
   }
   const answers = due.length === 0 ? [] : [...(yield* fill.store(due, { strict: true }))]
   if (unfenced.length > 0) {
-    const record = { key: Uncommitted.recordKeyOf(mark), value: true, ttl: ttlForServer(longest) }
+    const record = { key: ReservedKeys.commit(mark), value: true, ttl: ttlForServer(longest) }
     const answer = yield* Effect.result(Batch.only(backend.put([record], { strict: true })))
     for (const key of unfenced) answers.push([key, answer])
   }

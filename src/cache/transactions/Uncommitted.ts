@@ -114,9 +114,6 @@ const afterDrivers = (
     return Effect.asVoid(Effect.forkDetach(ended))
   })
 
-/** The key that records a commit on servers without fences. It is no entry, so it has the ledger's kind. */
-export const recordKeyOf = (mark: string): string => `\u0001ledger:commit:${mark}`
-
 /** Notes that the transaction with this mark has committed. */
 export const noteCommit = (mark: string): void => void committed.set(mark, true)
 
