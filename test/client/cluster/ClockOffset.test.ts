@@ -2,8 +2,10 @@ import { describe, expect, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
 import { atMost, type Reading } from "../../../src/client/cluster/ClockOffset.ts"
 
+type Readings = ReadonlyArray<number | Reading | "fails">
+
 /** The bound from these readings, which alternate between the fallback node and the owner. A number is a time. */
-const boundOf = (...readings: ReadonlyArray<number | Reading | "fails">) => {
+const boundOf = (readings: Readings) => {
   let at = 0
   const next = Effect.suspend(() => {
     const reading = readings[at++] ?? "fails"
@@ -14,8 +16,8 @@ const boundOf = (...readings: ReadonlyArray<number | Reading | "fails">) => {
 }
 
 describe("the most by which an owner's clock is ahead", () => {
-  const gives = (name: string, readings: Parameters<typeof boundOf>, bound: number | undefined) =>
-    it.effect(name, () => Effect.map(boundOf(...readings), (found) => expect(found).toBe(bound)))
+  const gives = (name: string, readings: Readings, bound: number | undefined) =>
+    it.effect(name, () => Effect.map(boundOf(readings), (found) => expect(found).toBe(bound)))
 
   gives("comes from the closest pair of readings", [0, 5040, 50, 5051, 60, 5070, 80, 5083], 5001)
   gives("is 0 for nodes on one machine", [0, 40, 50, 51], 0)

@@ -229,7 +229,7 @@ it.effect("a fallback node leaves no hint for a tag version that a load adds, bu
 describe("what a client has fetched for an owner, and has not passed on", () => {
   const leased = (count: number) => {
     const hints = new HintStore()
-    for (let i = 0; i < count; i++) hints.add("a", `key:${i}`, 0)
+    for (let i = 0; i < count; i++) hints.add("a", `key:${i}`, 0, 0)
     return { hints, first: hints.lease("a", 0)! }
   }
 
@@ -243,7 +243,7 @@ describe("what a client has fetched for an owner, and has not passed on", () => 
   it("is forgotten when the slow client confirms it, unless more was fetched since", () => {
     for (const isMore of [false, true]) {
       const { hints, first } = leased(3)
-      if (isMore) hints.add("a", "key:0", 10)
+      if (isMore) hints.add("a", "key:0", 10, 0)
       hints.lease("a", 3000)
       hints.confirm("a", first.id)
       expect(hints.owners(10)).toEqual(isMore ? ["a"] : [])

@@ -1,6 +1,6 @@
 /** A process that is cut off from the node `a` writes on `b`. Its hint ends what `a` had before, and nothing later. */
 import { describe, expect } from "@effect/vitest"
-import { Effect, Option } from "effect"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { type ProcessOptions, store, test, textOn, type World } from "../../cache/partitions/world.ts"
 
@@ -105,6 +105,14 @@ for (const [kind, ways] of Object.entries({ "a store": ofStore, "plain commands"
 }
 
 describe("a cut-off process's delete", () => {
+  test("spares a later add that replaces an expired entry", function* (world) {
+    const brief = GhostDB.store("c", Schema.Number, { ttl: "1 second" })
+    const { cutOff, healthy, outcome } = yield* partitioned(world, ofStore)
+    yield* Effect.all([healthy.run(brief.put(id, 0)), Effect.sleep(2000), cutOff.run(carts.delete(id)), moment])
+    expect(yield* healthy.run(carts.add(id, 2))).toBe("STORED")
+    expect(yield* outcome).toEqual([2, 2, 2])
+  })
+
   test("ends an earlier value that a later add has not replaced", function* (world) {
     const { cutOff, healthy, outcome } = yield* partitioned(world, plain)
     yield* Effect.all([healthy.run(GhostDB.put(key, 0)), cutOff.run(GhostDB.delete(key)), moment])
