@@ -5,6 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import type * as SqlClient from "effect/sql/SqlClient"
 import * as Audited from "../../cache/audit/Audited.ts"
 import * as DerivedRows from "../../cache/tags/DerivedRows.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
@@ -16,6 +17,7 @@ import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import * as DeclaredTable from "../../tables/declare/DeclaredTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as Derive from "../../tables/derive/Derive.ts"
+import * as EffectSql from "../../tables/observe/EffectSql.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
 import { Recording } from "../../tables/observe/Recording.ts"
 import * as SharedBatches from "../../tables/observe/SharedBatches.ts"
@@ -75,14 +77,17 @@ export interface Options {
   /** The outbox's schema. */
   readonly schema: string
   readonly query: Session.Session
+  /** The layer's client, which the application may share. */
+  readonly sql: SqlClient.SqlClient | undefined
   /** The columns that the triggers note, by the quoted names of the tables. */
   readonly columns: () => ReadonlyMap<string, ReadonlySet<string>>
 }
 
 /** Derives the rows of the client's loads until the scope closes. It sends nothing while nothing loads. */
-export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules, schema }: Options) {
+export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules, schema, sql }: Options) {
   const tables = rules.filter(DeclaredTable.isTable)
   if (tables.length === 0) return
+  if (sql !== undefined) yield* EffectSql.follow(sql)
   const run = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
   let [noted, spelled, refreshedAt] = [columns(), "", -Infinity]
   const deriver = Derive.make({
