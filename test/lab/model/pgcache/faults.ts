@@ -1,5 +1,6 @@
 /** Faults that a test plants in the package, to show that the judges notice them. */
 import { Effect, Fiber } from "effect"
+import { perProcess } from "../../../../src/core/model/perProcess.ts"
 import { Catalog } from "../../../../src/pgcache/log/Catalog.ts"
 import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
 import { Patience } from "../../../../src/pgcache/log/Patience.ts"
@@ -214,6 +215,14 @@ export const faults = {
   "the stores of an AsyncLocalStorage are no part of a key": {
     rule: "another key's value",
     planted: replacing(Spy.prototype, "watchStores", () => () => {})
+  },
+  "a query in runPromise does not find its load": {
+    rule: "an old value",
+    planted: replacing(
+      perProcess("EnclosingLoads/1/carrier", (): { storage?: object } => ({})),
+      "storage",
+      () => ({ run: (_: unknown, f: () => unknown) => f(), getStore: () => undefined })
+    )
   },
   "a load does not take on the statements of another's batch": {
     rule: "an old value",

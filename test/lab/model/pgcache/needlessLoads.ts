@@ -175,6 +175,8 @@ const judgeOf = (by: Process, history: History) => {
     ]
     // It is not stored if the first load of its batch has ended, or has read other services.
     if (read.query === "requested" || read.query === "asked") return []
+    // Nor is the value of a getter that reads the user.
+    if (read.query === "ofGetter") return []
     const abandoned = abandonedBy(load)
     if (abandoned !== undefined)
       return found("a load that ends with its first caller", `for ${describe(abandoned)} too`)

@@ -64,8 +64,8 @@ class Failed extends Data.TaggedError("Failed")<{ readonly value: Value }> {}
 
 class PartOf extends Request.TaggedClass("PartOf")<{ readonly org: number }, Part, never> {}
 
-const names = ["plain", "local", "derived", "late", "whole", "batched", "page", "book"] as const
-const personal = ["ofService", "ofStore", "profile"] as const
+const names = ["plain", "local", "derived", "late", "whole", "batched", "page", "book", "promised"] as const
+const personal = ["ofService", "ofStore", "ofGetter", "profile"] as const
 type Name = (typeof names | typeof personal)[number] | "joined" | "requested" | "asked"
 
 /** An interrupted statement would be cancelled, which may hit the next one on its connection. */
@@ -85,6 +85,7 @@ export const make = (
 ) => {
   /** Where each read was called, and what its load waits for at its end. */
   const calls = new Map<number, { readonly place: Place; readonly hold: Effect.Effect<unknown> }>()
+  const contexts = new Map<number, Context.Context<Services>>()
   const sometimesSlow = Effect.suspend(() => (chance(0.3) ? Effect.sleep(int(1, 25)) : Effect.void))
   const direct = (org: number, declared = org) =>
     Effect.map(select([org]), (cells) => ({ cells, declared: [declared] }))
@@ -148,6 +149,14 @@ export const make = (
     }))
   }
 
+  /** Runs an effect as `runPromise` would, with the context of the running load's caller, in which no load shows. */
+  const detached = <A>(effect: Effect.Effect<A, never, Services>) =>
+    Effect.acquireUseRelease(
+      Effect.withFiber((fiber) => Effect.succeed(Effect.runForkWith(contexts.get(calling.of(fiber))!)(effect))),
+      Fiber.join,
+      Fiber.interrupt
+    )
+
   const queryOf = (
     name: Name,
     reads: ((org: number) => readonly [PgCache.Rows]) | undefined,
@@ -170,6 +179,7 @@ export const make = (
         )
         load.isFallback = Option.exists(yield* Effect.serviceOption(Connection), ({ isOpen }) => !isOpen())
         const value: Value = { load: index, definitions, ...part }
+        if (name === "ofGetter") Object.defineProperty(value, "load", { get: () => [index, storage.getStore()][0] })
         return read.fate === "fails" ? yield* Effect.fail(new Failed({ value })) : value
       })
     return PgCache.query(name, run, {
@@ -214,6 +224,8 @@ export const make = (
         Effect.sync(() => storage.getStore())
       )
     ),
+    ofGetter: queryOf("ofGetter", own, (org) => direct(org)),
+    promised: queryOf("promised", none, (org, place) => detached(nested(place, org, ["plain", "derived"]))),
     profile: queryOf("profile", none, (org, place) => nested(place, org, ["ofService", "ofStore"])),
     page: queryOf("page", none, (org, place) => nested(place, org, ["plain", "late"])),
     book: queryOf("book", none, (org, place) => nested(place, org, ["batched", "page"]))
@@ -223,7 +235,8 @@ export const make = (
     name: Name,
     argument: number,
     place: Place,
-    fate: Fate = chance(0.05) ? "fails" : "succeeds",
+    // A failure has no getter that the cache would run, so users may share it.
+    fate: Fate = name !== "ofGetter" && chance(0.05) ? "fails" : "succeeds",
     hold: Effect.Effect<unknown> = sometimesSlow
   ): Effect.Effect<Value, never, Services> =>
     Effect.suspend(() => {
@@ -234,7 +247,11 @@ export const make = (
       const at = history.reads.push(read) - 1
       calls.set(at, { place: { ...place, connection }, hold })
       history.pace.onRead()
-      const own = calling.locallyWith(queries[name](argument), () => at)
+      const query = Effect.contextWith((context: Context.Context<Services>) => {
+        if (name === "promised") contexts.set(at, context)
+        return queries[name](argument)
+      })
+      const own = calling.locallyWith(query, () => at)
       const called = users[user] === undefined || place.isInner ? own : withUser(users[user], own)
       return (place.hasConnection && !place.isInner ? withConnection(called) : called).pipe(
         Effect.catch(({ value }) => {
