@@ -14,8 +14,7 @@ import { type Reply, unusable, type Verdict } from "./Verdict.ts"
 /** The mark of an entry whose transaction is not known to have committed. */
 export const markOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {
   if (entry._tag === "Failure" || entry.success.isLoaded) return undefined
-  // Plain JSON is its own value.
-  const mark = entry.success.json === json ? UncommittedJson.markOf(context, key, json) : entry.success.uncommitted
+  const mark = entry.success.uncommitted ?? UncommittedJson.markOf(context, key, json)
   return mark === undefined || Uncommitted.isCommitted(mark) ? undefined : mark
 }
 

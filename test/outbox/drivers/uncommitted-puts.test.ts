@@ -82,6 +82,20 @@ describe.skipIf(!Postgres.isInstalled)("a put in a plain transaction", () => {
         })
       )
 
+      it.effect(`has the same fate in a namespace, in each kind of store: ${one.name}`, () =>
+        withService(one, async ({ db, run }) => {
+          const plainCopies = GhostDB.forSchema(Schema.String, { ...options, prefix: "copies:", transactional: true })
+          const inEach = (f) =>
+            run(GhostDB.withNamespace(Effect.forEach([rows, copies, plain, plainCopies], f), "acme"))
+          const put = (value) => (tx) => tx.run(rename(1)).then(() => inEach((store) => store.put("a", value)))
+          await rolledBack(db, put("undone"))
+          assert.deepStrictEqual(await inEach((store) => read(store)), ["row", "row", "row", "row"])
+          await db.transaction(put("put"))
+          await run(GhostDB.awaitIdle)
+          assert.deepStrictEqual(await inEach((store) => read(store)), ["put", "put", "put", "put"])
+        })
+      )
+
       it.effect(`waits for each transaction that its caller may be in: ${one.name}`, () =>
         withService(one, async ({ db, run }) => {
           const [first, second] = [await begin(db.transaction), await begin(db.transaction)]
