@@ -183,7 +183,7 @@ export class Spy implements Waits.Reader {
     const { recording } = this.#waits
     // The load may have entered a store of its own by the time of a read, and only its caller's belongs in the key.
     const note = AsyncContext.bind((name: string) => quietly(() => this.#note(Services.keyOf(name))))
-    recording.onStore = shortLived((storage) => {
+    Stores.watch(recording, (storage) => {
       if (muted > 0) return
       for (const outer of recording.outer) if (outer.isOpen) outer.onStore?.(storage)
       if (Services.isOfTracing(Stores.peek(storage))) return
@@ -193,7 +193,6 @@ export class Spy implements Waits.Reader {
       if (!this.read.has(name)) note(name)
       StoreReads.note(query, name, this.read.get(name) ?? "")
     })
-    if (!Stores.hook()) recording.refuse("unseen")
   }
 
   onCopy(): void {

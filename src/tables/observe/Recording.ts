@@ -85,6 +85,7 @@ export class Recording {
   onStore: ((storage: { readonly getStore: () => unknown }) => void) | undefined
   /** From when on it wants the times in its statements' rows, in milliseconds since 1970. */
   timesSince = Infinity
+  onClose: (() => void) | undefined
   refusal: Refusal.Refusal | undefined
   isOpen = true
   /** How many of its statements have no answer yet. */
@@ -164,6 +165,7 @@ export class Recording {
   }
 
   close(): void {
+    if (this.isOpen) this.onClose?.()
     this.isOpen = false
     this.context = undefined
   }

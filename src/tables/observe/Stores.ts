@@ -5,53 +5,43 @@
  * A `getStore` that was bound before the hook goes around it. On Node.js, even that asks the async context frame, so the
  * frame's `has` gets the same hook. Other runtimes have no such place, which is why `PgCache` hooks as it is imported.
  */
-import { perProcess } from "../../core/model/perProcess.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
 import * as Callers from "./Callers.ts"
+import type { Recording } from "./Recording.ts"
 
 export type Storage = Pick<NodeInternals.Storage, "getStore">
 
-type Listener = (storage: Storage) => void
-
-/** All copies of the package tell the same loads, and so have one listener. */
-const shared = perProcess("Observe/1/stores", () => ({
-  /** While it is true, a read is this package's own. */
-  isQuiet: false,
-  listener: (storage: Storage): void => {
-    if (shared.isQuiet || AsyncContext.isOwn(storage)) return
-    quietly(() => {
-      for (const recording of Callers.recordings()) recording.onStore?.(storage)
-    })
-  }
-}))
-
-const quietly = <A>(f: () => A): A => {
-  const { isQuiet } = shared
-  shared.isQuiet = true
-  try {
-    return f()
-  } finally {
-    shared.isQuiet = isQuiet
-  }
+/** What all copies of the package share. The class has it, since a test runner gives each file new globals, but one class. */
+interface Shared {
+  /** Those of the copies with an open load. So a program's reads cost next to nothing while nothing loads. */
+  readonly listeners: Set<(storage: Storage) => void>
+  readonly hooks: WeakSet<object>
+  /** While it is true, a read is this package's own, or has been told already. */
+  isQuiet: boolean
 }
 
-/** The member of a hook with its listeners. They are weak, since a test runner gives each file new globals, but one class. */
-const listenersKey = Symbol.for("effect-ghostdb/Observe/1/listeners")
+const sharedKey = Symbol.for("effect-ghostdb/Observe/1/stores")
 
-/** Hooks a method, whose storage is its `this` or else its first argument. It gives the hook, if that is in place. */
-const hookMethod = (owner: object, name: "getStore" | "has"): unknown => {
-  const method: (...args: Array<unknown>) => unknown = Reflect.get(owner, name)
-  const listeners: Set<WeakRef<Listener>> = Reflect.get(method, listenersKey) ?? new Set()
-  for (const ref of listeners) if ((ref.deref() ?? shared.listener) === shared.listener) listeners.delete(ref)
-  listeners.add(new WeakRef(shared.listener))
-  if (listenersKey in method) return method
+let shared: Shared = { listeners: new Set(), hooks: new WeakSet(), isQuiet: false }
+
+/** Hooks a method, whose storage is its `this`, or else its first argument. It says whether the hook is in place. */
+const hookMethod = (state: Shared, owner: object, name: "getStore" | "has"): boolean => {
+  const method: (...args: Array<Storage>) => unknown = Reflect.get(owner, name)
+  if (state.hooks.has(method)) return true
   const value = function (this: Storage, ...args: Array<Storage>) {
-    for (const ref of listeners) ref.deref()?.(name === "has" ? (args[0] ?? this) : this)
-    return Reflect.apply(method, this, args)
+    if (state.listeners.size === 0 || state.isQuiet) return Reflect.apply(method, this, args)
+    const storage = name === "has" ? (args[0] ?? this) : this
+    state.isQuiet = true
+    try {
+      if (!AsyncContext.isOwn(storage)) for (const listener of state.listeners) listener(storage)
+      return Reflect.apply(method, this, args)
+    } finally {
+      state.isQuiet = false
+    }
   }
-  Object.defineProperties(value, { name: { value: name }, [listenersKey]: { value: listeners } })
-  return Reflect.defineProperty(owner, name, { value, configurable: true, writable: true }) ? value : undefined
+  state.hooks.add(Object.defineProperty(value, "name", { value: name }))
+  return Reflect.defineProperty(owner, name, { value, configurable: true, writable: true })
 }
 
 let prototype: Storage | undefined
@@ -62,14 +52,43 @@ export const hook = (): boolean => {
   prototype ??= NodeInternals.asyncHooks()?.AsyncLocalStorage?.prototype
   if (prototype === undefined) return false
   if (prototype.getStore === hooked) return true
+  shared = Reflect.get(prototype, sharedKey) ?? shared
+  if (!Reflect.defineProperty(prototype, sharedKey, { value: shared })) return false
+  if (!hookMethod(shared, prototype, "getStore")) return false
+  hooked = prototype.getStore
   const ofFrames = NodeInternals.prototypeOfFrames()
-  if (ofFrames !== undefined) hookMethod(ofFrames, "has")
-  hooked = hookMethod(prototype, "getStore")
-  return hooked !== undefined
+  if (ofFrames !== undefined) hookMethod(shared, ofFrames, "has")
+  return true
+}
+
+const tell = (storage: Storage): void => {
+  for (const recording of Callers.recordings()) recording.onStore?.(storage)
+}
+
+let watched = 0
+
+const onClose = (): void => {
+  if (--watched === 0) shared.listeners.delete(tell)
+}
+
+/** Tells a recording of each read by its load, until it closes. */
+export const watch = (recording: Recording, onStore: (storage: Storage) => void): void => {
+  if (!hook()) recording.refuse("unseen")
+  recording.onStore = onStore
+  recording.onClose = onClose
+  if (watched++ === 0) shared.listeners.add(tell)
 }
 
 /** The current store, as a read of the calling code. A subclass's own `getStore` may hide the store, or throw. */
 export const read = (storage: Storage): unknown => prototype?.getStore.call(storage)
 
 /** The current store, of which no load is told. */
-export const peek = (storage: Storage): unknown => quietly(() => read(storage))
+export const peek = (storage: Storage): unknown => {
+  const { isQuiet } = shared
+  shared.isQuiet = true
+  try {
+    return read(storage)
+  } finally {
+    shared.isQuiet = isQuiet
+  }
+}
