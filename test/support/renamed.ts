@@ -23,9 +23,11 @@ const hooks = (changes: Changes) => `
   }`
 
 /** What a program prints in its last line, as JSON. `before` is code that runs first. Throws if a change finds nothing. */
-export const runChanged = async (name: string, changes: Changes, before = "") => {
+export const runChanged = async (name: string, changes: Changes, before = "", flags: ReadonlyArray<string> = []) => {
   const preload = `import { register } from "node:module"\nregister(${JSON.stringify(asModule(hooks(changes)))})\n${before}`
-  const lines = (await run(name, { flags: ["--no-deprecation", "--import", asModule(preload)] })).trim().split("\n")
+  const lines = (await run(name, { flags: [...flags, "--no-deprecation", "--import", asModule(preload)] }))
+    .trim()
+    .split("\n")
   const absent = Object.keys(changes).find((from) => !lines.includes(`changed ${from}`))
   if (absent !== undefined) throw new Error(`no package has ${absent}`)
   return JSON.parse(lines.at(-1) ?? "")

@@ -1,5 +1,6 @@
 /** The package beside versions of Effect whose private members have changed. */
-import { Effect, Option, Schema } from "effect"
+import { Context, Effect, Option, Schema } from "effect"
+import { HttpServerRequest } from "effect/http"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import { describe, expect, it } from "vitest"
 import * as EffectInternals from "../../../src/core/runtime/EffectInternals.ts"
@@ -53,4 +54,13 @@ it("tells when a fiber starts and ends, until the watch is stopped", () => {
     [undefined, id],
     [id, undefined]
   ])
+})
+
+it("tells that a response has begun by its socket, if the request does not show the response", () => {
+  const socket = { bytesWritten: 7 }
+  const context = Context.makeUnsafe(new Map([[HttpServerRequest.HttpServerRequest.key, { source: { socket } }]]))
+  const hasResponded = EffectInternals.watchResponse(context)
+  expect(hasResponded?.()).toBe(false)
+  socket.bytesWritten++
+  expect(hasResponded?.()).toBe(true)
 })
