@@ -834,7 +834,7 @@ const ofTenants = {
   plain: () => GhostDB.forSchema(Schema.String, { prefix: "followed-plain:", ttl: "1 hour", readTimeout: "1 minute" })
 }
 
-const sinceFollowing: Kinds = {
+const since2d6d8b4: Kinds = {
   "a tenant's values, which follow the versions of their keys outside": {
     write: () => byAcme(Effect.all(Record.map(ofTenants, (store) => store().getOrElse("1", Effect.succeed("row"))))),
     read: () =>
@@ -867,5 +867,5 @@ export const kinds: Kinds = {
   ...since68d9281,
   ...sinceA6505fa,
   ...sinceF3e4f6a,
-  ...sinceFollowing
+  ...since2d6d8b4
 }

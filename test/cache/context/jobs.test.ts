@@ -37,14 +37,16 @@ describe("on servers without fences", () =>
 const counted = Effect.gen(function* () {
   const backend = Service.backendOf(yield* Effect.flatMap(clusterOf(), apart))
   const trips: Array<string> = []
+  const trip = <A, E>(name: string, command: Effect.Effect<A, E>) =>
+    Effect.andThen(
+      Effect.sync(() => trips.push(name)),
+      command
+    )
   const noting: Backend = {
     ...backend,
-    get: (key, options) => (trips.push("get 1"), backend.get(key, options)),
-    getMany: (keys, options) => (trips.push(`get ${keys.length}`), backend.getMany(keys, options)),
-    ...aroundWrites(backend, (targets, options, write, command) => {
-      trips.push(`${command} ${targets.length}`)
-      return write(options)
-    })
+    get: (key, options) => trip("get 1", backend.get(key, options)),
+    getMany: (keys, options) => trip(`get ${keys.length}`, backend.getMany(keys, options)),
+    ...aroundWrites(backend, (targets, options, write, command) => trip(`${command} ${targets.length}`, write(options)))
   }
   const run = inProcess(Service.make(noting))
   return (call: Effect.Effect<unknown, unknown, GhostDB>) =>
