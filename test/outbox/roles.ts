@@ -40,7 +40,7 @@ export const role = Effect.map(entries, (all) => [...new Set(all.map(([role]) =>
 export const isCached = (table: typeof members = members) =>
   Effect.zipWith(entriesOf(table), entriesOf(table), (first, second) => String(first) === String(second))
 
-const probe = Effect.map(read("probe", members.all), String)
+const probe = GhostDB.withoutNamespace(Effect.map(read("probe", members.all), String))
 
 /** Whether the table is cached. It has its own key, since a miss just before caching resumes replaces the entry. */
 export const isProbeCached = Effect.zipWith(probe, probe, (first, second) => first === second)
