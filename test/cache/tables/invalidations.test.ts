@@ -469,8 +469,10 @@ describe("tenants", () => {
   const endedBy = (run: Trouble, options?: Parameters<Way>[0]) => (way: Way) =>
     Effect.gen(function* () {
       const { fill, invalidate, state } = way(options)
-      yield* Effect.all([inA(fill), inB(fill), fill, run(invalidate)])
-      const states = yield* elsewhere(Effect.all({ a: inA(state), b: inB(state), outside: state }))
+      yield* Effect.all([inA(fill), inB(fill), GhostDB.withoutNamespace(fill), run(invalidate)])
+      const states = yield* elsewhere(
+        Effect.all({ a: inA(state), b: inB(state), outside: GhostDB.withoutNamespace(state) })
+      )
       return Object.entries(states).flatMap(([owner, state]) => (state === "ended" ? owner : []))
     })
   const everybody = ["a", "b", "outside"]
