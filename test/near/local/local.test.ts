@@ -121,6 +121,7 @@ describe("a local query", () => {
         isIdle: true,
         isOfAll: false,
         hasCaller: false,
+        mayLoseWrites: false,
         isCommitted: false,
         outcome: Effect.succeed(true)
       }
