@@ -179,11 +179,24 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
     : undefined
 }
 
+/** L22: whether a value's caller has waited for a private load, and then loaded beside this read, heeding no lock. */
+const isLoadedBeside = (time: Timeline, read: Read, value: Value): boolean =>
+  value.madeAt > read.began &&
+  time.history.values.some(
+    (one) =>
+      one.entry === value.entry &&
+      one.madeAt < value.madeAt &&
+      time.storedBy(one) > (value.read?.began ?? Infinity) &&
+      isPrivate(one, "some")
+  )
+
 /** Why a read should have done without its load, or without its miss. */
 const waste = (time: Timeline, read: Read, load: Value | undefined): Objection => {
   const until = load?.madeAt ?? read.ended
   if (excuseForMiss(time, read, until) === undefined) {
     const contents = contentsFor(time, read, until)
+    if (typeof contents !== "string" && contents.some(({ value }) => isLoadedBeside(time, read, value)))
+      return undefined
     if (typeof contents !== "string" && contents.every(({ value }) => value.isWritten))
       return ["R9, a written value that is lost", `#${contents[0]?.value.id} was written`]
     return [`R9, a ${load === undefined ? "miss" : "load"} of a stored value`, "a value was stored"]
