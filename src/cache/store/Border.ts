@@ -15,6 +15,7 @@ import * as TenantMarkers from "../tags/TenantMarkers.ts"
 import * as Warnings from "../Warnings.ts"
 import * as MissedByTenant from "./MissedByTenant.ts"
 import * as OutsideEntries from "./OutsideEntries.ts"
+import * as SparedTenants from "./SparedTenants.ts"
 import type { Views } from "./TenantViews.ts"
 
 /** A call stores given or loaded values, removes entries, or runs a write to the database and then removes them. */
@@ -132,5 +133,6 @@ export const crossing = <A, R, K>(
   if (Owners.isTenant(entries.owner)) return ofTenant(store, client, entries, way)
   if (entries.owner !== Owners.nobody) return { backend: client }
   StoreUse.of(client.context, entries.name.text).isUsedOutside = true
-  return Namespaces.isLeft(caller.namespace) ? { backend: client } : ofOutsider(store, client, way)
+  if (!Namespaces.isLeft(caller.namespace)) return ofOutsider(store, client, way)
+  return { backend: reachesTenants(entries) ? SparedTenants.of(client) : client }
 }

@@ -3,8 +3,7 @@
  * if it is read before its tenant is known, and it must not survive the logout. A written entry there is somebody's own
  * data, and stays.
  *
- * The other tenants' loaded entries depend on the version of that key, unless the store has the option `namespace`. So
- * the write leaves that version and closes it, which ends only the outer entries that have read the key outside.
+ * The other tenants' entries of that key stay, by `SparedTenants.ts`.
  */
 
 import * as Effect from "effect/Effect"
@@ -12,18 +11,17 @@ import * as Result from "effect/Result"
 import type { Backend, KeyResult, Read, Results, WriteOptions } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as FailOpen from "../../core/backend/FailOpen.ts"
-import { aroundWrites, withMiddleware } from "../../core/backend/Middleware.ts"
+import { withMiddleware } from "../../core/backend/Middleware.ts"
 import * as Outage from "../../core/backend/Outage.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
-import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import { envelopes, nothing } from "../entry/EntryFormat.ts"
 import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as PlainCopies from "../partitions/PlainCopies.ts"
 import * as BorderRetries from "../removals/BorderRetries.ts"
 import * as Sparing from "../removals/Sparing.ts"
-import * as Marking from "../tags/Marking.ts"
+import * as SparedTenants from "./SparedTenants.ts"
 
 /** Ends the loaded entries of keys, and their running loads. */
 type End = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<KeyResult<unknown>>>
@@ -67,24 +65,6 @@ const endPlain: End = (backend, keys) =>
 
 const deleteAll: End = (backend, keys) => backend.delete(keys)
 
-/**
- * Makes a way to end entries that spares the tenants' entries. The closing comes last, or an outer load could open the
- * version again and still read the old entry.
- */
-const sparingTenants =
-  (end: End): End =>
-  (backend, keys) => {
-    const { count, fences, get, getMany, holds, release } = backend
-    const writes = aroundWrites(backend, (_, options, write) => write({ ...options, keepsVersions: true }))
-    const keeping = withMiddleware(backend, { ...writes, count, fences, get, getMany, holds, release })
-    return Effect.flatMap(end(keeping, keys), (results) =>
-      Effect.match(Marking.close(backend, keys.map(KeyVersion.of)), {
-        onSuccess: () => results,
-        onFailure: (error) => results.map(() => Result.fail(error))
-      })
-    )
-  }
-
 type Outages = ReadonlyMap<string, NoMoreServers>
 
 const noOutages: Outages = new Map()
@@ -101,8 +81,8 @@ export type Loaded = "all" | "marked" | "plain"
 const ends: Record<Loaded, End> = { all: deleteAll, marked: endMarked, plain: endPlain }
 
 const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Backend => {
-  const strict = FailOpen.strict(backend)
-  const end = sparesTenants ? sparingTenants(ends[loaded]) : ends[loaded]
+  const strict = FailOpen.strict(sparesTenants ? SparedTenants.of(backend) : backend)
+  const end = ends[loaded]
   /** A fallback node passes on only a plain removal, so any other must reach the owner itself. */
   const awayAmong = (keys: ReadonlyArray<string>): Outages =>
     new Map(

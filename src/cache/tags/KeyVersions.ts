@@ -1,7 +1,7 @@
 /** The writer's part in the versions of keys (`core/ring/KeyVersion.ts`), where the server does not do it. */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Backend, CommandError } from "../../core/backend/Backend.ts"
+import type { Backend, CommandError, KeyResult, Results, WriteOptions } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { type AfterWrite, hooksOf } from "../../core/backend/Middleware.ts"
@@ -9,17 +9,24 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as TagVersions from "./TagVersions.ts"
 
-/**
- * Removes the versions that a server has left. That must follow the write: a load in between would make a new version,
- * and read the old entry. A key whose version stays has failed, so that its removal is retried.
- */
-const removeLeft: AfterWrite = (backend, keys, options, results) => {
-  const isLeft = (key: string, at: number) => {
+/** The keys of a write that a server has carried out. */
+export const writtenAmong = (keys: ReadonlyArray<string>, results: ReadonlyArray<KeyResult<string>>): Array<string> =>
+  keys.filter((_, at) => {
     const answer = results[at] && Result.getOrUndefined(results[at])
-    const isWritten = answer === "STORED" || answer === "REMOVED" || answer === "NOT_FOUND"
-    return isWritten && ReservedKeys.mayHaveVersion(key) && backend.leavesVersion?.(key) === true
-  }
-  const left = keys.filter(isLeft)
+    return answer === "STORED" || answer === "REMOVED" || answer === "NOT_FOUND"
+  })
+
+/**
+ * Removes the versions that a write of `keys` has `left`, and gives its results. A key whose version stays has failed,
+ * so that its removal is retried.
+ */
+export const remove = <A>(
+  backend: Backend,
+  left: ReadonlyArray<string>,
+  keys: ReadonlyArray<string>,
+  options: WriteOptions | undefined,
+  results: ReadonlyArray<KeyResult<A>>
+): Results<A> => {
   if (left.length === 0) return Effect.succeed(results)
   const { beneathWrapper, onDropped, startedAt, strict } = options ?? {}
   const removal = backend.delete(left.map(KeyVersion.of), { beneathWrapper, onDropped, startedAt, strict })
@@ -30,6 +37,15 @@ const removeLeft: AfterWrite = (backend, keys, options, results) => {
       return own?._tag === "Failure" ? Result.fail(own.failure) : result
     })
   })
+}
+
+/**
+ * Removes the versions that a server has left. That must follow the write: a load in between would make a new version,
+ * and read the old entry.
+ */
+const removeLeft: AfterWrite = (backend, keys, options, results) => {
+  const isLeft = (key: string) => ReservedKeys.mayHaveVersion(key) && backend.leavesVersion?.(key) === true
+  return remove(backend, writtenAmong(keys, results).filter(isLeft), keys, options, results)
 }
 
 /** Has a client's writes do that from now on. A program with only plain commands sends nothing more. */

@@ -71,10 +71,10 @@ export const commands = (
     const isLoaded = command.operation === "put" && options?.fill === "load"
     // The repeat of a loaded value changes nothing that its fence does not refuse.
     if (isLoaded && options.stamp === undefined) return run(env, command)
-    const send = (env: Environment) => stamping(env, command, options?.stamp, (stamped) => run(env, stamped))
+    const stamped = (env: Environment) => stamping(env, command, options?.stamp, (own) => run(env, own))
     // Only a write that replaces a value must leave a hint for an unreachable owner. An `add`, or the storing of a
     // loaded value, does not make the owner's entry outdated.
-    return isLoaded || command.operation === "add" ? send(env) : leavingHints(env, command.keys, send)
+    return isLoaded || command.operation === "add" ? stamped(env) : leavingHints(env, command.keys, stamped)
   }
 
   const forWrite = (key: string, fence: Fence.Fence, purpose: Fence.Purpose | undefined) => {
@@ -84,7 +84,7 @@ export const commands = (
     return Fence.forWrite(isNode ? Fence.withPurpose(fence, purpose) : fence)
   }
 
-  const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
+  const send = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
     Effect.suspend(() => {
       const lifetimes = entries.map((entry) => Batch.secondsOf(operation, entry))
       const valueToSend = valuesOfAttempts(options)
@@ -105,15 +105,23 @@ export const commands = (
       return write(envOf(options), command, options)
     })
 
-  const addVacancies: Commands["add"] = Effect.fnUntraced(function* (entries, options) {
-    if (options?.keepsVersions !== true) return yield* store("add", entries, options)
+  /** This is {@link send}, and tells a node which entries without a fence leave their versions. */
+  const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) => {
+    if (options?.keepsVersions !== true || entries.some(({ fence }) => fence !== undefined))
+      return send(operation, entries, options)
+    const plain = { ...options, keepsVersions: false }
     const keeping = entries.map((entry) => ({ ...entry, fence: Fence.onlyKeepingVersion }))
-    const ending = { ...options, keepsVersions: false }
-    const answers = yield* store("add", keeping, ending)
-    // COMPAT(0.13.0, programs): Its nodes refuse that fence. Ending the version instead only costs loads.
-    const isRefused = answers.some((answer) => Result.getOrUndefined(answer) === "REFUSED")
-    return isRefused ? yield* store("add", entries, ending) : answers
-  })
+    return Effect.flatMap(send(operation, keeping, plain), (answers) => {
+      // COMPAT(0.13.0, programs): Its nodes refuse that fence. Ending the version instead only costs loads.
+      const isRefused = (at: number) => answers[at]?._tag === "Success" && answers[at].success === "REFUSED"
+      const refused = entries.filter((_, at) => isRefused(at))
+      if (refused.length === 0) return Effect.succeed(answers)
+      return Effect.map(send(operation, refused, plain), (again) => {
+        let next = 0
+        return answers.map((answer, at) => (isRefused(at) ? (again[next++] ?? answer) : answer))
+      })
+    })
+  }
 
   /**
    * Sends an `add` that stores nothing. A server without fences has none to void, and would keep the expired entry for
@@ -127,7 +135,7 @@ export const commands = (
     })
     const taken = isFenced ? [] : yield* all.fences(entries, true, options)
     yield* all.release(taken.flatMap((fence, at) => (fence === undefined ? [] : { key: keys[at] ?? "", fence })))
-    if (isFenced || taken.some((fence) => fence !== undefined)) return yield* addVacancies(entries, options)
+    if (isFenced || taken.some((fence) => fence !== undefined)) return yield* store("add", entries, options)
     const reads = yield* all.getMany(keys, { ...options, fresh: true })
     return reads.map((read) => Result.map(read, ({ _tag }) => (_tag === "Hit" ? "NOT_STORED" : "STORED")))
   })

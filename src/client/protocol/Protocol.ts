@@ -8,7 +8,7 @@
 import * as Option from "effect/Option"
 import { Hit, miss, type Read, type Written } from "../../core/model/Answer.ts"
 import type { Dialect } from "../../core/model/Dialect.ts"
-import { type Fence, isBroken } from "../../core/model/Fence.ts"
+import { type Fence, isBroken, onlyKeepingVersion } from "../../core/model/Fence.ts"
 import type { DeleteResult, FlushResult, StoreResult } from "../../core/model/GhostDBService.ts"
 import { wrapped } from "../../core/model/JsonCodec.ts"
 import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
@@ -164,7 +164,7 @@ export const onKeys = (dialect: KeyDialect): OnKeys => {
       const encode = () => dialect.entry(key, json, ttl, fence)
       // A `put` with a valid fence is not preceded by a `delete`. A node that hands out fences replaces entries by
       // itself, and the `delete` would count as a write and invalidate the fence.
-      return fence === undefined || isBroken(fence)
+      return fence === undefined || fence === onlyKeepingVersion || isBroken(fence)
         ? new PutRequest(key, encode, read, remove)
         : new KeyRequest<Written>("put", encode, "TOO_LARGE", read)
     },

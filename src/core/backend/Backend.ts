@@ -221,7 +221,7 @@ export interface WriteOptions extends Options {
    * loads in flight as other writes do.
    */
   readonly fill?: FillKind | undefined
-  /** The write leaves the versions of its keys, which its caller goes on to change. A `put` needs a fence for that. */
+  /** The write leaves the versions of its keys, which its caller goes on to change. */
   readonly keepsVersions?: boolean | undefined
   /** What a fill of the kind `replace` does, for nodes. Default: it stores a loaded value. */
   readonly purpose?: Purpose | undefined

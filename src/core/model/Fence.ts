@@ -23,7 +23,7 @@ export const isForWrite = (text: string): boolean => text.startsWith("w")
 /** Marks a fence as belonging to a write that leaves the key's version, as `keepStale` does. */
 export const keepingVersion = ({ text }: Fence): Fence => ({ text: `k${text}` })
 
-/** Stands in the place of a fence in an `add` or a `delete` that has none, and leaves the key's version. */
+/** Stands in the place of a fence in a write that has none, and leaves the key's version. */
 export const onlyKeepingVersion: Fence = { text: "k" }
 
 export const keepsVersion = (text: string): boolean => /^w*k/.test(text)

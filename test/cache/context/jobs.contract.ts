@@ -90,6 +90,24 @@ export const jobsContract = (
       })
     }
 
+    for (const [name, write] of [...removals, ...puts]) {
+      test(`a ${name} that is meant for no tenant ends outer entries, and no tenant's`, function* () {
+        const [one, other] = yield* processes(make)
+        const pages = GhostDB.store("page", Schema.String, { ...options, namespace: "common" })
+        const page = (row: string) =>
+          one.run(pages.getOrElse("a", Effect.as(GhostDB.withoutNamespace(one.store.get("a")), row)))
+        const written = other.run(GhostDB.withoutNamespace(write(other.store)))
+        yield* Effect.andThen(one.load("acme", "own"), written)
+        for (const row of hasFences ? ["first", "second"] : []) {
+          assert.deepStrictEqual([yield* page(row), yield* page("needless")], [row, row])
+          yield* written
+        }
+        assert.strictEqual(yield* one.load("acme", "needless"), "own")
+        yield* Effect.all([page("old"), page("old"), written])
+        assert.strictEqual(yield* page("new"), "new")
+      })
+    }
+
     for (const [name, remove] of removals) {
       for (const transactional of [undefined, false]) {
         test(`a job's ${name} of a written value is refused, with transactional: ${transactional}`, function* () {

@@ -87,7 +87,7 @@ describe("an invalidation ends the entries of a, b, no namespace and a common st
     "delete in a": [inA(names.delete("1")), "new old new old"],
     "delete in a, inside a transaction": [Transactions.around(inA(names.delete("1"))), "new old new old"],
     "delete in b, inside a": [inA(GhostDB.withNamespace(names.delete("1"), "b")), "old new new old"],
-    "a plain delete in a": [inA(GhostDB.delete("name:1")), "new new new old"],
+    "a plain delete in a": [inA(GhostDB.delete("name:1")), "new old new old"],
     "delete of the common store in a": [inA(plans.delete("1")), "old old old new"],
     "clear in a": [inA(names.clear), "new old new old"],
     "clear outside": [names.clear, "new new new old"],

@@ -231,10 +231,10 @@ describe("a write outside any namespace", () => {
   })
 
   for (const [name, remove] of Object.entries(removals)) {
-    test(`by ${name} leaves written values, and ends the loaded ones unless the store keeps its sides apart`, function* () {
+    test(`by ${name} leaves written values, and ends the loaded ones unless it is meant for none`, function* () {
       const [usual, optional] = [make(), make({ namespace: "optional" })]
       assert.deepStrictEqual(yield* leftBy(optional, remove(optional)), ["row", "cart", "Success"])
-      assert.deepStrictEqual(yield* leftBy(usual, GhostDB.withoutNamespace(remove(usual))), [null, "cart", "Success"])
+      assert.deepStrictEqual(yield* leftBy(usual, GhostDB.withoutNamespace(remove(usual))), ["row", "cart", "Success"])
       const first = name.startsWith("invalidating") ? "row" : null
       const end = name === "put" || name === "refresh" ? "Success" : "refused"
       assert.deepStrictEqual(yield* leftBy(usual, remove(usual)), [first, "cart", end])

@@ -151,8 +151,7 @@ export const loadsOnlyContract = (
         remove,
         inAcme(remove),
         Effect.andThen(inAcme(load), remove),
-        inAcme(remove),
-        Effect.andThen(inAcme(usual.put("a", "token")), remove)
+        Effect.andThen(inAcme(usual.put("a", "token")), GhostDB.withoutNamespace(remove))
       ])
       for (const client of [db, { ...db, get: (key: string) => db.get(key) }]) {
         assert.deepStrictEqual(new Set(yield* Effect.provideService(all, GhostDB, client)), new Set(["NOT_FOUND"]))

@@ -514,7 +514,11 @@ describe("tenants", () => {
     "a call that leaves its namespace ends no tenant's entry",
     {
       gives: ["outside"],
-      except: [unaware, { ways: byTag, gives: everybody, because: "a tag or a clear reaches all tenants" }]
+      except: [
+        unaware,
+        { ways: byTag, gives: everybody, because: "a tag or a clear reaches all tenants" },
+        { ways: ["expire with keepStale"], gives: everybody, because: "only the key's version can say what is stale" }
+      ]
     },
     endedBy(GhostDB.withoutNamespace)
   )

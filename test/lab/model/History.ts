@@ -125,6 +125,8 @@ export interface Change extends Target {
   /** A trouble has no caller, and concerns all tenants. */
   readonly by?: Caller
   readonly namespace?: Namespace | undefined
+  /** Whether its caller has said by `withoutNamespace` that it means no tenant. */
+  readonly hasLeft?: boolean | undefined
   readonly keepsStale: boolean
   readonly isInTransaction: boolean
   /** The changes that the same fiber has made before. */

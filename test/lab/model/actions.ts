@@ -148,6 +148,7 @@ const begin = (
       name: `${name} at ${scene.moment().toFixed(1)}`,
       by: scene.by,
       namespace: scene.namespace,
+      hasLeft: scene.step.leavesNamespace,
       ...(isInTransaction ? { isOwed: true } : facts),
       keepsStale: keepsStale && !isInTransaction,
       isInTransaction,
@@ -339,6 +340,7 @@ const read = (scene: Scene, action: Read): Act => {
   const reading = Audits.around(scene, action, load, (load) => store.read(action, keys, load, onReport))
   // R17: beside tenants, only a caller who says that it means none has hits outside namespaces.
   const leaves = scene.namespace === undefined && options.namespace === undefined && hasTenants(history.program)
+  for (const change of leaves ? (refresh?.changes ?? []) : []) Object.assign(change, { hasLeft: true })
   const whole = call(
     scene,
     name,

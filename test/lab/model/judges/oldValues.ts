@@ -110,6 +110,7 @@ const endsOutside = (time: Timeline, change: Change, value: Value): boolean => {
 const endsInside = ({ history }: Timeline, change: Change, { entry, isWritten }: Value): boolean =>
   crossesFrom(change, entry) &&
   change.by !== undefined &&
+  !change.hasLeft &&
   !change.isAdd &&
   (isWritten ? entry.options.transactional === true : entry.options.transactional !== false) &&
   !history.program.clients.some(({ isReleased }) => isReleased)

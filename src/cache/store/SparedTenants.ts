@@ -1,0 +1,67 @@
+/**
+ * Writes of keys outside namespaces that are not meant for the tenants, whose loaded entries follow those keys' versions.
+ * Such a write leaves the version, and then closes it, which ends only the outer entries that have read the key outside.
+ * In the other order, an outer load could open the version again, and still read the old entry.
+ */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { Backend, KeyResult, Results, WriteOptions } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import { aroundWrites, withMiddleware } from "../../core/backend/Middleware.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as KeyVersion from "../../core/ring/KeyVersion.ts"
+import * as KeyVersions from "../tags/KeyVersions.ts"
+import * as Marking from "../tags/Marking.ts"
+
+const isFollowed = (key: string): boolean =>
+  typeof key === "string" && ReservedKeys.mayHaveVersion(key) && ReservedKeys.outside(key) === undefined
+
+/** A version that cannot be closed is removed, which ends the tenants' entries too. */
+const closing = <A extends string>(
+  backend: Backend,
+  keys: ReadonlyArray<string>,
+  options: WriteOptions | undefined,
+  results: ReadonlyArray<KeyResult<A>>
+): Results<A> => {
+  const written = KeyVersions.writtenAmong(keys, results)
+  return Effect.matchEffect(Marking.close(backend, written.map(KeyVersion.of)), {
+    onSuccess: () => Effect.succeed(results),
+    onFailure: () => KeyVersions.remove(backend, written, keys, options, results)
+  })
+}
+
+const make = (backend: Backend): Backend => {
+  const writes = aroundWrites(backend, (targets, options, write) => {
+    const keys = targets.map(({ key }) => key)
+    if (options?.keepsVersions === true || options?.fill === "load" || !keys.every(isFollowed)) return write(options)
+    return Effect.flatMap(write({ ...options, keepsVersions: true }), (all) => closing(backend, keys, options, all))
+  })
+  const { count, fences, get, getMany, holds, release, base = backend } = backend
+  return withMiddleware(backend, {
+    ...writes,
+    base,
+    count,
+    fences,
+    get,
+    getMany,
+    holds,
+    release,
+    // A tenant's plain delete also has its own keys, whose versions must end.
+    delete: (keys, options) => {
+      const parts = [...Map.groupBy(keys, isFollowed).values()]
+      return Effect.map(
+        Effect.forEach(parts, (part) => writes.delete(part, options)),
+        (all) => {
+          const results = Batch.zip(parts.flat(), all.flat())
+          return keys.map((key) => results.get(key) ?? Result.succeed("NOT_FOUND" as const))
+        }
+      )
+    }
+  })
+}
+
+/** Removals are grouped by their back end, so each back end has one such middleware. */
+const made = new WeakMap<Backend, Backend>()
+
+/** The back end whose writes spare the tenants' entries. */
+export const of = (backend: Backend): Backend => made.getOrInsertComputed(backend, make)
