@@ -156,6 +156,8 @@ export const loadsOnlyContract = (
       for (const client of [db, { ...db, get: (key: string) => db.get(key) }]) {
         assert.deepStrictEqual(new Set(yield* Effect.provideService(all, GhostDB, client)), new Set(["NOT_FOUND"]))
         assert.strictEqual(yield* inAcme(remove), "REMOVED")
+        // The token's marker would refuse the next removal outside.
+        yield* db.flush
       }
     })
 
