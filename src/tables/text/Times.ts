@@ -15,6 +15,9 @@ const written =
 /** Matches a text that is one timestamp with a zone, which the platform parses four times as fast. */
 const zoned = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::\d\d)?)$/
 
+/** Matches the start of a time as `toUTCString` and `toString` of a `Date` write it. */
+const inEnglish = /^[A-Z][a-z]{2},? [\w ]{11} \d\d:\d\d:\d\d GMT/
+
 /** The characters of a time with the name of its zone, or of two times. */
 const longestTime = 80
 
@@ -96,6 +99,7 @@ export class Scanner {
     if (text.length < 10) return
     const first = text.charCodeAt(0)
     if (isComposite(first)) this.scanText(text)
+    else if (!isDigit(first) && inEnglish.test(text)) this.#exact(Date.parse(text), false)
     if (!isDigit(first) || text.length > longestTime || (text[4] === "-" && this.#isEarly(text))) return
     const time = zoned.test(text) ? Date.parse(text) : Number.NaN
     if (Number.isNaN(time)) this.scanText(text)

@@ -59,6 +59,11 @@ const columns: ReadonlyArray<readonly [string, number]> = [
   [`${at(end)} as ends`, end],
   [`(${at(end)} at time zone 'UTC')::text as ends`, end],
   [`${at(end)}::text as ends`, end],
+  [`to_char(${at(end)} at time zone 'UTC', 'Dy, DD Mon YYYY HH24:MI:SS "GMT"') as ends`, endSecond * second],
+  [
+    `to_char(${at(end)} at time zone 'Asia/Tokyo', 'Dy Mon DD YYYY HH24:MI:SS "GMT+0900 (Japan Standard Time)"') as ends`,
+    endSecond * second
+  ],
   [`${at(end)} as "1", ${at(end + hour)} as later`, end],
   [`${int(end)}::int8 as ends`, end],
   [`${int(end)}::float8 as ends`, end],
@@ -309,6 +314,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       text: iso,
       "text without a zone": (time) => iso(time).replace("T", " ").slice(0, -1),
       "text in seconds": (time) => `${iso(time).slice(0, 19)}Z`,
+      "text of HTTP": (time) => new Date(time).toUTCString(),
+      "text of JavaScript": (time) => String(new Date(time)),
       JSON: (time) => JSON.stringify({ since: new Date(time) }),
       milliseconds: (time) => time,
       bigint: BigInt,
