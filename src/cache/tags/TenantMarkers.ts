@@ -28,16 +28,30 @@ export interface Written {
 /** The marker of a value without a TTL ends too, or it would stay for good once the value is removed. */
 const lifeOf = ({ lifetime }: Written): number => (Number.isFinite(lifetime) ? lifetime : TagVersions.longestLife)
 
-/** Stores the markers of values. In an outage, that is left to their next hit. */
-export const store = (backend: Backend, values: ReadonlyArray<Written>, now: number): Effect.Effect<void> => {
-  const markerOf = (value: Written) =>
-    TagVersions.entryOf(keyOf(value.key), TagState.expired(TagState.unknown, now, now + lifeOf(value)), now, true)
-  return Effect.asVoid(backend.put(values.map(markerOf), options))
+const markerOf = (value: Written, now: number) =>
+  TagVersions.entryOf(keyOf(value.key), TagState.expired(TagState.unknown, now, now + lifeOf(value)), now, true)
+
+/** Whether a marker is lost, or ends before this share of the value's life has passed. */
+const isDue = (marker: TagState.TagState | undefined, value: Written, now: number, share: number): boolean =>
+  marker?._tag === "Missing" || (marker?._tag === "Version" && marker.until < now + lifeOf(value) * share)
+
+/** Reads the markers of values, and stores those that are due. Tenants share a marker, so none may shorten it. */
+const extend = (backend: Backend, values: ReadonlyArray<Written>, now: number, share: number): Effect.Effect<void> => {
+  const keys = values.map(({ key }) => keyOf(key))
+  return Effect.flatMap(TagVersions.read(backend, keys, true), (states) => {
+    const due = values.flatMap((one) => (isDue(states.get(keyOf(one.key)), one, now, share) ? markerOf(one, now) : []))
+    return due.length === 0 ? Effect.void : Effect.asVoid(backend.put(due, options))
+  })
 }
 
-/** Whether a marker is lost, or ends too early because another tenant has put a value with a shorter TTL. */
-const isDue = (marker: TagState.TagState | undefined, value: Written, now: number): boolean =>
-  marker?._tag === "Missing" || (marker?._tag === "Version" && marker.until < now + lifeOf(value) / 2)
+/** Gives values their markers. Those that exist are extended in the background. In an outage, a hit does it later. */
+export const store = (backend: Backend, values: ReadonlyArray<Written>, now: number): Effect.Effect<void> => {
+  const markers = values.map((value) => markerOf(value, now))
+  return Effect.flatMap(backend.add(markers, options), (results) => {
+    const taken = values.filter((_, at) => results[at]?._tag === "Success" && results[at].success !== "STORED")
+    return taken.length === 0 ? Effect.void : backend.context.forkWrite(extend(backend, taken, now, 1))
+  })
+}
 
 /** Renews the marker of a value that was found, in the background. `marker` is its state, if the lookup has read it. */
 export const renew = (
@@ -46,16 +60,9 @@ export const renew = (
   marker: TagState.TagState | undefined,
   now: number
 ): Effect.Effect<void> | undefined => {
-  const { forkWrite } = backend.context
-  if (marker !== undefined) return isDue(marker, value, now) ? forkWrite(store(backend, [value], now)) : undefined
   // A hit in a near cache does not keep the value on its server either.
-  if (backend.isNear) return undefined
-  const key = keyOf(value.key)
-  return forkWrite(
-    Effect.flatMap(TagVersions.read(backend, [key], false), (states) =>
-      isDue(states.get(key), value, now) ? store(backend, [value], now) : Effect.void
-    )
-  )
+  const mayBeDue = marker === undefined ? !backend.isNear : isDue(marker, value, now, 0.5)
+  return mayBeDue ? backend.context.forkWrite(extend(backend, [value], now, 0.5)) : undefined
 }
 
 /** Whether one of these keys has a marker. In an outage, it has none. */

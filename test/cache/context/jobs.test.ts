@@ -1,10 +1,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Layer, Logger, Schema } from "effect"
+import { TestClock } from "effect/testing"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import type { Backend } from "../../../src/core/backend/Backend.ts"
 import { aroundWrites } from "../../../src/core/backend/Middleware.ts"
 import * as Service from "../../../src/core/backend/Service.ts"
 import { inProcess } from "../../support/clusters.ts"
+import { defectOf } from "../../support/exits.ts"
 import { jobsContract } from "./jobs.contract.ts"
 
 const clusterOf = (options?: Parameters<typeof TestCluster.layer>[0]) =>
@@ -95,3 +97,17 @@ test("a program without tenants reads one marker for a removal, and nothing more
     "delete 1"
   ])
 })
+
+for (const order of [
+  ["1 day", "1 minute"],
+  ["1 minute", "1 day"]
+] as const) {
+  test(`a job is refused until the last written value has expired, with TTLs of ${order.join(" and ")}`, function* (tripsOf) {
+    const store = make()
+    for (const ttl of order) yield* tripsOf(GhostDB.withNamespace(store.put("a", "cart", { ttl }), ttl))
+    yield* TestClock.adjust("2 hours")
+    assert.include(defectOf(yield* Effect.exit(tripsOf(store.delete("a")))), "may be an only copy")
+    yield* TestClock.adjust("23 hours")
+    yield* tripsOf(store.delete("a"))
+  })
+}
