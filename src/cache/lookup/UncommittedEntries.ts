@@ -24,14 +24,15 @@ export const verdictOf = <A, E, R>(
   reply: Reply
 ): Effect.Effect<Verdict<A, E>, never, R> | undefined => {
   const { asked, backend, caller, entries } = call
-  if (reply._tag !== "Found" || (asked.way === "get" && caller.loads.length === 0)) return undefined
+  const findsMarked = asked.way === "get" && entries.areCopies !== true
+  if (reply._tag !== "Found" || (findsMarked && caller.loads.length === 0)) return undefined
   const mark = entries.isOnlyCopy === true ? undefined : markOf(backend, reply)
   if (mark === undefined) return undefined
   const sql = call.transaction?._tag === "Untracked" ? call.transaction.id : undefined
   if (Uncommitted.isOwn({ sql, driver: caller.driverTransaction }, mark)) return undefined
   return Effect.flatMap(entries.format.isExact ? readCommit(backend, mark) : Effect.void, () =>
     Eager.toEffect(
-      asked.way === "get" || Uncommitted.isCommitted(mark) ? Classify.of(call, reply.key, reply) : withheld(call, reply)
+      findsMarked || Uncommitted.isCommitted(mark) ? Classify.of(call, reply.key, reply) : withheld(call, reply)
     )
   )
 }
@@ -43,7 +44,7 @@ const readCommit = (backend: Backend, mark: string): Effect.Effect<void> =>
     onSuccess: (read) => (read._tag === "Hit" ? Uncommitted.noteCommit(mark) : undefined)
   })
 
-/** The entry stays for as long as a `get` finds it, and no load gets it as the previous value. */
+/** The entry stays until it expires, and no load gets it as the previous value. */
 const withheld = <A, E, R>({ caller }: Call<A, E, R>, found: Found): Verdict<A, E> =>
   Freshness.of(found, caller.clock.currentTimeMillisUnsafe(), Freshness.withoutReloads)._tag === "Fresh"
     ? { ...unusable(found, "transaction"), keepsEntry: true }

@@ -2,7 +2,7 @@
  * Values that are put in an untracked transaction. Nothing tells of its rollback, or of its process's death. So each
  * such entry is stored with a mark, which only the commit takes off. A read that has a load does not serve a marked
  * entry, since it may be a row that was rolled back. Nor does it overwrite the entry, and a `get` finds it, since it may
- * be the only copy of a counter.
+ * be the only copy of a counter. In a store with `transactional: true` it is none, so there a `get` misses too.
  *
  * `store/UncommittedPuts.ts` sets the mark and takes it off, and `lookup/UncommittedEntries.ts` heeds it.
  */

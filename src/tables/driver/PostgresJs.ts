@@ -130,14 +130,30 @@ const withHookedBody = (
     const nested =
       (name: string) =>
       (...inner: Array<unknown>) => {
-        // The driver rolls a savepoint back by a statement that the hook does not see.
-        open.mayLoseWrites = true
         sender.observe({ text: "savepoint nested", parameters: [] })?.(false)
-        return aroundSavepoint((run) =>
+        const original = aroundSavepoint((run) =>
           Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender, open, run))
         )
+        // The driver rolls a failed savepoint back by a statement that the hook does not see.
+        const ended = original.catch((error: unknown) => {
+          open.mayLoseWrites = true
+          throw error
+        })
+        return cancellable(ended, original)
       }
-    const members = { savepoint: nested("savepoint"), begin: nested("begin") }
+    // After these calls, the driver's promise is fulfilled although nothing is committed.
+    const withoutCommit =
+      (name: string) =>
+      (...given: Array<unknown>) => {
+        open.mayLoseWrites = true
+        return Reflect.apply(Reflect.get(tx, name), tx, given)
+      }
+    const members = {
+      savepoint: nested("savepoint"),
+      begin: nested("begin"),
+      rollback: withoutCommit("rollback"),
+      prepare: withoutCommit("prepare")
+    }
     return WrappedClients.add(hook(tx, { sender }, members), sender)
   }
   return parts.map((part) => (Predicate.isFunction(part) ? (tx: Sql) => run(() => part(transaction(tx))) : part))

@@ -16,6 +16,7 @@ const rows = GhostDB.store("row", Schema.String, options)
 const copies = GhostDB.store("copy", Schema.String, { ...options, transactional: true })
 const counters = GhostDB.store("counter", Schema.String, { ...options, transactional: false })
 const plain = GhostDB.forSchema(Schema.String, { ...options, prefix: "plain:" })
+const plainCopies = GhostDB.forSchema(Schema.String, { ...options, prefix: "copies:", transactional: true })
 
 const read = (store, key = "a") => store.getOrElse(key, Effect.succeed("row"))
 const putAll = (value) => Effect.forEach([rows, copies, counters, plain], (store) => store.put("a", value))
@@ -46,7 +47,32 @@ describe.skipIf(!Postgres.isInstalled)("a put in a plain transaction", () => {
           await run(until(isUnmarked))
         })
       )
+
+      it.effect(`is served after a commit that has undone nothing: ${one.name}`, () =>
+        withService(one, async ({ db, run }) => {
+          await db.transaction(async (tx) => {
+            await tx.run("select 1")
+            await run(rows.put("a", "of a transaction"))
+          })
+          await db.transaction((tx) => tx.transaction(() => run(rows.put("b", "of a savepoint"))))
+          assert.deepStrictEqual(await run(Effect.all([read(rows, "a"), read(rows, "b")])), [
+            "of a transaction",
+            "of a savepoint"
+          ])
+        })
+      )
     }
+
+    it.effect("is not served after the rollback() of postgres.js, which fails no promise", () =>
+      withService(pair("templates on postgres.js"), async ({ driver, run }) => {
+        const undo = (key) => (tx) => run(rows.put(key, "undone")).then(() => tx.rollback())
+        await driver.begin(undo("a"))
+        await driver.begin((tx) => tx.savepoint(undo("b")))
+        await driver.begin((tx) => tx.begin(undo("c")))
+        const values = await run(Effect.forEach(["a", "b", "c"], (key) => read(rows, key)))
+        assert.deepStrictEqual(values, ["row", "row", "row"])
+      })
+    )
 
     for (const one of [pair("promises on a Pool of pg"), pair("templates on postgres.js")]) {
       it.effect(`is not served after a COMMIT that a deferred constraint fails: ${one.name}`, () =>
@@ -82,9 +108,25 @@ describe.skipIf(!Postgres.isInstalled)("a put in a plain transaction", () => {
         })
       )
 
+      it.effect(`is not even found after a rollback if its store holds rows: ${one.name}`, () =>
+        withService(one, async ({ db, run }) => {
+          const stores = [copies, plainCopies]
+          const put = (value) => () => run(Effect.forEach(stores, (store) => store.put("a", value)))
+          const find = (store) =>
+            Effect.all([
+              Effect.map(store.get("a"), Option.getOrUndefined),
+              Effect.map(store.getSomes(["a", "b"]), (found) => found.get("a"))
+            ])
+          const found = async () => (await run(Effect.forEach(stores, find))).flat()
+          await rolledBack(db, put("undone"))
+          assert.deepStrictEqual(await found(), Array(4).fill(undefined))
+          await db.transaction(put("put"))
+          assert.deepStrictEqual(await found(), Array(4).fill("put"))
+        })
+      )
+
       it.effect(`has the same fate in a namespace, in each kind of store: ${one.name}`, () =>
         withService(one, async ({ db, run }) => {
-          const plainCopies = GhostDB.forSchema(Schema.String, { ...options, prefix: "copies:", transactional: true })
           const inEach = (f) =>
             run(GhostDB.withNamespace(Effect.forEach([rows, copies, plain, plainCopies], f), "acme"))
           const put = (value) => (tx) => tx.run(rename(1)).then(() => inEach((store) => store.put("a", value)))
