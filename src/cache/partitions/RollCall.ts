@@ -8,7 +8,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
-import type { Nodes } from "../../core/backend/Nodes.ts"
+import type { Nodes, View } from "../../core/backend/Nodes.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { Upkeep } from "../../core/backend/Upkeep.ts"
 import { warn } from "../../core/backend/WarningLog.ts"
@@ -31,10 +31,13 @@ const cutOff =
   "GhostDB: other processes reach a node that is dead for this one, which therefore loads the node's keys again " +
   "every second. Restore its connection to the node"
 
+/** False where all clients find a key in the same place: on a single node, in a raft cluster, or behind gateways. */
+export const isNeededIn = ({ nodes: { states } }: View): boolean =>
+  states.length > 1 && !states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey)
+
 export class RollCall {
   readonly nodes: Nodes
   readonly claims: Claims
-  /** False where all clients find a key in the same place: on a single node, in a raft cluster, or behind gateways. */
   isNeeded = false
   /** The dead nodes whose keys this client takes to fallback nodes. */
   absent: ReadonlyArray<string> = []
@@ -134,7 +137,7 @@ export class RollCall {
   #look(): void {
     const { failover, state } = this.nodes
     const { states } = state.current.nodes
-    this.isNeeded = states.length > 1 && !states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey)
+    this.isNeeded = isNeededIn(state.current)
     const before = this.absent
     this.absent = states.flatMap(({ death, node }) =>
       death === undefined || (failover === "whenDown" && death.reason !== "Refused") ? [] : node

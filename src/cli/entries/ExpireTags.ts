@@ -14,6 +14,7 @@ import * as Service from "../../core/backend/Service.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import { UsageError } from "../terminal/exit.ts"
 import { toJson } from "../terminal/output.ts"
+import { forwarded } from "./forwarded.ts"
 
 /**
  * The outcome of expiring a tag or clearing a store. The invalidation is written in every case. `result` only says
@@ -42,6 +43,9 @@ export interface Scope {
    */
   readonly hasOtherRing: () => boolean
 }
+
+const expire = (db: GhostDBService, keys: ReadonlySet<string>) =>
+  forwarded(db, TagUse.expire(Service.backendOf(db), [...keys]))
 
 const within = ({ namespace, underPrefix }: Scope): string =>
   `${Option.match(namespace, { onNone: () => "", onSome: (name) => ` in the namespace ${toJson(name)}` })}${underPrefix}`
@@ -85,9 +89,7 @@ const outcomeOf = Effect.fnUntraced(function* (
 export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scope, given: ReadonlyArray<string>) {
   if (given.includes("")) return yield* new UsageError({ message: "a tag is empty" })
   const tags = [...new Set(given)]
-  const uses = yield* TagUse.expire(Service.backendOf(db), [
-    ...new Set(Owners.expired(scope.owner, tags.flatMap(TableTagPrefix.ofAllReaders)))
-  ])
+  const uses = yield* expire(db, new Set(Owners.expired(scope.owner, tags.flatMap(TableTagPrefix.ofAllReaders))))
   return yield* Effect.forEach(
     tags,
     Effect.fnUntraced(function* (tag) {
@@ -113,7 +115,7 @@ export const store = Effect.fnUntraced(function* (db: GhostDBService, scope: Sco
   if (name === "") return yield* new UsageError({ message: "the store's name is empty" })
   const prefixes = new Set([prefixOfName(name), `${name}:`, name])
   const keys = new Set(Array.from(prefixes, (prefix) => ReservedKeys.prefix(Owners.keyOf(scope.owner, prefix))))
-  const uses = yield* TagUse.expire(Service.backendOf(db), [...keys])
+  const uses = yield* expire(db, keys)
   const hintForCommon = Owners.isTenant(scope.owner)
     ? ', and one with namespace: "common" only without a namespace'
     : ""
