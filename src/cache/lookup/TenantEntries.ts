@@ -1,14 +1,18 @@
 /** The step of a lookup that keeps a tenant's entry within reach of a removal outside namespaces. */
 import * as Effect from "effect/Effect"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
-import type * as Eager from "../../core/runtime/Eager.ts"
+import * as Eager from "../../core/runtime/Eager.ts"
 import * as StoreUse from "../context/StoreUse.ts"
 import * as TenantMarkers from "../tags/TenantMarkers.ts"
 import type { Call } from "./Call.ts"
 import { unusable, type Verdict } from "./Verdict.ts"
 
 /** Revises the verdict on an entry that a call has found in a view that `followsOutside`. */
-export const heed = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): Eager.Maybe<Verdict<A, E>> => {
+export const heed = <A, E, R>(
+  call: Call<A, E, R>,
+  verdict: Eager.Maybe<Verdict<A, E>, R>
+): Eager.Maybe<Verdict<A, E>, R> => {
+  if (!Eager.isThere(verdict)) return Effect.flatMap(verdict, (verdict) => Eager.toEffect(heed(call, verdict)))
   if (verdict._tag === "Miss" || verdict.found.entry._tag === "Failure") return verdict
   const { backend, caller, entries, settings } = call
   const { found } = verdict

@@ -30,12 +30,16 @@ export const verdictOf = <A, E, R>(
   if (mark === undefined) return undefined
   const sql = call.transaction?._tag === "Untracked" ? call.transaction.id : undefined
   if (Uncommitted.isOwn({ sql, driver: caller.driverTransaction }, mark)) return undefined
-  return Effect.flatMap(entries.format.isExact ? readCommit(backend, mark) : Effect.void, () =>
+  return ofMarked(call, reply, mark, findsMarked)
+}
+
+/** The verdict for another transaction's entry, which may have committed meanwhile. */
+const ofMarked = <A, E, R>(call: Call<A, E, R>, found: Found, mark: string, findsMarked: boolean) =>
+  Effect.flatMap(call.entries.format.isExact ? readCommit(call.backend, mark) : Effect.void, () =>
     Eager.toEffect(
-      findsMarked || Uncommitted.isCommitted(mark) ? Classify.of(call, reply.key, reply) : withheld(call, reply)
+      findsMarked || Uncommitted.isCommitted(mark) ? Classify.of(call, found.key, found) : withheld(call, found)
     )
   )
-}
 
 /** Looks for the record of a commit that could not take its mark off. */
 const readCommit = (backend: Backend, mark: string): Effect.Effect<void> =>
