@@ -21,7 +21,7 @@ import * as ResolverBatch from "./ResolverBatch.ts"
 
 /** What stores know of the caller that has made a request. */
 export interface Requester
-  extends Pick<Caller.Caller, "changes" | "driverTransaction" | "loads" | "namespace" | "transaction"> {
+  extends Pick<Caller.Caller, "changes" | "driverTransaction" | "isInside" | "loads" | "namespace" | "transaction"> {
   readonly frame: Frames.Frame | undefined
   /**
    * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit that it runs
@@ -32,10 +32,11 @@ export interface Requester
 
 const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
   const caller = Caller.of(fiber)
-  const { changes, driverTransaction, loads, namespace, transaction } = caller
+  const { changes, driverTransaction, isInside, loads, namespace, transaction } = caller
   return {
     changes,
     driverTransaction,
+    isInside,
     loads,
     namespace,
     transaction,
@@ -114,7 +115,7 @@ const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => 
 const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: () => void): Request.Entry<Req> => {
   const copy = Request.makeEntry<Req>({
     ...entry,
-    context: DriverTransactions.addTo(entry.context, of(entry).driverTransaction),
+    context: DriverTransactions.addTo(entry.context, of(entry)),
     completeUnsafe: (exit) => {
       onComplete()
       entry.completeUnsafe(exit)

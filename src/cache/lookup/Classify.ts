@@ -23,6 +23,7 @@ import type { MissReason } from "../stats/Reasons.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 import * as TagState from "../tags/TagState.ts"
 import type { Call, Changing } from "./Call.ts"
+import * as Caller from "./Caller.ts"
 import * as Trust from "./Trust.ts"
 import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./Verdict.ts"
 
@@ -64,6 +65,8 @@ export const ofError = <A, E, R>(
 const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, hasWaited = false): Meaning<A, E, R> => {
   const { asked, backend, caller, settings } = call
   if (call.isolation !== undefined && isSurelyLoaded(call, found)) return unusable(found, call.isolation)
+  if (caller.driverTransaction !== undefined && mayHideWrite(call, found))
+    return { ...unusable(found, "transaction"), keepsEntry: true }
   if (call.changing !== undefined && isChanging(call, call.changing, found)) return unusable(found, "invalidated")
   const databases = Result.isSuccess(found.entry) ? found.entry.success.databases : undefined
   // The load does not get another database's value as the previous one either.
@@ -120,6 +123,13 @@ const isSurelyLoaded = <A, E, R>({ backend, caller, entries }: Call<A, E, R>, { 
   if (entries.areCopies === true && caller.driverTransaction !== undefined) return true
   if (entries.format.isExact) return entry.success.isLoaded
   return entries.origins.declared === true || PlainCopies.beforeRead(backend.context, [key])(key, json)
+}
+
+/** Whether an entry may hide a write from a caller who may be in a transaction. It is still right after a rollback. */
+const mayHideWrite = <A, E, R>(call: Call<A, E, R>, found: Found): boolean => {
+  const entry = found.compared?.entry
+  const tagKeys = () => [...(entry?.tagKeys ?? []), ...(entry?.shared?.tagKeys ?? [])]
+  return Caller.mayMissWrite(call.caller, call.entries, tagKeys) && isSurelyLoaded(call, found)
 }
 
 /** Whether an entry was loaded from data that the caller is changing. A written one has no other source, and is served. */

@@ -99,6 +99,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     // A store's caller waits for the derivation.
     queueTime: 100
   })
+  yield* deriver.followWrites
   let hasCatalog = false
   const refresh = () => {
     refreshedAt = RealTime.now()

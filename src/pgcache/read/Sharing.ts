@@ -29,6 +29,7 @@ import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
 import * as Frames from "../../cache/context/Frames.ts"
 import * as Resolvers from "../../cache/context/Resolvers.ts"
 import type { MissReason } from "../../cache/stats/Reasons.ts"
@@ -39,7 +40,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import type { Call } from "./Call.ts"
-import { Flight, isLasting, type Outcome, type Tags } from "./Flight.ts"
+import { Flight, isLasting, knownTags, type Outcome, type Tags } from "./Flight.ts"
 import { habitsOf } from "./Habits.ts"
 import * as Miss from "./Miss.ts"
 import { Surroundings } from "./Surroundings.ts"
@@ -243,6 +244,11 @@ export class Caller<A, E, R> implements Waiting {
 
   #take(outcome: Outcome): Effect.Effect<A, E, R> {
     const [{ call }, { result }] = [this, outcome]
+    if (DriverTransactions.mayHide(call.fiber, () => knownTags(outcome))) {
+      // A leader has to wait for its own load, which may be using its transaction.
+      if (this.#own === undefined) return Miss.alone(call, "transaction")
+      return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
+    }
     const taken = (answer: Effect.Effect<A, E>) => {
       for (const load of call.outer) load.inherit(outcome, "failure" in result ? undefined : result)
       if (this.#own === undefined) call.missed(this.#reason, "Shared")

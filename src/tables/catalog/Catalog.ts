@@ -75,6 +75,10 @@ export class Catalog {
     return this.relationsOf(keyOf(name)).find((one) => one.schema === schema && one.name === name)
   }
 
+  withOid(oid: number): Relation | undefined {
+    return this.#byOid.get(oid)
+  }
+
   /** A relation, and all that inherit from it. */
   familyOf(relation: Relation): ReadonlyArray<Relation> {
     const children = (relation.children ?? []).flatMap((oid) => this.#byOid.get(oid) ?? [])

@@ -1,5 +1,6 @@
 /** The query that reads relations and functions from PostgreSQL's catalog, and its answer. */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
+import * as SideEffects from "./SideEffects.ts"
 import {
   constraintsOf,
   hashOf,
@@ -76,6 +77,7 @@ export interface Answer {
   /** Whether a user's operator `=` compares two of the types that can narrow a table. */
   readonly hasOwnEquality: boolean
   readonly types: Types.Types
+  readonly sideEffects: SideEffects.SideEffects
   readonly relations: ReadonlyArray<Relation>
   readonly routines: ReadonlyArray<Routine>
   /** The users' operators and casts with their functions. A cast is `::`, or the empty text if it is implicit. */
@@ -144,7 +146,7 @@ export const query = `with recursive family (root, member, at) as (
     union select root, inhrelid, at from family join pg_inherits on inhparent = member)
   select case when set_config('lock_timeout', '50', true) > '' then json_build_object('stamp', ${stamp}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
     'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
-    'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query},
+    'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query}, 'sideEffects', ${SideEffects.query},
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),
     'relations', (${relations}), 'routines', (${routines}),

@@ -61,7 +61,9 @@ export const stamp = `concat_ws(' ', ${[
   `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isOwn("attrelid")} and attcollation in (${looseCollations})`)} end`,
   constraintsOf(`in (select oid from pg_class where ${isOwn()} and ${isRelation})`),
   hashOf("pg_inherits"),
-  hashOf("pg_trigger where tgname ^@ 'ghostdb_'"),
+  // These two also cover `SideEffects.ts`: a foreign key has triggers, and a default depends on its functions.
+  hashOf("pg_trigger"),
+  hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isOwn("refobjid")}`),
   hashOf(`pg_attribute where attrelid = ${watched}`),
   hashOf(`pg_index where indrelid = ${watched}`)
 ].join(",\n  ")})`

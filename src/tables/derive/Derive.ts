@@ -7,16 +7,23 @@
  */
 
 import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import { Catalog } from "../catalog/Catalog.ts"
 import * as Reach from "../catalog/Reach.ts"
 import * as Relations from "../catalog/Relations.ts"
 import * as Stamp from "../catalog/Stamp.ts"
+import * as Written from "../catalog/Written.ts"
 import { driverErrorOf, hasCode, isRefusal } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import type * as Session from "../connection/Session.ts"
 import type { Rows, Table } from "../declare/DeclaredTable.ts"
+import * as TableTags from "../declare/TableTags.ts"
+import * as ChangedTables from "../observe/ChangedTables.ts"
 import * as Refusal from "../Refusal.ts"
 import * as PresentTime from "../text/PresentTime.ts"
 import type { Change } from "../text/Settings.ts"
@@ -86,6 +93,8 @@ export interface Deriver {
   readonly begin: (defers?: boolean) => Finish
   /** What the routines that a statement calls may change in its session beyond the transaction. */
   readonly changesBy: (text: string) => ReadonlyArray<Change>
+  /** Tells the transactions of wrapped drivers which tables their statements may write, until the scope closes. */
+  readonly followWrites: Effect.Effect<void, never, Scope.Scope>
   /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
   readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
   /** Compares the stamp, and reads the catalog if that has changed. A load that begins before the first call is refused. */
@@ -103,6 +112,9 @@ const changed = Plan.refused(Refusal.make("changed"))
 /** The room for what is remembered of statements' texts, in characters. */
 const roomForTexts = 1_000_000
 
+/** For writes, the catalog is checked again after so many milliseconds, and no longer trusted after twice as many. */
+const checkInterval = 1000
+
 const byText = <A>() => new Lru<string, A>(Infinity, roomForTexts, (text) => text.length + 200)
 
 const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string) => A): A => {
@@ -116,7 +128,10 @@ const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string)
 export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, tables }: Options): Deriver => {
   const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction)]
   const [shapes, setters] = [byText<Shape.Shape>(), byText<ReadonlyArray<Change>>()]
+  const writes = byText<{ readonly tables: ReadonlyArray<string> | undefined }>()
   let planner: Planner | undefined
+  /** When the last query has left that has found the catalog up to date. */
+  let checkedAt = -Infinity
   let outdatedTags: Array<string> = []
 
   /** The plan of each statement while there is no catalog. */
@@ -126,12 +141,15 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
     for (const tag of planner?.catalog.tags ?? []) if (!catalog?.tags.has(tag)) outdatedTags.push(tag)
     planner = catalog && new Planner(catalog, listed, requests)
     setters.clear()
+    writes.clear()
   }
   const readCatalog = Effect.gen(function* () {
-    if (planner !== undefined && planner.catalog.answer.stamp === (yield* ask(`select ${Stamp.stamp} as answer`)))
-      return
-    const names = JSON.stringify(tables.map(({ all }) => all.table))
-    use(new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction)))))
+    const sentAt = RealTime.now()
+    if (planner === undefined || planner.catalog.answer.stamp !== (yield* ask(`select ${Stamp.stamp} as answer`))) {
+      const names = JSON.stringify(tables.map(({ all }) => all.table))
+      use(new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction)))))
+    }
+    checkedAt = sentAt
   }).pipe(
     // Confirmations go on if the role may not read the catalog, or a table behind a view is locked.
     Effect.catchIf(
@@ -147,6 +165,30 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
   )
   // An older answer must not replace a newer one.
   const oneAtATime = Semaphore.makeUnsafe(1).withPermit
+
+  /** The tables that a statement may write, as tags spell them. Another layer's tags may name any, with or without its schema. */
+  const tablesWrittenBy = (catalog: Catalog, text: string) => {
+    const relations = Written.by(catalog, text)
+    const tagsOf = ({ listed, name, schema }: Relations.Relation) => [
+      TableTags.ofTable(schema, name),
+      TableTags.ofTable(undefined, name),
+      ...(listed ?? []).flatMap((at) => tables[at]?.all.tagsFor(new Set()) ?? [])
+    ]
+    return relations && [...relations].flatMap(tagsOf).flatMap((tag) => TableTagPrefix.tableOf(tag) ?? [])
+  }
+  const followWrites = Effect.gen(function* () {
+    const run = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
+    let [check, askedAt]: [Fiber.Fiber<void> | undefined, number] = [undefined, -Infinity]
+    yield* ChangedTables.addCatalog((text) => {
+      const [catalog, now] = [planner?.catalog, RealTime.now()]
+      if (now - Math.max(checkedAt, askedAt) > checkInterval && (check === undefined || check.pollUnsafe())) {
+        askedAt = now
+        check = AsyncContext.outside(() => run(Effect.ignore(oneAtATime(readCatalog))))
+      }
+      if (catalog === undefined || now - checkedAt > 2 * checkInterval) return undefined
+      return remembered(writes, text, () => ({ tables: tablesWrittenBy(catalog, text) })).tables
+    })
+  })
 
   const planOf = Effect.fnUntracedEager(function* (statement: Statement, shape: Shape.Shape, deadline: number) {
     for (let attempt = 0; attempt < 2 && planner !== undefined; attempt++) {
@@ -233,6 +275,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       const catalog = planner?.catalog
       return catalog === undefined ? [] : remembered(setters, text, () => Reach.of(catalog, text).changes)
     },
+    followWrites,
     isOnServer: (source) =>
       Effect.suspend(() => {
         const answer = Effect.option(source.run(`select ${Stamp.server} as answer`, []))

@@ -1,7 +1,7 @@
 /**
  * One transaction of a wrapped driver, as far as it concerns the reads that may run inside it. Its code has a mark in
  * its async context. Each statement checks that: if its sender lacks the mark, so may the code that reads the cache
- * next, and from then on every caller counts as inside.
+ * next, and from then on any caller may be inside.
  */
 
 import * as Deferred from "effect/Deferred"
@@ -14,6 +14,7 @@ import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
 import * as Later from "../../core/runtime/Later.ts"
 import * as Callers from "../observe/Callers.ts"
+import { ChangedTables } from "../observe/ChangedTables.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 import { mayWrite } from "./Writes.ts"
@@ -42,6 +43,7 @@ export const holder = (): Holder => ({
 export class OpenTransaction implements DriverTransactions.Open {
   readonly isTracked: boolean
   isOfAll = false
+  loadStatements = 0
   /** True if a commit that succeeds may still lack some writes, as after an error or the rollback of a savepoint. */
   mayLoseWrites = false
   /** Is told when the body of {@link during} begins and ends. */
@@ -59,6 +61,8 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** The loads that have begun it, to which its writes are their own. */
   readonly #owners = Callers.loads()
   #hasWritten = false
+  #isShared = false
+  readonly #changed = new ChangedTables()
   readonly #pool: Standstill | undefined
 
   constructor(writer: Writer, pool: Standstill | undefined, holder?: Holder) {
@@ -70,7 +74,11 @@ export class OpenTransaction implements DriverTransactions.Open {
   }
 
   get hasCaller(): boolean {
-    return Marks.find(({ transaction }) => transaction === this) !== undefined
+    return this.#isShared || Marks.find(({ transaction }) => transaction === this) !== undefined
+  }
+
+  changedTables(): ReadonlySet<string> | undefined {
+    return this.#changed.get(this.#hasWritten)
   }
 
   get isCommitted(): boolean {
@@ -134,11 +142,17 @@ export class OpenTransaction implements DriverTransactions.Open {
    */
   onStep(text: string, isShared = false): void {
     this.#hasWritten ||= mayWrite(this.#writer, text)
+    if (!this.isTracked) this.#changed.add(text)
     // A load's own transaction, as for row-level security, concerns no read until it writes.
-    if (!this.isTracked && (this.#hasWritten || this.#owners.length === 0)) this.isOfAll ||= isShared || !this.hasCaller
-    if (!this.#hasWritten) return
+    if (!this.isTracked && (this.#hasWritten || this.#owners.length === 0)) {
+      this.#isShared ||= isShared
+      this.isOfAll ||= isShared || !this.hasCaller
+    }
+    if (!this.#hasWritten && !this.isOfAll) return
     for (const load of Callers.loads()) {
-      if (EnclosingLoads.isOfStore(load) && !this.#owners.includes(load)) load.readsIn(this)
+      if (this.#owners.includes(load)) continue
+      if (this.isOfAll && !this.hasCaller) this.loadStatements++
+      if (this.#hasWritten && EnclosingLoads.isOfStore(load)) load.readsIn(this)
     }
   }
 

@@ -121,6 +121,8 @@ describe("a local query", () => {
         isIdle: true,
         isOfAll: false,
         hasCaller: false,
+        changedTables: () => undefined,
+        loadStatements: 0,
         mayLoseWrites: false,
         isCommitted: false,
         outcome: Effect.succeed(true)

@@ -192,7 +192,8 @@ const prisma = (pool): Library => {
   return {
     run: (text) => on(adapter())(text),
     transaction: async (body) => {
-      const tx = await (await adapter()).startTransaction()
+      // The client does not call the adapter in the async context in which it runs the body.
+      const tx = await adapter().then((one) => one.startTransaction())
       const value = await body(byStatements(on(tx), true)).catch(async (error) => {
         await on(tx)("ROLLBACK").finally(() => tx.rollback())
         throw error

@@ -1,0 +1,54 @@
+/**
+ * Follows a statement to the tables that it may write: through functions, triggers, foreign keys and inheritance. It
+ * gives up at what it cannot follow, such as dynamic SQL, a rule, a view, or a table that the catalog lacks.
+ */
+import * as Targets from "../text/Targets.ts"
+import { keyOf } from "../text/Words.ts"
+import { firstWordOf } from "../text/WriteDetection.ts"
+import type { Catalog } from "./Catalog.ts"
+import * as Reach from "./Reach.ts"
+import type { Relation } from "./Relations.ts"
+
+/** The first words of the statements that it can follow. */
+const followed = /^(?:select|values|table|with|insert|update|delete|merge|call|show|savepoint|release)$/
+
+/** The tables that a statement may write, or undefined if that may be any. */
+export const by = (catalog: Catalog, statement: string): ReadonlySet<Relation> | undefined => {
+  const { cascades, code } = catalog.answer.sideEffects
+  const [written, cascaded, visited] = [new Set<Relation>(), new Set<number>(), new Set<string>()]
+
+  // Each of these functions says whether it could follow everything.
+  const write = (target: Relation, assigned: ReadonlySet<string> | undefined): boolean => {
+    const family = catalog.familyOf(target)
+    const sources = (code ?? []).filter(({ table }) => table === 0 || family.some(({ oid }) => oid === table))
+    // A trigger may change a key, and an update may move a row to another partition.
+    const columns = assigned?.size !== 0 && (sources.length > 0 || family.length > 1) ? undefined : assigned
+    for (const member of family) {
+      if (member.kind !== "r" && member.kind !== "p") return false
+      written.add(member)
+      for (const key of columns?.size === 0 ? [] : (cascades ?? [])) {
+        if (key.from !== member.oid || cascaded.has(key.to)) continue
+        if (columns !== undefined && key.columns?.some((name) => columns.has(keyOf(name))) === false) continue
+        cascaded.add(key.to)
+        const other = catalog.withOid(key.to)
+        if (other === undefined || !write(other, undefined)) return false
+      }
+    }
+    return sources.every(({ source }) => source !== null && visit(source))
+  }
+
+  const visit = (text: string): boolean => {
+    if (visited.has(text)) return true
+    visited.add(text)
+    const [targets, { changes, definitions }] = [Targets.of(text), Reach.of(catalog, text)]
+    if (targets === undefined || changes.length > 0) return false
+    for (const { assigned, name } of targets) {
+      const relations = catalog.relationsOf(name)
+      if (relations.length === 0 || !relations.every((relation) => write(relation, assigned))) return false
+    }
+    const routines = [...definitions].flatMap((word) => catalog.routinesOf(word)).filter(({ isOwn }) => isOwn)
+    return routines.every(({ source, volatility }) => (source === null ? volatility !== "v" : visit(source)))
+  }
+
+  return followed.test(firstWordOf(statement)) && visit(statement) ? written : undefined
+}

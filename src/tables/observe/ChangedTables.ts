@@ -1,0 +1,56 @@
+/**
+ * The tables that one transaction may have changed so far. It only collects the statements, and asks the catalogs of the
+ * running layers when a read wants to know. A transaction does not tell its database, so each catalog counts.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import { perProcess } from "../../core/model/perProcess.ts"
+import * as Settings from "../text/Settings.ts"
+
+/** The tables that a statement may write, as their tags spell them. It is undefined if that may be any. */
+export type WrittenBy = (text: string) => ReadonlyArray<string> | undefined
+
+const catalogs = perProcess("Observe/1/catalogs", () => new Set<WrittenBy>())
+
+/** Lists a layer's catalog until the scope closes. */
+export const addCatalog = (writtenBy: WrittenBy): Effect.Effect<void, never, Scope.Scope> =>
+  Effect.acquireRelease(
+    Effect.sync(() => void catalogs.add(writtenBy)),
+    () => Effect.sync(() => catalogs.delete(writtenBy))
+  )
+
+/** The room for the statements of one transaction, in characters. */
+const room = 1_000_000
+
+export class ChangedTables {
+  #tables: Set<string> | undefined
+  /** The statements that `#tables` lacks. It is undefined once they have outgrown their room. */
+  #pending: Array<string> | undefined = []
+  #size = 0
+
+  add(text: string): void {
+    this.#size += text.length
+    if (this.#size > room) this.#pending = undefined
+    this.#pending?.push(text)
+  }
+
+  /** It is undefined if any table may look different inside the transaction. `hasWritten` is what the words alone say. */
+  get(hasWritten: boolean): ReadonlySet<string> | undefined {
+    const pending = this.#pending
+    if (pending === undefined || (catalogs.size === 0 && hasWritten)) return undefined
+    this.#tables ??= new Set()
+    for (let text = pending.at(-1); text !== undefined; text = pending.at(-1)) {
+      // A role or a setting may change any result.
+      const { changes, isAll } = Settings.of(text, [])
+      if (changes.some(({ _tag }) => _tag !== "Savepoint")) return undefined
+      for (const writtenBy of isAll ? [] : catalogs) {
+        const tables = writtenBy(text)
+        if (tables === undefined) return undefined
+        for (const table of tables) this.#tables.add(table)
+      }
+      this.#size -= text.length
+      pending.pop()
+    }
+    return this.#tables
+  }
+}
