@@ -15,6 +15,7 @@ import { build } from "esbuild"
 import manifest from "../../../package.json" with { type: "json" }
 import { root } from "../../docs/snippets.ts"
 import { freePort } from "../../support/ports.ts"
+import * as Postgres from "../../support/postgres.ts"
 import * as jest from "./jest.ts"
 import * as manual from "./manual.ts"
 import * as support from "./support.ts"
@@ -279,16 +280,18 @@ const audits = async () => {
   }
 }
 
-/** Runs `PgCache` on PGlite, and the checks of its users' separation, on each runtime. */
-const pgcache = async () => {
+/** Runs `PgCache` on each runtime: its users' separation on PGlite, and plain transactions on a PostgreSQL server. */
+const pgcacheOn = async ({ url }: Postgres.Server) => {
   const path = makeFolder("pgcache")
-  await install(path, tarball, "effect", "@electric-sql/pglite")
+  await install(path, tarball, "effect", "@electric-sql/pglite", "pg")
   copyProgram("test/lab/package/entries/pgcache.ts", join(path, "pgcache.ts"))
-  await bundle(["separation"], path)
+  await bundle(["separation", "transactions"], path)
   const withoutFrames = async () => [process.execPath, "--no-async-context-frame"]
+  const noFindings = JSON.stringify({ wrong: [], uncached: [] })
   const programs = [
     ["PgCache on PGlite", "pgcache.ts", "passed"],
-    ["PgCache keeps its users apart", "separation.mjs", JSON.stringify({ wrong: [], uncached: [] })]
+    ["PgCache keeps its users apart", "separation.mjs", noFindings],
+    ["PgCache in plain transactions of pg", "transactions.mjs", noFindings]
   ] as const
   for (const [name, commandOf] of Object.entries({
     ...commands,
@@ -297,13 +300,18 @@ const pgcache = async () => {
     for (const [title, file, expected] of programs) {
       await cell("runtimes", `${name}, ${title}`, async () => {
         const [command = "", ...args] = await commandOf()
-        const printed = await support.succeed(command, [...args, file], path)
+        const printed = await support.succeed(command, [...args, file, url], path)
         ok(printed.trim().split("\n").at(-1) === expected, printed)
         return "passes"
       })
     }
   }
 }
+
+const pgcache = () =>
+  Effect.runPromise(
+    Effect.scoped(Effect.flatMap(Postgres.start(), (server) => Effect.promise(() => pgcacheOn(server))))
+  )
 
 const runtimes = async () => {
   for (const [name, commandOf] of Object.entries(commands)) {
