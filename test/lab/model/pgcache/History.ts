@@ -54,6 +54,8 @@ export interface Read extends Span {
   /** It must see the commits from before this time: the start of the outermost read, group or transaction. */
   readonly from: number
   readonly isInTransaction: boolean
+  /** Whether its caller has lost its tenant's namespace. */
+  readonly isLost?: boolean
   readonly isInner: boolean
   /** Whether its caller has a connection of its own, which closes when it leaves. */
   readonly hasConnection: boolean
@@ -97,6 +99,8 @@ export class History {
   readonly losses: Array<Span> = []
   /** The DDL statements on the table. */
   readonly definitions: Array<Span> = []
+  /** The plain transactions without a mark. Any read of any process may be inside them. */
+  readonly unmarked: Array<Span> = []
   readonly probes: Array<Probe> = []
   /** When a connection has soon counted as silent. */
   readonly impatience: Array<Span> = []
@@ -117,6 +121,9 @@ export class History {
     return { began: this.now(), ended: Infinity }
   }
 }
+
+/** Whether a read gets no value of another, and gives its own to nobody. */
+export const isIsolated = ({ isInTransaction, isLost }: Read): boolean => isInTransaction || isLost === true
 
 export const describe = ({ began, by, ended, from, key }: Read): string =>
   `${by.name}'s read of ${key} (${began.toFixed(1)} to ${ended.toFixed(1)}, as of ${from.toFixed(1)})`

@@ -41,6 +41,8 @@ export interface Program {
   readonly processes: ReadonlyArray<ProcessPlan>
   readonly losesNotes: boolean
   readonly hasDdl: boolean
+  /** Whether some plain transactions have no mark, so that any caller may be inside them. */
+  readonly hasUnmarked: boolean
   /**
    * Whether some loads hang for ever. Otherwise none passes for hung, so that each further load needs another reason, and
    * callers get their values before the plans are there.
@@ -62,5 +64,5 @@ export const generate = (seed: number): Program => {
     })
   )
   const [losesNotes, hasDdl, hasHungLoads] = [seed % 3 === 0, seed % 3 === 1, seed % 4 >= 2]
-  return { seed, server: { kind: "nodes" }, processes, losesNotes, hasDdl, hasHungLoads }
+  return { seed, server: { kind: "nodes" }, processes, losesNotes, hasDdl, hasUnmarked: seed % 7 === 6, hasHungLoads }
 }

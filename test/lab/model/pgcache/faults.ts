@@ -1,5 +1,6 @@
 /** Faults that a test plants in the package, to show that the judges notice them. */
 import { Effect, Fiber } from "effect"
+import { tenants } from "../../../../src/cache/context/Namespaces.ts"
 import { perProcess } from "../../../../src/core/model/perProcess.ts"
 import { Catalog } from "../../../../src/pgcache/log/Catalog.ts"
 import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
@@ -14,6 +15,7 @@ import { Caller } from "../../../../src/pgcache/read/Sharing.ts"
 import { Spy } from "../../../../src/pgcache/read/Spy.ts"
 import { Surroundings } from "../../../../src/pgcache/read/Surroundings.ts"
 import { Probe } from "../../../../src/tables/derive/Probe.ts"
+import { OpenTransaction } from "../../../../src/tables/driver/OpenTransaction.ts"
 import { Recording } from "../../../../src/tables/observe/Recording.ts"
 
 /** Replaces a method until the scope closes. */
@@ -268,6 +270,28 @@ export const faults = {
   "an entry outlasts the next time in its rows": {
     rule: "a wrong answer",
     planted: replacing(Load.prototype, "onTimes", () => () => {})
+  },
+  "no read knows of a plain transaction": {
+    rule: "a value that crosses a transaction",
+    planted: replacing(
+      OpenTransaction.prototype,
+      "open",
+      () =>
+        function (this: OpenTransaction) {
+          return this
+        }
+    )
+  },
+  "an unmarked transaction has changed no table": {
+    rule: "a value that crosses a transaction",
+    planted: replacing(OpenTransaction.prototype, "changedTables", () => () => new Set())
+  },
+  "no namespace counts as lost": {
+    rule: "a value without its namespace",
+    planted: Effect.acquireRelease(
+      Effect.sync(() => void Object.defineProperty(tenants, "exist", { get: () => false, set: () => {} })),
+      () => Effect.sync(() => Object.defineProperty(tenants, "exist", { value: false, writable: true }))
+    )
   },
   "no shared entry is accepted": {
     rule: "an unused shared entry",

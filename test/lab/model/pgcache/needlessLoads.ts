@@ -9,6 +9,7 @@ import {
   describe,
   type History,
   isHit as isHitIn,
+  isIsolated,
   type Load,
   type Process,
   type Read,
@@ -31,8 +32,8 @@ const withoutReads = ["derived", "joined", "ofService", "profile"]
 
 /** What a process's loads are judged by. */
 const judgeOf = (by: Process, history: History) => {
-  const { commits, definitions, loads, losses, probes, program, reads } = history
-  const own = reads.filter((read) => read.by === by && !read.isInTransaction)
+  const { commits, definitions, loads, losses, probes, program, reads, unmarked } = history
+  const own = reads.filter((read) => read.by === by && !isIsolated(read))
   const isHit = (read: Read) => isHitIn(history, read)
   const hits = own.filter(isHit)
 
@@ -74,7 +75,7 @@ const judgeOf = (by: Process, history: History) => {
 
   const learntAt = new Map(
     Map.groupBy(
-      loads.filter(({ read }) => read.by === by && !read.isInTransaction && read.value !== undefined),
+      loads.filter(({ read }) => read.by === by && !isIsolated(read) && read.value !== undefined),
       ({ read }) => read.query
     )
       .entries()
@@ -85,25 +86,28 @@ const judgeOf = (by: Process, history: History) => {
   const isLearning = ({ began, query }: Read) => began < (learntAt.get(query) ?? Infinity)
 
   /**
-   * A load is refused if DDL has overtaken it, and so is one without `reads` in an outage. The callers of its query may
+   * A load is refused if DDL has overtaken it or an unmarked transaction has written, and so is one without `reads` in an outage. The callers of its query may
    * then not wait for each other, until a later load has been judged.
    */
   const followsRefusals = ({ query }: Read, time: number) =>
-    [...definitions, ...(withoutReads.includes(query) ? outages : [])].some(({ began }) => began < time)
+    [...definitions, ...unmarked, ...(withoutReads.includes(query) ? outages : [])].some(({ began }) => began < time)
 
   /** A load in a transaction is not observed, so the cache cannot tell with which stores its batch runs. */
   const mayHaveForeignBatch = (read: Read) =>
     ["batched", "book"].includes(read.query) &&
     reads.some((other) => other.by === by && other.isInTransaction && other.query === "batched" && overlap(other, read))
 
+  const isBesideUnmarked = (read: Read) => unmarked.some((span) => overlap(span, read))
+
   /** Why a read may find nothing in memory at a time. */
   const excuseOf = (read: Read, time: number) => {
-    if (read.isInTransaction) return "a transaction"
+    if (isIsolated(read)) return read.isLost ? "no namespace" : "a transaction"
     if (by.plan.kind === "small") return "an eviction"
     if (!isConfirmed(read)) return "an outage"
     const witness = latestOf(witnesses.filter(({ ended, key }) => key === read.key && ended < time))
     if (witness === undefined || isLearning(witness)) return "a first read"
     if (mayHaveForeignBatch(witness)) return "a foreign batch"
+    if (isBesideUnmarked(witness)) return "a transaction"
     const hasLoaded = loads[witness.value!.load]!.read === witness
     const span = { began: hasLoaded ? positionOf(witness) : witness.from, ended: time }
     // After an early answer, only a caller who waits for that load finds its value.
@@ -113,7 +117,7 @@ const judgeOf = (by: Process, history: History) => {
 
   /** The read that had loaded a valid entry which the servers have just given. */
   const ignoredBy = ({ began, read }: Load) => {
-    if (read.isInTransaction || by.plan.kind === "small" || !isConfirmed(read) || began - read.began > patience) return
+    if (isIsolated(read) || by.plan.kind === "small" || !isConfirmed(read) || began - read.began > patience) return
     // A process that has yet to learn of a service asks for the entry without it.
     if (isLearning(read)) return
     const name = by.fetched.find(({ load }) => load?.read.key === read.key)?.key
@@ -151,7 +155,7 @@ const judgeOf = (by: Process, history: History) => {
 
   /** A read that must have been waiting for a load when that was interrupted, and has all that the load has. */
   const abandonedBy = (load: Load) => {
-    if (!load.wasInterrupted || load.read.hasConnection || load.read.isInner || load.read.isInTransaction) return
+    if (!load.wasInterrupted || load.read.hasConnection || load.read.isInner || isIsolated(load.read)) return
     return own.find(
       (read) =>
         read.key === load.read.key &&
@@ -165,7 +169,7 @@ const judgeOf = (by: Process, history: History) => {
   }
 
   const joinable = Map.groupBy(
-    loads.filter(({ read }) => read.by === by && !read.isInTransaction),
+    loads.filter(({ read }) => read.by === by && !isIsolated(read)),
     ({ read }) => read.key
   )
   const findingsOf = (load: Load): ReadonlyArray<Finding> => {
@@ -177,11 +181,12 @@ const judgeOf = (by: Process, history: History) => {
     if (read.query === "requested" || read.query === "asked") return []
     // Nor is the value of a getter that reads the user.
     if (read.query === "ofGetter") return []
+    if (isBesideUnmarked(read)) return []
     const abandoned = abandonedBy(load)
     if (abandoned !== undefined)
       return found("a load that ends with its first caller", `for ${describe(abandoned)} too`)
     // A statement runs on after its load was interrupted.
-    const beside = (read.isInTransaction ? [] : (joinable.get(read.key) ?? [])).filter(
+    const beside = (isIsolated(read) ? [] : (joinable.get(read.key) ?? [])).filter(
       (other) => other.began < began && began < other.ended && !other.wasInterrupted
     )
     // A caller who cannot take a second failure, since that had other services, waits for no third load.

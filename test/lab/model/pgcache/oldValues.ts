@@ -21,6 +21,7 @@ export const oldValues = ({ commits, definitions, loads, reads }: History): Read
     if (source.key !== read.key) return found("another key's value", "a value")
     if (source !== read && (source.isInTransaction || read.isInTransaction))
       return found("a value that crosses a transaction", "a value")
+    if (source !== read && (source.isLost || read.isLost)) return found("a value without its namespace", "a value")
     if (read.hasFailed && source.ended < read.began) return found("a cached failure", "a failure")
     if (source.by !== read.by && read.key.includes("local")) return found("a local value of another process", "a value")
     if ((definitions[read.value.definitions]?.ended ?? Infinity) < read.from)

@@ -5,17 +5,19 @@ import { Cause, Context, Data, Effect, Fiber, Latch, Option, Request, Schema, ty
 import { SqlClient } from "effect/sql"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
+import type pg from "pg"
 import * as Fibers from "../../../../src/core/runtime/Fibers.ts"
 import * as Requests from "../../../support/Requests.ts"
 import type { Random } from "../../simulation/Random.ts"
 import { allRows, type Fate, type History, type Load, type Process, poison, type Read, Value } from "./History.ts"
 import type { Joins } from "./Joins.ts"
 import { longestWait, orgs } from "./Program.ts"
+import * as Plain from "./plainTransactions.ts"
 import * as Times from "./times.ts"
 import { items } from "./writers.ts"
 
 type Part = Omit<Value, "load" | "definitions"> & { readonly definitions?: number }
-type Place = Pick<Read, "from" | "hasConnection" | "isInner" | "isInTransaction"> & {
+type Place = Pick<Read, "from" | "hasConnection" | "isInner" | "isInTransaction" | "isLost"> & {
   readonly namespace: string
   /** Stands for the connection of the outermost read. Each load reads that service, so it is part of the key. */
   readonly connection?: number
@@ -68,20 +70,34 @@ const names = ["plain", "local", "derived", "late", "whole", "batched", "page", 
 const personal = ["ofService", "ofStore", "ofGetter", "profile"] as const
 type Name = (typeof names | typeof personal)[number] | "joined" | "requested" | "asked"
 
-/** An interrupted statement would be cancelled, which may hit the next one on its connection. */
+/** Sends a statement in the caller's transaction, if any. An interrupted one would be cancelled, which may hit the next. */
+const send = (text: string) =>
+  Effect.withFiber((fiber): Effect.Effect<Value["cells"], never, SqlClient.SqlClient> => {
+    const client = Plain.client.of(fiber)
+    if (client !== undefined) return Effect.promise(async () => (await client.query(text)).rows)
+    return Effect.flatMap(SqlClient.SqlClient, (sql) => Effect.orDie(sql.unsafe<Value["cells"][number]>(text)))
+  }).pipe(Effect.uninterruptible)
+
 const select = (some: ReadonlyArray<number>) =>
-  Effect.flatMap(SqlClient.SqlClient, (sql) =>
-    sql.unsafe<Value["cells"][number]>(
-      `select org, writer, sum(n)::int as version from items where org in (${some}) and writer >= 0 group by 1, 2`
-    )
-  ).pipe(Effect.orDie, Effect.uninterruptible)
+  send(`select org, writer, sum(n)::int as version from items where org in (${some}) and writer >= 0 group by 1, 2`)
+
+/** The queries that use no batch, which would run on the connection and in the namespace of its first caller. */
+const unbatched = ["plain", "local", "derived", "late", "whole", "page"] as const
+
+interface Setting {
+  readonly sql: SqlClient.SqlClient
+  /** The pool for plain transactions. */
+  readonly wrapped: pg.Pool
+  readonly joins: Joins
+  /** The services of the process, without any namespace. */
+  readonly outside: Context.Context<Services>
+}
 
 export const make = (
   by: Process,
   { chance, int, pick, weighted }: Random,
   history: History,
-  sql: SqlClient.SqlClient,
-  joins: Joins
+  { joins, outside, sql, wrapped }: Setting
 ) => {
   /** Where each read was called, and what its load waits for at its end. */
   const calls = new Map<number, { readonly place: Place; readonly hold: Effect.Effect<unknown> }>()
@@ -278,15 +294,32 @@ export const make = (
   const any = (place: Place) => read(pick(names), pick([1, 1, 1, 2, ...orgs]), place)
   const some = (place: Place, concurrency: number) => Effect.all([any(place), any(place), any(place)], { concurrency })
 
-  /** Writes a row that no other transaction sees, and must read it. */
-  const transaction = Effect.gen(function* () {
+  /** Writes a row that no other transaction sees, and must read it. Then it reads one of these queries. */
+  const transaction = Effect.fnUntraced(function* (further: ReadonlyArray<Name>) {
     const [org, place] = [pick(orgs), here("", true)]
-    yield* Effect.orDie(sql.unsafe(`insert into items (org, writer, n) values (${org}, 0, ${poison})`))
+    yield* send(`insert into items (org, writer, n) values (${org}, 0, ${poison})`)
     const { cells } = yield* read(pick(["plain", "derived", "late", "whole"]), org, place)
     if (!cells.some(({ version }) => version >= poison)) history.surprises.push(`${by.name} has missed its own write`)
-    yield* any(place)
+    yield* read(pick(further), pick([1, 1, 1, 2, ...orgs]), place)
     return yield* Effect.fail("rollback")
   })
+
+  const plainTransaction = (isMarked: boolean) => {
+    const span = history.open()
+    if (!isMarked) history.unmarked.push(span)
+    return Effect.map(Effect.ignore(Plain.rolledBack(wrapped, isMarked, transaction(unbatched))), () => {
+      span.ended = history.now()
+    })
+  }
+
+  /** A tenant's read that has lost its namespace, as in a streamed body. */
+  const lost = Effect.acquireUseRelease(
+    Effect.sync(() =>
+      Effect.runForkWith(outside)(read(pick(unbatched), pick([1, 1, 2]), { ...usual(), isLost: true }))
+    ),
+    Fiber.join,
+    Fiber.interrupt
+  )
 
   let freshKeys = 0
   const fresh = () => 10 * ++freshKeys + pick(orgs)
@@ -429,7 +462,10 @@ export const make = (
     [2, () => some(here(namespace), 3)],
     [1, () => Effect.forEach(orgs, (org) => read("batched", org, here(namespace)), { concurrency: "unbounded" })],
     [2, () => Effect.raceFirst(any(here(namespace)), Effect.sleep(int(0, 15)))],
-    [namespace === "" ? 0.5 : 0, () => Effect.ignore(sql.withTransaction(transaction))],
+    [namespace === "" ? 0.5 : 0, () => Effect.ignore(sql.withTransaction(transaction(names)))],
+    [namespace === "" ? 0.5 : 0, () => plainTransaction(true)],
+    [namespace === "" && history.program.hasUnmarked ? 0.1 : 0, () => plainTransaction(false)],
+    [namespace === "" ? 0 : 2, () => lost],
     [
       3,
       () => {
