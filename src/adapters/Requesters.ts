@@ -23,6 +23,8 @@ import * as ResolverBatch from "./ResolverBatch.ts"
 export interface Requester
   extends Pick<Caller.Caller, "changes" | "driverTransaction" | "isInside" | "loads" | "namespace" | "transaction"> {
   readonly frame: Frames.Frame | undefined
+  /** Whether nothing tells if it is in a transaction that has written. */
+  readonly isUnsure: boolean
   /**
    * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit that it runs
    * in, if any (`ResolverBatch.roleOf`).
@@ -40,6 +42,7 @@ const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
     loads,
     namespace,
     transaction,
+    isUnsure: !isInside && Caller.mayMissWrite(caller, undefined),
     frame: EnclosingLoads.frameOf(fiber),
     role: ResolverBatch.roleOf(caller)
   }

@@ -10,6 +10,7 @@ import * as Fiber from "effect/Fiber"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
 import * as Marks from "../../cache/context/TransactionMarks.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
 import * as Later from "../../core/runtime/Later.ts"
@@ -77,8 +78,12 @@ export class OpenTransaction implements DriverTransactions.Open {
     return this.#isShared || Marks.find(({ transaction }) => transaction === this) !== undefined
   }
 
-  changedTables(): ReadonlySet<string> | undefined {
-    return this.#changed.get(this.#hasWritten)
+  mayHaveChanged(tags: DriverTransactions.Tags): boolean {
+    const changed = this.#changed.get(this.#hasWritten)
+    if (changed === undefined || changed.size === 0) return changed === undefined
+    const tables = tags().flatMap((tag) => TableTagPrefix.tableOf(tag) ?? [])
+    // Nothing says what a result without the tag of a table has read.
+    return tables.length === 0 || tables.some((table) => changed.has(table))
   }
 
   get isCommitted(): boolean {

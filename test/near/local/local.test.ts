@@ -121,7 +121,7 @@ describe("a local query", () => {
         isIdle: true,
         isOfAll: false,
         hasCaller: false,
-        changedTables: () => undefined,
+        mayHaveChanged: () => true,
         loadStatements: 0,
         mayLoseWrites: false,
         isCommitted: false,

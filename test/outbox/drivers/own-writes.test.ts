@@ -1,5 +1,6 @@
 /** Reads of `PgCache` and of the outbox's stores in transactions that the application runs by itself on a wrapped driver. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
+import { AsyncResource } from "node:async_hooks"
 import { once } from "node:events"
 import { Agent, createServer, get } from "node:http"
 import { text } from "node:stream/consumers"
@@ -16,6 +17,7 @@ import { database, exec, items, names, pairs, pgPool, promised, schema, secondPo
 import { apart, gate, load, pair, readers, rolledBack, select, withService } from "./untracked.ts"
 
 const [onPg, onPostgresJs] = [pair("promises on a Pool of pg"), pair("templates on postgres.js")]
+const onPrisma = pair("Prisma's adapter on a Pool of pg")
 
 /** The tests get `read`, whose load uses the connection `on`, and `loads`, which counts the loads. */
 const counting = (run, cached) => {
@@ -101,7 +103,7 @@ describe.skipIf(!Postgres.isInstalled).each(Object.entries(caches))("a plain tra
       )
     }
 
-    // Prisma's adapter takes its connection after an `await`.
+    // Prisma takes its connection after an `await`. `unmarked.test.ts` has what that costs.
     for (const one of pairs.filter(({ name }) => /Pool|postgres\.js/.test(name) && !name.includes("Prisma"))) {
       it.effect(`leaves other requests their hits: ${one.name}`, () =>
         withReads(one, async (service) => {
@@ -207,7 +209,7 @@ describe.skipIf(!Postgres.isInstalled).each(Object.entries(caches))("a plain tra
         }
       ],
       "a runPromise in a helper's body, with Prisma's adapter": [
-        pair("Prisma's adapter on a Pool of pg"),
+        onPrisma,
         ({ db, read, run }, pause) => {
           const transaction = (body) =>
             run(
@@ -324,9 +326,9 @@ describe.skipIf(!Postgres.isInstalled)("a store in a plain transaction", () => {
       together: (load) => NearCache.together(names.getOrElse(1, load))
     }
     for (const [name, reader] of Object.entries(ways)) {
-      it.effect(`gives no entry that hides its write: ${name}`, () =>
+      it.effect.each([onPg, onPrisma])(`gives no entry that hides its write: ${name} with $name`, (one) =>
         withService(
-          onPg,
+          one,
           async ({ db, run, settled }) => {
             for (const _ of [1, 2]) await settled(reader(load(db, 1)))
             const inside = await rolledBack(db, (tx) => tx.run(rename(1)).then(() => run(reader(load(tx, 1)))))
@@ -368,9 +370,10 @@ describe.skipIf(!Postgres.isInstalled)("a store in a plain transaction", () => {
         Resolver.forCallers(RequestResolver.fromEffect(({ request }) => names.getOrElse(1, load(request.on, 1))))
       )
     }
-    for (const [name, made] of Object.entries(resolvers)) {
-      it.effect(`shares no batch with a caller outside it: ${name}`, () =>
-        withService(onPg, async ({ db, read, run }) => {
+    const cases = [onPg, onPrisma].flatMap((one) => Object.entries(resolvers).map((entry) => [one, ...entry]))
+    for (const [one, name, made] of cases) {
+      it.effect(`shares no batch with a caller outside it: ${name} with ${one.name}`, () =>
+        withService(one, async ({ db, read, run }) => {
           await read(db, 1)
           const closed = gate()
           const resolver = RequestResolver.setDelayEffect(
@@ -378,14 +381,14 @@ describe.skipIf(!Postgres.isInstalled)("a store in a plain transaction", () => {
             promised(() => closed.opened)
           )
           const ask = (on) => run(Effect.request(new NameOf({ on }), resolver))
-          const outside = ask(db)
-          const inside = await rolledBack(db, async (tx) => {
+          const [early, askOutside] = [ask(db), AsyncResource.bind(() => ask(db))]
+          const answers = await rolledBack(db, async (tx) => {
             await tx.run(rename(1))
-            const name = ask(tx)
+            const names = [askOutside(), ask(tx), askOutside()]
             closed.open()
-            return name
+            return Promise.all([early, ...names])
           })
-          assert.deepStrictEqual([inside, await outside], ["new", "old"])
+          assert.deepStrictEqual(answers, ["old", "old", "new", "old"])
         })
       )
     }

@@ -284,7 +284,7 @@ export const faults = {
   },
   "an unmarked transaction has changed no table": {
     rule: "a value that crosses a transaction",
-    planted: replacing(OpenTransaction.prototype, "changedTables", () => () => new Set())
+    planted: replacing(OpenTransaction.prototype, "mayHaveChanged", () => () => false)
   },
   "no namespace counts as lost": {
     rule: "a value without its namespace",
