@@ -28,6 +28,7 @@ import * as Refusal from "../Refusal.ts"
 import * as PresentTime from "../text/PresentTime.ts"
 import type { Change } from "../text/Settings.ts"
 import * as Shape from "../text/Shape.ts"
+import * as Targets from "../text/Targets.ts"
 import { Listed } from "./Listed.ts"
 import * as Plan from "./Plan.ts"
 import * as PlanFunction from "./PlanFunction.ts"
@@ -179,14 +180,16 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
   const followWrites = Effect.gen(function* () {
     const run = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
     let [check, askedAt]: [Fiber.Fiber<void> | undefined, number] = [undefined, -Infinity]
-    yield* ChangedTables.addCatalog((text) => {
+    yield* ChangedTables.addCatalog((text, hasWritten) => {
       const [catalog, now] = [planner?.catalog, RealTime.now()]
       if (now - Math.max(checkedAt, askedAt) > checkInterval && (check === undefined || check.pollUnsafe())) {
         askedAt = now
         check = AsyncContext.outside(() => run(Effect.ignore(oneAtATime(readCatalog))))
       }
-      if (catalog === undefined || now - checkedAt > 2 * checkInterval) return undefined
-      return remembered(writes, text, () => ({ tables: tablesWrittenBy(catalog, text) })).tables
+      const found = catalog && remembered(writes, text, () => ({ tables: tablesWrittenBy(catalog, text) }))
+      if (found !== undefined && now - checkedAt <= 2 * checkInterval) return found.tables
+      // What a write sets off may have changed since, but a read stays a read.
+      return !hasWritten && (found ? found.tables : Targets.of(text))?.length === 0 ? [] : undefined
     })
   })
 

@@ -7,8 +7,11 @@ import type * as Scope from "effect/Scope"
 import { perProcess } from "../../core/model/perProcess.ts"
 import * as Settings from "../text/Settings.ts"
 
-/** The tables that a statement may write, as their tags spell them. It is undefined if that may be any. */
-export type WrittenBy = (text: string) => ReadonlyArray<string> | undefined
+/**
+ * The tables that a statement may write, as their tags spell them, or undefined if that may be any. `hasWritten` is what
+ * the words of its transaction say.
+ */
+export type WrittenBy = (text: string, hasWritten: boolean) => ReadonlyArray<string> | undefined
 
 const catalogs = perProcess("Observe/1/catalogs", () => new Set<WrittenBy>())
 
@@ -34,7 +37,7 @@ export class ChangedTables {
     this.#pending?.push(text)
   }
 
-  /** It is undefined if any table may look different inside the transaction. `hasWritten` is what the words alone say. */
+  /** It is undefined if any table may look different inside the transaction. */
   get(hasWritten: boolean): ReadonlySet<string> | undefined {
     const pending = this.#pending
     if (pending === undefined || (catalogs.size === 0 && hasWritten)) return undefined
@@ -44,7 +47,7 @@ export class ChangedTables {
       const { changes, isAll } = Settings.of(text, [])
       if (changes.some(({ _tag }) => _tag !== "Savepoint")) return undefined
       for (const writtenBy of isAll ? [] : catalogs) {
-        const tables = writtenBy(text)
+        const tables = writtenBy(text, hasWritten)
         if (tables === undefined) return undefined
         for (const table of tables) this.#tables.add(table)
       }
