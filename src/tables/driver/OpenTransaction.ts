@@ -16,6 +16,7 @@ import * as Transaction from "../../cache/transactions/Transaction.ts"
 import * as Later from "../../core/runtime/Later.ts"
 import * as Callers from "../observe/Callers.ts"
 import { ChangedTables } from "../observe/ChangedTables.ts"
+import { mayRollBack } from "../text/Steps.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 import { mayWrite } from "./Writes.ts"
@@ -165,7 +166,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   onSent(statement: Statement): void {
     const { isStream = false, text } = statement
     this.#running = isStream ? undefined : statement
-    this.mayLoseWrites ||= isStream || text === undefined || /\b(?:rollback|abort)\b/i.test(text)
+    this.mayLoseWrites ||= isStream || mayRollBack(text)
   }
 
   onAnswer(statement: Statement, hasFailed: boolean): void {

@@ -48,3 +48,9 @@ export const of = (text: string | undefined): ReadonlyArray<Step> => {
     return wasInBody ? [] : stepsOf(part)
   })
 }
+
+/** Whether a query's text may roll back a transaction or a savepoint. */
+export const mayRollBack = (text: string | undefined): boolean =>
+  text === undefined ||
+  (/\b(?:rollback|abort)\b/i.test(text) &&
+    split(text).some((part) => ["rollback", "abort"].includes(firstWordOf(part))))

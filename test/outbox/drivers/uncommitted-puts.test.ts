@@ -51,7 +51,7 @@ describe.skipIf(!Postgres.isInstalled)("a put in a plain transaction", () => {
       it.effect(`is served after a commit that has undone nothing: ${one.name}`, () =>
         withService(one, async ({ db, run }) => {
           await db.transaction(async (tx) => {
-            await tx.run("select 1")
+            await tx.run("select '; rollback' as abort -- rollback")
             await run(rows.put("a", "of a transaction"))
           })
           await db.transaction((tx) => tx.transaction(() => run(rows.put("b", "of a savepoint"))))
