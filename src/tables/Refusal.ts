@@ -51,7 +51,7 @@ export interface Refusal {
   /** The cause and the remedy, as a clause that follows "because". */
   readonly message: string
   /** True if the cause is only suspected, so that it is counted without a warning. */
-  readonly isGuess?: boolean
+  readonly isGuess?: boolean | undefined
 }
 
 export const make = (reason: Reason, subject = ""): Refusal => ({

@@ -11,7 +11,7 @@ import * as Result from "effect/Result"
 import type { Backend, KeyResult, Read, Results, WriteOptions } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as FailOpen from "../../core/backend/FailOpen.ts"
-import { withMiddleware } from "../../core/backend/Middleware.ts"
+import { withWrites } from "../../core/backend/Middleware.ts"
 import * as Outage from "../../core/backend/Outage.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
@@ -156,17 +156,9 @@ const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Bac
           )
         }
       )
-  const { count, fences, get, getMany, holds, release, base = backend } = backend
-  return withMiddleware(backend, {
+  return withWrites(backend, {
     // A strict `add` is how a repeated removal ends an entry.
     add: (entries, options) => (options?.strict === true ? storing("add") : backend.add)(entries, options),
-    base,
-    count,
-    fences,
-    get,
-    getMany,
-    holds,
-    release,
     put: storing("put"),
     delete: (keys, options) =>
       Effect.flatMap(

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { Backend, KeyResult, Results, WriteOptions } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
-import { aroundWrites, withMiddleware } from "../../core/backend/Middleware.ts"
+import { aroundWrites, withWrites } from "../../core/backend/Middleware.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as KeyVersions from "../tags/KeyVersions.ts"
@@ -36,16 +36,8 @@ const make = (backend: Backend): Backend => {
     if (options?.keepsVersions === true || options?.fill === "load" || !keys.every(isFollowed)) return write(options)
     return Effect.flatMap(write({ ...options, keepsVersions: true }), (all) => closing(backend, keys, options, all))
   })
-  const { count, fences, get, getMany, holds, release, base = backend } = backend
-  return withMiddleware(backend, {
+  return withWrites(backend, {
     ...writes,
-    base,
-    count,
-    fences,
-    get,
-    getMany,
-    holds,
-    release,
     // A tenant's plain delete also has its own keys, whose versions must end.
     delete: (keys, options) => {
       const parts = [...Map.groupBy(keys, isFollowed).values()]

@@ -23,6 +23,12 @@ export type Middleware = Commands & Partial<Omit<Backend, keyof Commands>>
  */
 export const withMiddleware = (backend: Backend, middleware: Middleware): Backend => ({ ...backend, ...middleware })
 
+/** Applies middleware that changes only the writes. Entries lie where those of `backend` do, which `base` says. */
+export const withWrites = (backend: Backend, writes: Pick<Commands, "put" | "add" | "delete">): Backend => {
+  const { count, fences, get, getMany, holds, release, base = backend } = backend
+  return withMiddleware(backend, { ...writes, base, count, fences, get, getMany, holds, release })
+}
+
 /** Runs around a write of any kind. `write` sends it, with the options given. */
 export type AroundWrite = <A extends string>(
   targets: ReadonlyArray<Target>,
