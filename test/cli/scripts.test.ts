@@ -106,7 +106,7 @@ const usedNode = Effect.gen(function* () {
   const users = GhostDB.forSchema(Schema.String, { prefix: "user:", expiry: "exact", tags: ["users"] })
   const client = Client.layer({ nodes: [address], attemptTimeout: "1 minute", deadline: "2 minutes" })
   yield* Effect.gen(function* () {
-    yield* users.getOrElse("7", Effect.succeed("Ann"))
+    yield* GhostDB.withoutNamespace(users.getOrElse("7", Effect.succeed("Ann")))
     yield* GhostDB.withNamespace(users.getOrElse("7", Effect.succeed("Bea")), "acme")
     yield* GhostDB.expireTags(["users"])
     yield* GhostDB.store("page", Schema.String, { ttl: "1 hour", clearable: true }).put("home", "Welcome")

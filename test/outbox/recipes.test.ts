@@ -163,7 +163,9 @@ describe.skipIf(!Postgres.isInstalled)("the guide's recipes", () => {
               expect([yield* users, yield* loads]).toEqual([[undefined, 2, undefined], 4])
 
               yield* sql`update sessions set expires_at = now() + '500 milliseconds'`
-              expect([yield* poll(userOf("bea"), (user) => user === undefined), yield* loads]).toEqual([undefined, 5])
+              yield* poll(userOf("bea"), (user) => user === undefined)
+              // An entry of PgCache ends at the time in its row, so the last read may have loaded it again.
+              expect(way === "PgCache" ? [5, 6] : [5]).toContain(yield* loads)
             })
           )
         }).pipe(Effect.scoped)

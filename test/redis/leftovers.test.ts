@@ -29,7 +29,7 @@ const usersFor = (ttl: "1 day" | -1) =>
 describe.skipIf(!isInstalled)("on Redis", () => {
   for (const [ttl, whole] of [
     ["1 day", 3 * 24 * 60],
-    [-1, Infinity]
+    [-1, 30 * 24 * 60]
   ] as const) {
     const users = usersFor(ttl)
 

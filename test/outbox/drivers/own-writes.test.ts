@@ -148,11 +148,15 @@ describe.skipIf(!Postgres.isInstalled).each(Object.entries(caches))("a plain tra
         onPostgresJs,
         (service, pause) => {
           const done = gate()
+          let ended: Promise<unknown> | undefined
           const begin = Effect.callback((resume) => {
-            const body = (tx) => Promise.resolve(resume(Effect.succeed(tx))).then(() => done.opened)
-            void service.driver.begin(body)
+            ended = service.driver.begin((tx) => Promise.resolve(resume(Effect.succeed(tx))).then(() => done.opened))
           })
-          const end = (tx) => Effect.map(send(tx, "rollback"), done.open)
+          const end = (tx) =>
+            Effect.andThen(
+              Effect.map(send(tx, "rollback"), done.open),
+              promised(() => ended)
+            )
           return service.run(Effect.acquireUseRelease(begin, (tx) => inFiber(service, tx, pause), end))
         }
       ],

@@ -15,8 +15,11 @@ import { isolated, run, serverLayer, start, users } from "../support.ts"
 
 const [second, minute, hour, day] = [1000, 60_000, 3_600_000, 86_400_000]
 
-/** The platform's clock stands at this time until a test moves it. It is no round one. */
-const began = Date.UTC(2031, 4, 6, 10, 7, 11, 123)
+/**
+ * The platform's clock stands at this time until a test moves it. It is no round one. It is in the past, since PGlite
+ * would keep a timer for the future that overflows once the real clock is back.
+ */
+const began = Date.UTC(2021, 4, 6, 10, 7, 11, 123)
 const end = began + 20 * second
 
 const setClock = (time: number) => Effect.sync(() => vi.setSystemTime(time))
@@ -136,9 +139,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
                 const read = (column) => run(select(`${column} as ends`))
                 // The program takes it as its driver gives it, and Drizzle takes a text for UTC.
                 for (const [column, span] of [
-                  ["make_timestamp(2031, 5, 6, 10, 7, 31.123)", 0],
-                  ["make_date(2031, 5, 6)", 0],
-                  ["make_date(2031, 5, 6)", day]
+                  ["make_timestamp(2021, 5, 6, 10, 7, 31.123)", 0],
+                  ["make_date(2021, 5, 6)", 0],
+                  ["make_date(2021, 5, 6)", day]
                 ]) {
                   const [{ ends }] = yield* read(column)
                   const text = String(ends).length === 10 ? `${ends} 00:00` : ends
@@ -330,7 +333,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     for (const [name, form] of Object.entries(forms))
       test(`leaves no old value as ${name}`, function* () {
-        const midnights = [Date.UTC(2031, 4, 6, 18, 15), Date.UTC(2031, 4, 7)]
+        const midnights = [Date.UTC(2021, 4, 6, 18, 15), Date.UTC(2021, 4, 7)]
         const times = [
           began,
           began + 1,
@@ -384,7 +387,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     test("nor a constant or an id, which costs one load at most, and no warning", function* (logged) {
       const ids = Array.from({ length: 120 }, (_, index) => endSecond - 10_000_000 + index)
-      for (const value of [new Date(began - 15 * minute), new Date(began - 5), endSecond - 60, ids, "2031-01-01"]) {
+      for (const value of [new Date(began - 15 * minute), new Date(began - 5), endSecond - 60, ids, "2021-01-01"]) {
         const read = bare(() => echo(value))()
         yield* Effect.all([setClock(began), read, setClock(began + second), read, setClock(began + 40 * second)])
         assert.isTrue(yield* isHit(read), String(value))
