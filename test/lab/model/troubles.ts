@@ -1,4 +1,5 @@
 /** Lets a trouble happen at its time, and records what it may do: whom it disturbs, which keys, and what it loses. */
+import * as KeyVersion from "../../../src/core/ring/KeyVersion.ts"
 import type { Process } from "../simulation/Process.ts"
 import { phase } from "../simulation/VirtualTime.ts"
 import type { Disturbance, Entry, History, Strikes, Target } from "./History.ts"
@@ -36,7 +37,9 @@ const isKeyOf = ({ stores }: Program, { entry, tag }: Target, key: string): bool
   const prefixAt = (store: number) => prefixOf(store, stores[store] ?? {})
   if (entry !== undefined) {
     const [, rest] = name.split(prefixAt(entry.store))
-    const isOfOwner = entry.owner === "common" || entry.owner === namespace
+    // R13: a tenant's entry follows the version of its key outside, unless its store has the option `namespace`.
+    const isFollowed = entry.options.namespace === undefined && namespace === undefined && KeyVersion.is(name)
+    const isOfOwner = entry.owner === "common" || entry.owner === namespace || isFollowed
     return isOfOwner && rest?.includes(`${entry.key}`) === true
   }
   if (tag === undefined) return true
