@@ -108,6 +108,39 @@ export const jobsContract = (
       })
     }
 
+    for (const form of ["its own first", "its own last", "both at once", "through others", "as its own"] as const) {
+      // Plain JSON follows no inner key.
+      if (form === "as its own" && make === plain) continue
+      test(`a tenant's entry that reads a key outside too, ${form}, ends with the entry outside`, function* () {
+        const [one, other] = yield* processes(() => make({ transactional: true }))
+        const pages = GhostDB.store("page", Schema.String, options)
+        const own = one.store.getOrElse("a", Effect.succeed("own"))
+        const read = (row: string) => {
+          const outside = GhostDB.withoutNamespace(one.store.getOrElse("a", Effect.succeed(row)))
+          const parts = {
+            "its own first": Effect.andThen(own, outside),
+            "its own last": Effect.tap(outside, own),
+            "both at once": Effect.zipWith(own, outside, (_, value) => value, { concurrent: true }),
+            "through others": Effect.andThen(pages.getOrElse("own", own), pages.getOrElse("outside", outside)),
+            "as its own": one.store.getOrElse("a", outside)
+          }
+          return one.run(of("acme")(pages.getOrElse("a", parts[form])))
+        }
+        const ends = [
+          GhostDB.withoutNamespace(other.store.delete("a")),
+          of("globex")(other.store.delete("a")),
+          of("globex")(GhostDB.delete("plan:a"))
+        ]
+        for (const [at, end] of [...ends, Effect.void].entries()) {
+          const row = `${at}`
+          assert.deepStrictEqual([yield* read(row), yield* read(row)], [row, row])
+          if (hasFences)
+            assert.strictEqual(yield* one.run(of("acme")(Effect.map(pages.get("a"), Option.getOrNull))), row)
+          yield* other.run(Effect.asVoid(end))
+        }
+      })
+    }
+
     for (const [name, remove] of removals) {
       for (const transactional of [undefined, false]) {
         test(`a job's ${name} of a written value is refused, with transactional: ${transactional}`, function* () {
