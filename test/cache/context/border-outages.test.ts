@@ -7,6 +7,7 @@ import { aroundWrites } from "../../../src/core/backend/Middleware.ts"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../../src/core/backend/Service.ts"
 import { NoMoreServers } from "../../../src/core/model/GhostDBError.ts"
+import * as KeyVersion from "../../../src/core/ring/KeyVersion.ts"
 import * as Ring from "../../../src/core/ring/Ring.ts"
 import { inProcess } from "../../support/clusters.ts"
 import * as TestClock from "../../support/TestClock.ts"
@@ -113,6 +114,24 @@ test("the writer does not read the loaded entry outside before the retry", funct
   yield* writer(inAcme(store.put("a", "own")))
   down.clear()
   assert.strictEqual(yield* writer(load(store, "new")), "new")
+})
+
+test("a tenant's entry that could not open a key's version outside does not outlast that key", function* (given) {
+  const [{ down, reader, writer }, store] = [given, make({ transactional: true })]
+  const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour" })
+  const page = (meanwhile: Effect.Effect<unknown>) => {
+    const parts = load(store, "own").pipe(
+      Effect.andThen(meanwhile),
+      Effect.andThen(GhostDB.withoutNamespace(load(store, "new")))
+    )
+    return inAcme(pages.getOrElse("a", parts))
+  }
+  yield* reader(GhostDB.withoutNamespace(store.put("a", "old")))
+  // The tenant's own load leaves the version closed.
+  assert.strictEqual(yield* writer(page(Effect.sync(() => down.add(KeyVersion.of("plan:a"))))), "old")
+  down.clear()
+  yield* reader(GhostDB.withoutNamespace(store.delete("a")))
+  assert.strictEqual(yield* reader(page(Effect.void)), "new")
 })
 
 test("a removal on a fallback node ends the tenants' entries, also once the key's node is back", function* (given) {
