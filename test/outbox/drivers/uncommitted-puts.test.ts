@@ -68,10 +68,14 @@ describe.skipIf(!Postgres.isInstalled)("a put in a plain transaction", () => {
 
     it.effect("is not served after the rollback() of postgres.js, which fails no promise", () =>
       withService(pair("templates on postgres.js"), async ({ driver, run }) => {
-        const undo = (key) => (tx) => run(rows.put(key, "undone")).then(() => tx.rollback())
-        await driver.begin(undo("a"))
-        await driver.begin((tx) => tx.savepoint(undo("b")))
-        await driver.begin((tx) => tx.begin(undo("c")))
+        // Version 3 has no `rollback` and no nested `begin`, so there a body throws.
+        const thrown = new Error("undone")
+        const undo = (key) => (tx) =>
+          run(rows.put(key, "undone")).then(() => (tx.rollback ? tx.rollback() : Promise.reject(thrown)))
+        const expected = (error) => assert.strictEqual(error, thrown)
+        await driver.begin(undo("a")).catch(expected)
+        await driver.begin((tx) => tx.savepoint(undo("b")).catch(expected))
+        await driver.begin((tx) => (tx.rollback ? tx.begin(undo("c")) : tx.savepoint(undo("c"))).catch(expected))
         const values = await run(Effect.forEach(["a", "b", "c"], (key) => read(rows, key)))
         assert.deepStrictEqual(values, ["row", "row", "row"])
       })
