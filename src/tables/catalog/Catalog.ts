@@ -32,6 +32,7 @@ export class Catalog {
   readonly #relations: ReadonlyMap<string, ReadonlyArray<Relation>>
   readonly #routines: ReadonlyMap<string, ReadonlyArray<Routine>>
   readonly #byOid: ReadonlyMap<number, Relation>
+  readonly #heirs: ReadonlySet<number>
   /** What each tag includes: the unnamed definitions, and the functions that may hide one of PostgreSQL's. */
   readonly #common: string
   readonly #tags = new Map<string, string | undefined>()
@@ -48,6 +49,7 @@ export class Catalog {
     this.#relations = Map.groupBy(relations, ({ name }) => keyOf(name))
     this.#routines = Map.groupBy(routines, ({ name }) => keyOf(name))
     this.#byOid = new Map(relations.map((relation) => [relation.oid, relation]))
+    this.#heirs = new Set(relations.flatMap(({ children }) => children ?? []))
     const overloads = routines.filter(({ isOverload }) => isOverload).map(({ version }) => version)
     this.#common = Sha256.hex([answer.unnamed, ...overloads.sort()].join())
   }
@@ -77,6 +79,11 @@ export class Catalog {
 
   withOid(oid: number): Relation | undefined {
     return this.#byOid.get(oid)
+  }
+
+  /** Whether a relation is a partition, or inherits from another. */
+  isHeir({ oid }: Relation): boolean {
+    return this.#heirs.has(oid)
   }
 
   /** A relation, and all that inherit from it. */

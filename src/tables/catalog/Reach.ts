@@ -26,6 +26,9 @@ export interface Reach {
   readonly hidden: Set<Relation>
   /** The `path` of each function that it calls. */
   readonly paths: Set<string>
+  /** Whether it may use a column without naming it, and whether a limit or a window's frame may use one. */
+  hasWholeRows: boolean
+  hasBounds: boolean
   time: string | undefined
   refusal: Refusal.Refusal | undefined
   /** What the routines that it calls may change in its session. */
@@ -45,6 +48,11 @@ const mayBe = ({ isCall, qualifier }: Words.Word, { isOwn, isProcedure, takesRow
 /** The function `set_limit` of `pg_trgm` changes what an operator finds. */
 const ofSetLimit: Settings.Change = { _tag: "Set", name: Settings.unknownName, value: undefined, isLocal: false }
 
+const anyBound = /\b(?:limit|offset|fetch|preceding|following)\b/i
+
+/** A bound that may be more than a number or a placeholder. */
+const computedBound = new RegExp(String.raw`${anyBound.source}(?!\s+\$?\d+\s*(?:[);]|$|(?:limit|offset)\b))`, "i")
+
 /** `isSearched` says whether a name without a schema may be found in one. */
 const follow = (catalog: Catalog, statement: string, isSearched: (schema: string) => boolean): Reach => {
   const reach: Reach = {
@@ -55,6 +63,8 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     traits: new Set(),
     hidden: new Set(),
     paths: new Set(),
+    hasWholeRows: false,
+    hasBounds: false,
     time: undefined,
     refusal: undefined,
     changes: []
@@ -67,7 +77,8 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     reach.refusal ??= Refusal.make(reason, subject)
   }
 
-  const visitRoutine = ({ isOwn, name, path, source, volatility }: Routine, caller: Caller | undefined) => {
+  const visitRoutine = ({ isOwn, name, path, source, takesRow, volatility }: Routine, caller: Caller | undefined) => {
+    reach.hasWholeRows ||= takesRow
     hasFoldedValue ||= caller?.isFolded === true && volatility !== "i"
     reach.paths.add(path)
     if (isOwn) reach.definitions.add(Words.keyOf(name))
@@ -95,7 +106,10 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     const key = `${caller?.isFolded} ${text}`
     if (visited.has(key)) return
     visited.add(key)
-    const { hasEscapes, namesTime, operators, words } = Words.of(text)
+    const { hasEscapes, hasWholeRows, namesTime, operators, words } = Words.of(text)
+    reach.hasWholeRows ||= hasWholeRows
+    // In a function, a placeholder is an argument, which may be a caller's column.
+    reach.hasBounds ||= (caller === undefined ? computedBound : anyBound).test(text)
     if (hasEscapes) refuse("unplanned", "it has Unicode escapes")
     if (namesTime) reach.time ??= "a text such as 'now'"
     // The parser turns `'today'::date` into a constant.

@@ -38,6 +38,9 @@ export interface Relation {
   readonly policies: string | null
   /** The {@link Column}s of a listed table. */
   readonly columns: Readonly<Record<string, Column>> | null
+  /** The names of all columns of a listed table, and of those that are generated as they are read. */
+  readonly names: ReadonlyArray<string> | null
+  readonly virtual: ReadonlyArray<string> | null
   /** The relations that inherit from it directly. */
   readonly children: ReadonlyArray<number> | null
   /** Changes with the constraints on which a plan may rely. It is empty if there are none. */
@@ -96,12 +99,17 @@ const columns = `select json_object_agg(attname, json_build_object('kind', kind,
   from pg_attribute as a, lateral (select ${ColumnKinds.ofAttribute} as kind offset 0) as kinds
   where attrelid = c.oid and attnum > 0 and kind is not null`
 
+const namesOf = (condition: string) =>
+  `select json_agg(attname) from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and ${condition}`
+
 const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'schema', nspname, 'name', relname, 'kind', relkind,
     'listed', listed, 'children', children,
     'view', case when relkind = 'v' and ${isOwn("c.oid")} then pg_get_viewdef(c.oid) end,
     'policies', case when relrowsecurity then (select coalesce(string_agg(pg_get_expr(polqual, polrelid), ' '), '')
       from pg_policy where polrelid = c.oid and polcmd in ('r', '*')) end,
     'columns', case when listed is not null then (${columns}) end,
+    'names', case when listed is not null then (${namesOf("true")}) end,
+    'virtual', case when listed is not null then (${namesOf("attgenerated = 'v'")}) end,
     'constraints', concat_ws(' ', ${constraintsOf("= c.oid")}),
     'version', concat_ws(' ', c.oid, c.xmin, nspname, n.nspacl, children,
       ${hashOf("pg_rewrite where ev_class = c.oid")}, ${hashOf("pg_policy where polrelid = c.oid")},

@@ -14,6 +14,7 @@ import { keyOf } from "../text/Words.ts"
 import * as Collations from "./Collations.ts"
 import type { Listed } from "./Listed.ts"
 import * as Omitted from "./Omitted.ts"
+import * as ReadColumns from "./ReadColumns.ts"
 import * as Scans from "./Scans.ts"
 
 export interface Plan {
@@ -98,18 +99,18 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   // An alias with a list of columns renames them, and the plan has the new names. It may add a number to the alias.
   const isRenamed = ({ Alias = "" }: Node) =>
     [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
-  const uses = UsedColumns.make(root, reach.words)
-  const scans = new Map<Scan, ReadonlyArray<Table>>()
+  const [usedBy, readsAll] = [UsedColumns.make(root, reach), ReadColumns.areUnknown(catalog, reach)]
+  const [scans, reads] = [new Map<Scan, ReadonlyArray<Table>>(), new Map<Scan, Rows["reads"]>()]
   for (const { node, path } of nodes) {
     const { "Relation Name": name, Schema: schema = "" } = node
     if (name === undefined) continue
     const relation = catalog.find(schema, name)
-    const tables = declarationsOf(
-      relation,
-      `${schema}.${name}`,
-      (column) => isRenamed(node) || uses({ node, path }, column)
-    )
-    if (relation !== undefined && tables.length > 0) scans.set({ node, path, relation }, tables)
+    const used = usedBy({ node, path })
+    const tables = declarationsOf(relation, `${schema}.${name}`, (column) => isRenamed(node) || used.has(column))
+    if (relation === undefined || tables.length === 0) continue
+    const scan = { node, path, relation }
+    scans.set(scan, tables)
+    if (!readsAll && !isRenamed(node)) reads.set(scan, ReadColumns.of(relation, used, reach))
   }
   const hidden = [...reach.hidden]
     .flatMap((relation) => catalog.familyOf(relation))
@@ -148,7 +149,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   const constrained = ["left", "right", "full"].some((word) => reach.words.has(word)) ? [...reach.relations] : omitted
 
   return {
-    narrowings: [Scans.of(scans, narrow(root.Output ?? []), listed), Scans.of(scans, narrow([]), listed)],
+    narrowings: [Scans.of(scans, narrow(root.Output ?? []), listed, reads), Scans.of(scans, narrow([]), listed, reads)],
     columns: root.Output?.length ?? 0,
     hidden: [...new Set(hidden)],
     omitted: omitted.flatMap((relation) => listed.declarationsOf(relation)[0]?.all ?? []),

@@ -41,7 +41,8 @@ export type Known = ReadonlyMap<Term, Texts>
 export const of = (
   declared: ReadonlyMap<Nodes.Scan, ReadonlyArray<Table>>,
   narrowing: Narrowing.Narrowing,
-  listed: Listed
+  listed: Listed,
+  reads: ReadonlyMap<Nodes.Scan, Rows["reads"]>
 ): ReadonlyArray<Scan> => {
   const made = new Map<Nodes.Scan, Scan>()
   const probedBy = ({ name, scan }: Nodes.Column): ReadonlyArray<Probed> =>
@@ -57,7 +58,8 @@ export const of = (
     }))
     const isJoined = terms?.some(({ probed }) => probed.length > 0) === true
     const relation = qualified(scan.relation.schema, scan.relation.name)
-    if (tables[0] !== undefined) made.set(scan, { relation, whole: tables[0].all, terms, isJoined })
+    if (tables[0] !== undefined)
+      made.set(scan, { relation, whole: { ...tables[0].all, reads: reads.get(scan) }, terms, isJoined })
   }
   return [...made.values()]
 }
@@ -71,7 +73,7 @@ export const rowsOf = ({ terms, whole }: Scan, textsOf: (term: Term) => Texts): 
     if (texts?.length === 0) continue
     const rows = texts && term.where?.(texts)
     if (rows === undefined) return undefined
-    all.push(rows)
+    all.push({ ...rows, reads: whole.reads })
   }
   // A scan that can match no row still reads its table, whose triggers must work.
   return all.length === 0 ? [noneOf(whole)] : all

@@ -1,33 +1,64 @@
-/** Tells whether a plan may use a column of a scan. That matters for a column whose changes leave no note. */
+/**
+ * Tells which columns of a scan a plan may use. An update that keeps them all cannot change the result. The plan prints
+ * nearly each use. Where it may hide one, the words of the statement count too.
+ */
+import type { Reach } from "../catalog/Reach.ts"
 import { keyOf } from "../text/Words.ts"
-import { type Node, pathsOf, patternOf, type Scan, sideOf, textsOf } from "./Nodes.ts"
+import { type Node, pathsOf, type Scan, sideOf, textsOf } from "./Nodes.ts"
+
+type Placed = Pick<Scan, "node" | "path">
+
+export interface Used {
+  readonly has: (column: string) => boolean
+  /** Whether the plan may hide a use, so that only the statement's words tell of it. */
+  readonly isByWords: boolean
+}
 
 /** Whether a node is a scan that lists all its columns as its output, which it does if its parent picks from them. */
-const isPadded = ({ node, path }: Pick<Scan, "node" | "path">) =>
+const isPadded = ({ node, path }: Placed) =>
   node["Relation Name"] !== undefined &&
   (sideOf(node) === "Outer" || sideOf(node) === "Inner") &&
   /^(?:Nested Loop|Aggregate|Group|Hash Join|Merge Join)$/.test(path.at(-2)?.["Node Type"] ?? "")
 
-const withoutStrings = (text: string) => text.replace(/"[^"]*"|'[^']*'/g, (token) => (token[0] === "'" ? "''" : token))
+const name = String.raw`(?:"(?:[^"]|"")*"|\w+)`
 
-/** `words` are those that the statement reaches. */
-export const make = (
-  root: Node,
-  words: ReadonlySet<string>
-): ((scan: Pick<Scan, "node" | "path">, column: string) => boolean) => {
+/** A string, a type, a called function, or else a column with the alias that it may have. */
+const token = new RegExp(String.raw`'[^']*'|::${name}|${name}\(|(?:(${name})\.)?(${name}|(?<=\.)\*)`, "g")
+
+const unquoted = (text: string) => (text[0] === '"' ? text.slice(1, -1).replaceAll('""', '"') : text)
+
+/** The aliases under which a plan prints each column, or `*` for a whole row. A plan of one table prints the empty one. */
+const printedIn = (all: ReadonlyArray<Placed>): ReadonlyMap<string, ReadonlySet<string>> => {
+  const printed = new Map<string, Set<string>>()
+  for (const one of all) {
+    const { Alias: _, "Relation Name": __, ...node } = one.node
+    for (const text of [...textsOf(node), ...(isPadded(one) ? [] : (node.Output ?? []))])
+      for (const [, alias = "", column] of text.matchAll(token))
+        if (column !== undefined) printed.getOrInsertComputed(unquoted(column), () => new Set()).add(unquoted(alias))
+  }
+  return printed
+}
+
+export const make = (root: Node, { hasBounds, words }: Reach): ((scan: Placed) => Used) => {
   const all = pathsOf(root)
-  const text = all
-    .flatMap((one) => [...textsOf(one.node), ...(isPadded(one) ? [] : (one.node.Output ?? []))])
-    .map(withoutStrings)
-    .join("\n")
-  // The plan does not print the test of a subquery, the rows of `VALUES`, or the count of a limit.
-  const hasUnprinted =
-    words.has("lateral") || all.some(({ node }) => sideOf(node) === "SubPlan" || node["Node Type"] === "Values Scan")
-  return ({ node, path }, column) => {
-    if (hasUnprinted && words.has(keyOf(column))) return true
-    // Above a union, the column has the alias of another scan. A plan of one table leaves the alias out.
-    const alias = path.some((one) => /Append/.test(one["Node Type"])) ? '[\\w"]+' : patternOf(node.Alias ?? "")
-    const name = `${patternOf(column)}(?![\\w."])`
-    return new RegExp(`(?<![\\w."])(?:${alias}\\.(?:\\*|${name})|${name})`).test(text)
+  const printed = printedIn(all)
+  // The plan does not print the rows of `VALUES`, the bounds of a limit or a window, or the test of a subquery.
+  const hidesAnywhere = hasBounds || all.some(({ node }) => node["Node Type"] === "Values Scan")
+  const subqueries = all.filter(({ node }) => sideOf(node) === "SubPlan")
+  return ({ node, path }) => {
+    const own = path.findLast((one) => sideOf(one) === "SubPlan") ?? root
+    const isTested = subqueries.some((other) => other.node !== own && other.path.includes(own))
+    // A partial index stands in for its condition.
+    const isByWords = hidesAnywhere || isTested || "Index Name" in node
+    // Above a union, the column has the alias of another scan.
+    const isInUnion = path.some((one) => /Append/.test(one["Node Type"]))
+    const isPrinted = (column: string) => {
+      const aliases = printed.get(column)
+      return aliases !== undefined && (isInUnion || aliases.has("") || aliases.has(node.Alias ?? ""))
+    }
+    return {
+      isByWords,
+      has: (column) => isPrinted(column) || isPrinted("*") || (isByWords && words.has(keyOf(column)))
+    }
   }
 }

@@ -26,6 +26,8 @@ export interface Words {
   readonly namesTime: boolean
   /** Whether a name or a string has Unicode escapes, which hide its spelling. */
   readonly hasEscapes: boolean
+  /** Whether it may use a table's columns without naming them: by a star, or by the table's name as a value. */
+  readonly hasWholeRows: boolean
 }
 
 const [encoder, nameBytes] = [new TextEncoder(), new Uint8Array(63)]
@@ -45,15 +47,26 @@ const [beforeTable, afterTables] = [
   /^(?:select|values|where|group|having|window|order|limit|offset|for)$/
 ]
 
+/** The reserved words that may stand where a table or its alias does. */
+const keyword =
+  /^(?:select|lateral|only|where|on|using|join|left|right|full|inner|cross|group|having|order|limit|offset|union)$/
+
+/** Words after which the name of a table is a value, or stands for all its columns. */
+const ofWholeRows = /\btable\b|\bnatural\b|\bdistinct\s+from\b|\.\s*"?(?:row_)?to_json/i
+
 export const of = (text: string): Words => {
   const words: Array<{ -readonly [Field in keyof Word]: Word[Field] }> = []
   const operators = new Set<string>()
   let [hasTime, hasEscapes, codeFrom] = [false, false, 0]
+  // The names and aliases of tables, and the words that may be values by themselves.
+  const [tables, values] = [new Set<Word>(), new Set<Word>()]
+  let [hasStar, isBeforeAlias] = [false, false]
   // The last two tokens. `last` is a word's own record.
   let [before, last]: Array<string | (typeof words)[number] | undefined> = []
   const push = (next: typeof last) => {
     before = last
     last = next
+    isBeforeAlias = false
   }
   // What precedes each bracket that is open.
   const openers: Array<string | (typeof words)[number] | undefined> = []
@@ -76,13 +89,20 @@ export const of = (text: string): Words => {
     // Before a dot, a name is a schema's or an alias.
     if (first !== undefined) first.mayBeTable = first.mayBeType = false
     const word = { text: keyOf(name), qualifier, isCall: false, hasList: false, isQuoted, mayBeTable, mayBeType }
+    const mayBeAlias = isBeforeAlias
+    if (first !== undefined) for (const some of [tables, values]) some.delete(first)
+    if (mayBeTable || (mayBeAlias && word.text !== "as")) tables.add(word)
+    else if (qualifier === undefined && last !== ")" && !follows(/^as$/)) values.add(word)
     words.push(word)
     push(word)
+    isBeforeAlias = mayBeTable || (mayBeAlias && word.text === "as")
     if (follows(beforeTable) || follows(afterTables)) inFrom[openers.length] = follows(beforeTable)
   }
   const addCode = (end: number) => {
     for (const [whole, name, operator] of text.slice(codeFrom, end).matchAll(token)) {
       if (operator !== undefined) operators.add(operator)
+      // After any other word, it multiplies.
+      if (whole[0] === "*") hasStar ||= typeof last === "object" ? follows(/^(?:select|distinct|all)$/) : last !== "("
       if (whole === "(" && typeof last === "object") last.isCall = true
       const opener = whole === "," ? openers.at(-1) : undefined
       if (typeof opener === "object") opener.hasList = true
@@ -114,5 +134,8 @@ export const of = (text: string): Words => {
     nameEnd = end
   })
   addCode(text.length)
-  return { words, operators: [...operators], namesTime: hasTime, hasEscapes }
+  const names = new Set(tables.values().map((word) => word.text))
+  const isRow = (word: Word) => names.has(word.text) && !word.isCall && (word.isQuoted || !keyword.test(word.text))
+  const hasWholeRows = hasStar || ofWholeRows.test(text) || values.values().some(isRow)
+  return { words, operators: [...operators], namesTime: hasTime, hasEscapes, hasWholeRows }
 }
