@@ -3,7 +3,8 @@ import * as Patience from "../../src/pgcache/log/Patience.ts"
 import * as Habits from "../../src/pgcache/read/Habits.ts"
 import * as Planner from "../../src/tables/derive/Planner.ts"
 
-const changing = <Limits extends object>(limits: Limits, changed: Partial<Limits>) =>
+/** Changes some limits until the scope closes. */
+export const changing = <Limits extends object>(limits: Limits, changed: Partial<Limits>) =>
   Effect.acquireRelease(
     Effect.sync(() => {
       const usual = { ...limits }

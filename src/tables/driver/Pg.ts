@@ -45,6 +45,11 @@ export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off">
 
 const ignore = () => {}
 
+const ofHook = Symbol.for("effect-ghostdb/hook")
+
+/** Whether a listener of a pool's event `connect` is the hook's, and not the application's. */
+export const isListenerOfHook = (listener: object): boolean => ofHook in listener
+
 const ignoreErrors = (emitter: Pick<Leases.Client, "on" | "off">): void => {
   emitter.off("error", ignore)
   emitter.on("error", ignore)
@@ -182,7 +187,8 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     return found
   }
   // The hook precedes the application's listeners, so that it is the `query` which they save and later restore.
-  pool.prependListener?.("connect", (client) => void (usage.isWrapped && hookOf(client)))
+  const onConnect = (client: PoolClient) => void (usage.isWrapped && hookOf(client))
+  pool.prependListener?.("connect", Object.assign(onConnect, { [ofHook]: true }))
   let lastClient: PoolClient | undefined
   pool.prependListener?.("acquire", (client) => {
     if (!usage.isWrapped) return

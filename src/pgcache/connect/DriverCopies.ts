@@ -1,0 +1,101 @@
+/** Copies a pool of node-postgres, or a client of postgres.js. */
+import * as Effect from "effect/Effect"
+import * as Predicate from "effect/Predicate"
+import * as Drivers from "../../tables/driver/Driver.ts"
+import { isListenerOfHook } from "../../tables/driver/Pg.ts"
+import { type Copy, limits } from "./Copy.ts"
+
+interface PgPool {
+  readonly Client: new (options: object) => object
+  readonly options: { readonly max: number; readonly connectionTimeoutMillis?: number; readonly stream?: unknown }
+  readonly connect: unknown
+  readonly rawListeners: (event: "connect") => ReadonlyArray<(client: object) => void>
+}
+
+interface PostgresJs {
+  readonly options: { readonly max: number; readonly transform: object }
+}
+
+const copyOf = (made: Drivers.Driver, original: PgPool | PostgresJs, end: () => Promise<void>): Copy => {
+  const { onLayer, pool } = Drivers.databaseOf(made)
+  onLayer()
+  return { pool, isOfOne: original.options.max === 1, close: Effect.ignore(Effect.tryPromise(end)) }
+}
+
+/** The prototype of pg's own class. A subclass may take other arguments. */
+const baseOf = (pool: object | null): (object & { readonly connect?: unknown }) | null =>
+  pool === null || Object.hasOwn(pool, "totalCount") ? pool : baseOf(Object.getPrototypeOf(pool))
+
+/** A pool with another `connect` has no copy, since that may do anything to a connection. */
+const ofPgPool = (pool: PgPool, size: number): Copy | undefined => {
+  const base = baseOf(pool)
+  if (base === null || base.connect !== pool.connect) return undefined
+  const { connectionTimeoutMillis, stream } = pool.options
+  const options = {
+    ...pool.options,
+    // Each client is made as the pool makes its own, so it has the hidden secrets, also after they were replaced.
+    Client: function Client() {
+      return new pool.Client(pool.options)
+    },
+    max: size,
+    min: 0,
+    maxLifetimeSeconds: limits.lifetime,
+    connectionTimeoutMillis: connectionTimeoutMillis || limits.connect * 1000,
+    // This calls `unref`, which a stream of the user's may lack.
+    allowExitOnIdle: stream === undefined
+  }
+  const made = Reflect.construct(base.constructor, [options])
+  // Such a listener often sets the `search_path` or the role. One of `once` is left to the application's own client.
+  made.on("connect", (client: object) => {
+    for (const listener of pool.rawListeners("connect"))
+      if (!isListenerOfHook(listener) && !("listener" in listener)) listener.call(pool, client)
+  })
+  return copyOf(made, pool, () => made.end())
+}
+
+const importPostgresJs = async () => {
+  // A bundler accepts a missing package only in a `try`.
+  try {
+    return (await import("postgres")).default
+  } catch {
+    return undefined
+  }
+}
+
+/** Given the options of a client, postgres.js takes them as they are. It makes its client for `listen` in that way. */
+const ofPostgresJs = async (client: PostgresJs, size: number): Promise<Copy | undefined> => {
+  const postgres = await importPostgresJs()
+  if (postgres === undefined) return undefined
+  // By the prototype, the copy gets a password that is replaced later.
+  const options = Object.assign(Object.create(client.options), {
+    max: size,
+    min: 0,
+    max_lifetime: limits.lifetime,
+    unref_sockets: true,
+    // The driver writes to these two.
+    parameters: {},
+    shared: { retries: 0, typeArrayMap: {} },
+    // The layer sends and reads only texts.
+    fetch_types: false,
+    types: {},
+    transform: { ...client.options.transform, column: {}, value: {}, row: {} },
+    no_subscribe: true,
+    // The application's callbacks are about its own connections.
+    debug: false,
+    onclose: undefined,
+    onparameter: undefined,
+    onnotice: () => {}
+  })
+  const made = postgres(options)
+  // The package that is found here may be of another version than the client. Only version 4 has `batch`.
+  return "batch" in made === "batch" in client ? copyOf(made, client, () => made.end({ timeout: 1 })) : undefined
+}
+
+const has = <A>(driver: unknown, name: string): driver is A => Predicate.hasProperty(driver, name)
+
+/** Copies a driver that is not wrapped. There is no copy of a `Client` of pg, which forgets a password's function. */
+export const of = (driver: object, size: number): Effect.Effect<Copy | undefined> =>
+  Effect.tryPromise(async () => {
+    if (has<PgPool>(driver, "totalCount")) return ofPgPool(driver, size)
+    return has<PostgresJs>(driver, "reserve") ? ofPostgresJs(driver, size) : undefined
+  }).pipe(Effect.orElseSucceed(() => undefined))
