@@ -105,7 +105,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     refreshedAt = RealTime.now()
     noted = columns()
     const now = JSON.stringify(Array.from(noted, ([table, names]) => [table, ...names]))
-    if (now !== spelled) deriver.forgetPlans()
+    if (now !== spelled) deriver.checkPlans()
     spelled = now
     const done = Effect.map(deriver.refresh, () => {
       hasCatalog = true

@@ -10,7 +10,8 @@ import {
   looseCollations,
   server,
   stamp,
-  unnamed
+  unnamed,
+  versionOfRelation
 } from "./Stamp.ts"
 import * as Types from "./Types.ts"
 
@@ -72,6 +73,8 @@ export interface Answer {
   readonly server: string
   /** Changes with what a statement may depend on without naming it. */
   readonly unnamed: string
+  /** Changes with what only a plan may depend on in that way: the extensions, and the fields of the rows that serve as types. */
+  readonly structure: string
   /** The schemas of the layer's `search_path`. The texts of views and policies leave those out. */
   readonly schemas: ReadonlyArray<string>
   readonly hasPlanFunction: boolean
@@ -111,7 +114,7 @@ const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'sche
     'names', case when listed is not null then (${namesOf("true")}) end,
     'virtual', case when listed is not null then (${namesOf("attgenerated = 'v'")}) end,
     'constraints', concat_ws(' ', ${constraintsOf("= c.oid")}),
-    'version', concat_ws(' ', c.oid, c.xmin, nspname, n.nspacl, children,
+    'version', concat_ws(' ', c.oid, ${versionOfRelation}, nspname, n.nspacl, children,
       ${hashOf("pg_rewrite where ev_class = c.oid")}, ${hashOf("pg_policy where polrelid = c.oid")},
       case when ${isOwn("c.oid")} and (listed is not null or relkind = 'v') then ${hashOf("pg_attribute where attrelid = c.oid")} end)))
   from pg_class as c join pg_namespace as n on n.oid = relnamespace
@@ -144,6 +147,15 @@ const routines = `select json_agg(routine) from (
     from pg_proc as p join pg_language as l on l.oid = prolang where ${isOwn("p.oid")} and ${isCallable} and ${isDoubtful}
   ) as routines`
 
+const structure = [
+  hashOf("pg_extension"),
+  hashOf(
+    `pg_attribute where attrelid = any (array(select typrelid from pg_type as t where ${isOwn()} and typtype = 'c' and exists (
+      select from pg_depend where refclassid = t.tableoid and refobjid in (t.oid, typarray) and deptype = 'n'
+      union all select from pg_class where oid = typrelid and relkind = 'c')))`
+  )
+].join(", ")
+
 /**
  * Gives an {@link Answer}. `$1` is a JSON array of the listed tables' quoted names, and `$2` the planning function's
  * signature. Printing a view locks its tables, so the query gives up on a lock soon.
@@ -153,7 +165,7 @@ export const query = `with recursive family (root, member, at) as (
       cast(to_regclass(name) as oid) as root
     union select root, inhrelid, at from family join pg_inherits on inhparent = member)
   select case when set_config('lock_timeout', '50', true) > '' then json_build_object('stamp', ${stamp}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
-    'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
+    'structure', concat_ws(' ', ${structure}), 'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
     'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query}, 'sideEffects', ${SideEffects.query},
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),

@@ -100,7 +100,9 @@ export interface Deriver {
   readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
   /** Compares the stamp, and reads the catalog if that has changed. A load that begins before the first call is refused. */
   readonly refresh: Session.Query<void>
-  /** Plans each statement again, since `columnsOf` has changed. */
+  /** Call it when `columnsOf` has changed. Only the statements that read a changed table are planned again. */
+  readonly checkPlans: () => void
+  /** Plans each statement again, since something may have changed that the catalog does not show. */
   readonly forgetPlans: () => void
   /** The tags of `definitions` that have become outdated since the last call. */
   readonly takeOutdated: () => ReadonlyArray<string>
@@ -140,7 +142,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
 
   const use = (catalog: Catalog | undefined) => {
     for (const tag of planner?.catalog.tags ?? []) if (!catalog?.tags.has(tag)) outdatedTags.push(tag)
-    planner = catalog && new Planner(catalog, listed, requests)
+    planner = catalog && new Planner(catalog, listed, requests, planner)
     setters.clear()
     writes.clear()
   }
@@ -290,6 +292,9 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
         })
       }),
     refresh: oneAtATime(readCatalog),
+    checkPlans: () => {
+      planner &&= new Planner(planner.catalog, listed, requests, planner)
+    },
     forgetPlans: () => {
       planner &&= new Planner(planner.catalog, listed, requests)
     },

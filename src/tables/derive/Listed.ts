@@ -20,6 +20,11 @@ export class Listed {
     return (listed ?? []).flatMap((at) => this.#tables[at] ?? [])
   }
 
+  /** The columns that the triggers of a relation's declarations note. */
+  notedOf(relation: Relation): ReadonlyArray<ReadonlySet<string> | undefined> {
+    return this.declarationsOf(relation).map(({ all }) => this.#columnsOf(all.table))
+  }
+
   /** The function that gives the rows with some texts in a column, if one of these declarations notes that column. */
   whereOf(
     tables: ReadonlyArray<Table>,

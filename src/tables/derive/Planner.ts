@@ -1,4 +1,4 @@
-/** Asks PostgreSQL for the generic plan of each shape of statement, once for as long as the catalog stays the same. */
+/** Asks PostgreSQL for the generic plan of each shape of statement, once for as long as its basis stays the same. */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
@@ -13,6 +13,7 @@ import * as Settings from "../text/Settings.ts"
 import * as Shape from "../text/Shape.ts"
 import * as Tokens from "../text/Tokens.ts"
 import * as WriteDetection from "../text/WriteDetection.ts"
+import * as Basis from "./Basis.ts"
 import type { Listed } from "./Listed.ts"
 import * as Plan from "./Plan.ts"
 import * as PlanFunction from "./PlanFunction.ts"
@@ -27,7 +28,7 @@ export const limits = {
   shortPause: 1000,
   longPause: 10_000,
   /** The estimated memory for plans, in bytes. */
-  bytes: 8_000_000,
+  bytes: 16_000_000,
   /** The longest shape that is planned, in characters. */
   length: 200_000
 }
@@ -99,6 +100,20 @@ interface Entry {
   readonly bytes: number
   /** When it is asked again, by the monotonic clock. */
   readonly until: number
+  /** The number of the planner for whose catalog it is known to hold. */
+  planner: number
+  /** What a later planner needs to check it. A refusal has none, and is asked again. */
+  readonly basis?: { readonly hash: string; readonly schemas: ReadonlyArray<string> } | undefined
+}
+
+/** An estimate of the memory that some plain data takes, in bytes. What it holds several times counts once. */
+const bytesOf = (value: unknown, seen = new Set<unknown>()): number => {
+  if (seen.has(value)) return 8
+  seen.add(value)
+  if (typeof value === "string") return 24 + value.length
+  if (typeof value === "function") return 128
+  if (typeof value !== "object" || value === null) return 8
+  return Object.values(value).reduce<number>((sum, part) => sum + bytesOf(part, seen), 40)
 }
 
 const isFiber = (outcome: Entry["outcome"]): outcome is Fiber.Fiber<Outcome> =>
@@ -106,16 +121,25 @@ const isFiber = (outcome: Entry["outcome"]): outcome is Fiber.Fiber<Outcome> =>
 
 const late = Plan.refused(Refusal.make("unplanned", "its pool has not answered in time"))
 
+let planners = 0
+
+/** Plans for one state of the catalog, and of the columns that the triggers note. */
 export class Planner {
   readonly catalog: Catalog
   readonly #listed: Listed
   readonly #requests: Requests
-  readonly #plans = new Lru<string, Entry>(Infinity, limits.bytes, (key, { bytes }) => 2 * key.length + bytes)
+  readonly #id = ++planners
+  readonly #basisOf: (reach: Reach.Reach) => string
+  readonly #plans: Lru<string, Entry>
 
-  constructor(catalog: Catalog, listed: Listed, requests: Requests) {
+  /** It takes over the plans of an `earlier` one, and checks each at its next use. */
+  constructor(catalog: Catalog, listed: Listed, requests: Requests, earlier?: Planner) {
     this.catalog = catalog
     this.#listed = listed
     this.#requests = requests
+    this.#basisOf = Basis.make(catalog, listed)
+    this.#plans =
+      earlier === undefined ? new Lru(Infinity, limits.bytes, (key, { bytes }) => key.length + bytes) : earlier.#plans
   }
 
   /** The plan of a statement. At the `deadline`, it is a refusal, and the planning goes on for later loads. */
@@ -130,7 +154,7 @@ export class Planner {
     const key = `${this.#requests.idOf(statement.source)} ${types} ${own.length > 0 ? JSON.stringify(own) : ""} ${shape.text}`
     const known = this.#plans.use(key)
     const outcome =
-      known !== undefined && known.until > RealTime.now() ? known.outcome : this.#start(key, statement, shape, types)
+      known !== undefined && this.#holds(known, shape) ? known.outcome : this.#start(key, statement, shape, types)
     if (!isFiber(outcome)) return Effect.succeed(outcome)
     return Effect.map(
       this.#requests.join(statement.source, outcome, deadline),
@@ -138,9 +162,19 @@ export class Planner {
     )
   }
 
+  #holds(entry: Entry, shape: Shape.Shape): boolean {
+    const { basis, planner, until } = entry
+    if (planner !== this.#id && basis !== undefined) {
+      const reach = Reach.within(this.catalog, shape.text, basis.schemas)
+      if (basis.hash === this.#basisOf(reach)) entry.planner = this.#id
+    }
+    return entry.planner === this.#id && until > RealTime.now()
+  }
+
   #start(key: string, statement: Statement, shape: Shape.Shape, types: ReadonlyArray<number>): Entry["outcome"] {
-    const keep = (outcome: Outcome, bytes = 0, pause = Infinity) => {
-      this.#plans.set(key, { outcome, bytes: bytes + 500, until: RealTime.now() + pause })
+    const keep = (outcome: Outcome, pause = Infinity, basis?: Entry["basis"]) => {
+      const bytes = 300 + bytesOf([outcome, basis])
+      this.#plans.set(key, { outcome, bytes, until: RealTime.now() + pause, planner: this.#id, basis })
       return outcome
     }
     if (shape.text === "") return keep(Plan.refused(Refusal.make("unplanned", "the driver does not show its text")))
@@ -157,37 +191,28 @@ export class Planner {
         const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
         // These messages may quote a value.
         const error = /^(?:22|P0|42601)/.test(code) ? `error ${code}` : message
-        return keep(
-          Plan.refused(Refusal.make("unplanned", error), Reach.of(this.catalog, text)),
-          2 * error.length,
-          pause
-        )
+        return keep(Plan.refused(Refusal.make("unplanned", error), Reach.of(this.catalog, text)), pause)
       },
       onSuccess: ([facts = "", , plan = "", prefixes]) => {
         for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
         const { schemas, server, stamp, ...rest } = JSON.parse(facts)
         // The source may lead to the layer's server again, as after a failover.
         if (server !== this.catalog.answer.server)
-          return keep(Plan.refused(Refusal.make("elsewhere")), 0, limits.shortPause)
+          return keep(Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
         // The statement may call a function that this catalog lacks.
-        if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0, 0)
-        return keep(
-          Plan.make(this.catalog, this.#listed, Reach.within(this.catalog, text, schemas), {
-            ...rest,
-            text,
-            root: JSON.parse(plan)[0].Plan
-          }),
-          2 * plan.length
-        )
+        if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0)
+        const reach = Reach.within(this.catalog, shape.text, schemas)
+        const made = Plan.make(this.catalog, this.#listed, reach, { ...rest, text, root: JSON.parse(plan)[0].Plan })
+        return keep(made, Infinity, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)
       }
     })
     const guarded = Effect.catchDefect(planned, (defect) =>
-      Effect.succeed(keep(Plan.refused(Refusal.make("unplanned", String(defect))), 0, limits.longPause))
+      Effect.succeed(keep(Plan.refused(Refusal.make("unplanned", String(defect))), limits.longPause))
     )
     const fiber = this.#requests.start(statement.source, guarded)
     if (fiber === undefined) return late
     if (fiber.pollUnsafe() === undefined)
-      this.#plans.set(key, { outcome: fiber, bytes: 0, until: RealTime.now() + limits.longPause })
+      this.#plans.set(key, { outcome: fiber, bytes: 0, until: RealTime.now() + limits.longPause, planner: this.#id })
     return fiber
   }
 

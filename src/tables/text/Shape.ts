@@ -1,6 +1,7 @@
 /**
  * The shape of a statement, which is what gets planned. All lengths of `in ($1, $2, …)` have one shape, in which two
- * placeholders each stand for the whole list. With only one, PostgreSQL would plan for an equality.
+ * placeholders each stand for the whole list. With only one, PostgreSQL would plan for an equality. A shape has no
+ * comments, since a tracer may put the id of each request into one.
  */
 import * as Tokens from "./Tokens.ts"
 
@@ -23,7 +24,8 @@ interface Placeholder {
   readonly opensList: boolean
 }
 
-export const of = (text: string): Shape => {
+export const of = (statement: string): Shape => {
+  const text = Tokens.withoutComments(statement)
   const all: Array<Placeholder> = []
   const uses = new Map<number, number>()
   let [from, codeFrom] = [0, 0]

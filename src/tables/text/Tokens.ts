@@ -82,6 +82,10 @@ export const split = (text: string): ReadonlyArray<string> => {
 export const codeOf = (text: string): string =>
   replace(text, (open) => (/['"$]$/.test(open) ? "''" : open === "--" || open === "/*" ? " " : undefined))
 
+/** A statement without its comments. That of a line leaves its line break, across which a string may go on. */
+export const withoutComments = (text: string): string =>
+  replace(text, (open) => (open === "--" ? "\n" : open === "/*" ? " " : undefined))
+
 /** Puts parameters into a text as string constants, whose form does not depend on `standard_conforming_strings`. */
 export const inline = (text: string, parameters: ReadonlyArray<string>): string =>
   replace(text, (open) => {

@@ -10,7 +10,8 @@ it.each([
   ['"a"IN($1,$2, $3) or b = $4', '"a"IN($1001, $1002) or b = $1003', "0,2 0,2 3,3"],
   ["a in ($1, 7)", "a in ($1001, 7)", "0,0"],
   ["a in ($1, $2) group by a in ($1, $2)", "a in ($1001, $1002) group by a in ($1001, $1002)", "0,0 1,1"],
-  ["min($1, $2), ' in ($3)' /* in ( */ $3)", "min($1001, $1002), ' in ($3)' /* in ( */ $1003)", "0,0 1,1 2,2"]
+  ["min($1, $2), ' in ($3)' /* in ( */ $3)", "min($1001, $1002), ' in ($3)'   $1003)", "0,0 1,1 2,2"],
+  ["'/* a */'-- $2\n'b'/* /* c */ */= $1", "'/* a */'\n'b' = $1001", "0,0"]
 ])("the shape of %s", (text, shape, slots) => {
   const made = Shape.of(text)
   assert.deepStrictEqual([made.text, made.slots.join(" ")], [shape, slots])

@@ -1,0 +1,35 @@
+/**
+ * The basis of a plan is a hash of all in the catalog that it may depend on. A plan outlasts a change of the catalog if
+ * its basis stays the same. So after `alter table users add age int`, only the statements that reach `users` are planned
+ * again.
+ */
+import * as Sha256 from "../../core/model/Sha256.ts"
+import type { Catalog } from "../catalog/Catalog.ts"
+import type { Reach } from "../catalog/Reach.ts"
+import type { Relation } from "../catalog/Relations.ts"
+import type { Listed } from "./Listed.ts"
+
+/** The estimate of distinct values is left out, since it changes by itself, and only helps to choose among right answers. */
+const hashOf = (value: unknown) =>
+  Sha256.hex(
+    JSON.stringify(value, (key, part) =>
+      part instanceof Set ? [...part] : key === "distinct" && typeof part === "number" ? undefined : part
+    )
+  )
+
+/** Gives the basis of a statement from its reach. It holds while the catalog and the noted columns stay the same. */
+export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => string) => {
+  const families = new Map<Relation, string>()
+  const ofMember = (one: Relation) => [one, catalog.isHeir(one), catalog.looseColumnsOf(one), listed.notedOf(one)]
+  const ofFamily = (root: Relation) =>
+    families.getOrInsertComputed(root, () => hashOf(catalog.familyOf(root).map(ofMember)))
+  const { schemas, structure, unnamed } = catalog.answer
+  return ({ hidden, relations, ...reach }) =>
+    hashOf([
+      [schemas, structure, unnamed],
+      reach,
+      // A word that has named nothing may have come to name a table or a function.
+      [...reach.words, ...reach.definitions].map((word) => catalog.tagOf(word)),
+      [relations, hidden].map((some) => Array.from(some, ofFamily))
+    ])
+}
