@@ -1,6 +1,7 @@
 /** What the last inspection has found of the layer's tables. It holds for as long as the stamps stay the same. */
 
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
+import type { Json } from "../../core/model/Json.ts"
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
@@ -8,6 +9,8 @@ import * as NamedTable from "../../tables/declare/NamedTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
+import * as Format from "../sql/Format.ts"
+import * as KeptColumns from "../sql/KeptColumns.ts"
 import type { Declarations } from "./Declarations.ts"
 import type { Answer, Inspected, Stamped } from "./Queries.ts"
 
@@ -20,18 +23,31 @@ export class Catalog {
   readonly tokens = new Lru<string, true>(1000)
   /** The declarations for which a write may leave no note. */
   readonly broken: ReadonlyArray<Rule>
+  /**
+   * The declarations whose function is of an earlier format, or compares other columns than the table has. Their notes
+   * are right, but end more entries than they would after a migration.
+   */
+  readonly outdated: ReadonlyArray<Rule>
   /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
   readonly inexact: Array<{ readonly rule: Rule; readonly column: string }> = []
   /** For each table whose declarations all work, by its quoted name: the columns that can narrow it, with their kinds. */
   readonly #columns = new Map<string, Set<string>>()
   /** For each such table, by its name in tags: a hash of the epoch, its declarations and their stamps. */
   readonly #epochs = new Map<string | undefined, string>()
+  /** By a declaration's name: what reads the kept columns from its notes. */
+  readonly #kept = new Map<string, ReturnType<typeof KeptColumns.reader>>()
 
   constructor(declarations: Declarations, { notes: _, ...inspected }: Inspected) {
     this.inspected = inspected
-    const [{ rules }, { epoch, stamps, working }] = [declarations, inspected]
+    const [{ rules }, { epoch, functions, stamps, working }] = [declarations, inspected]
     const tagOf = ({ schema, table }: Rule) => TableTags.ofTable(schema, table)
     this.broken = rules.filter(({ name }) => !Object.hasOwn(working, name))
+    this.outdated = rules.filter(({ name }) => {
+      const { format = Format.current, list } = functions[name] ?? {}
+      const differs = list ? JSON.stringify(list.listed) !== JSON.stringify(list.actual) : false
+      return format < Format.current || (format === Format.current && differs)
+    })
+    for (const [name, { list }] of Object.entries(functions)) if (list) this.#kept.set(name, KeptColumns.reader(list))
     for (const rule of rules) {
       if (this.broken.some((other) => tagOf(other) === tagOf(rule))) continue
       const columns = this.#columns.get(RuleNames.table(rule)) ?? new Set()
@@ -60,6 +76,11 @@ export class Catalog {
   /** The columns that can narrow a table, or undefined if its writes may leave no note. */
   columnsOf(table: string): ReadonlySet<string> | undefined {
     return this.#columns.get(table)
+  }
+
+  /** The columns that are certainly as they were, after the update that has left this row in a declaration's note. */
+  keptBy(rule: string, row: Json): ReadonlySet<string> | undefined {
+    return this.#kept.get(rule)?.(row)
   }
 
   /**

@@ -24,6 +24,9 @@ export const maxValues = 200
 /** The JSON of a note for a change of unknown rows. In a row, `true` stands for unknown values of one column. */
 export const unknownRows = "null"
 
+/** The key under which a row of a note says which columns an update has kept. No column's name is empty. */
+export const keptKey = ""
+
 /** Longer values are cut, so that a tag stays short. Values that begin alike then share a tag. */
 const maxValueLength = 200
 
@@ -85,11 +88,14 @@ export const valuesIn = (tags: ReadonlyArray<string>, table: string): Values => 
  */
 export const expired = (table: string, row: Json, secrets: ReadonlyArray<string>): ReadonlyArray<string> => {
   if (!isRecord(row)) return ofAllReaders(table)
-  const tags = Object.entries(row).map(([name, value]) => {
+  const tags = [table]
+  for (const [name, value] of Object.entries(row)) {
+    if (name === keptKey) continue
     const column = ofColumn(table, name)
-    return value === null || (typeof value === "string" && !secrets.includes(name)) ? ofValue(column, value) : column
-  })
-  return [table, ...tags]
+    const isKnown = value === null || (typeof value === "string" && !secrets.includes(name))
+    tags.push(isKnown ? ofValue(column, value) : column)
+  }
+  return tags
 }
 
 /**
