@@ -68,9 +68,11 @@ begin
   end loop;
   execute 'with unused as (select jsonb_build_object(''id'', to_jsonb(r."id") #>> ''{}'') from "users" as r)
   insert into "ghostdb"."ghostdb_outbox" (data) select null where false';
-  for step in select attname from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_attribute on attrelid = member
-  where attname = any (array['id']::name[]) and attgenerated = 'v' loop
+  for step in select attname from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members, lateral (select attname from pg_attribute
+    where attrelid = member and attname = any (array['id']::name[]) and attgenerated = 'v' offset 0) as virtual
+  where cardinality(array['id']::name[]::name[]) > 0 and current_setting('server_version_num')::int >= 180000 loop
     raise exception using message = 'the rule "names" names the virtual column ' || quote_ident(step.attname)
       || ', which is null in a trigger: make it stored, or name the columns that it is made of';
   end loop;
@@ -208,29 +210,32 @@ $ghostdb__$;
       and case (select relkind from pg_class where oid = root)
         when 'r' then not exists (select from pg_inherits where inhparent = root)
         when 'p' then current_setting('server_version_num')::int >= 150000
-          and not exists (select from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_class on oid = member where relkind = 'f')
+          and not exists (select from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members, lateral (select relkind from pg_class where oid = member offset 0) as class where relkind = 'f')
         else false end) as packs) as way, lateral (
     select member, state is null as is_exclusive from (
-    select member, wanted.*, tgenabled::text
-    from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_class on oid = member, lateral (values
+    select member, due.*, tgenabled::text
+    from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members, lateral (select relkind, relispartition from pg_class where oid = member offset 0) as class, lateral (values
       ('ghostdb_on_row_names', 'after insert or update or delete', 'for each row', case when packs and relkind = 'r' then 'R' else 'A' end),
       ('ghostdb_on_truncate_names', 'before truncate', 'for each statement', 'A'),
       ('ghostdb_on_insert_names', 'after insert', 'referencing new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_update_names', 'after update', 'referencing old table as old_rows new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_merge_names', 'before update', E'for each statement when (set_config(''ghostdb.updating_aeb24056'', case when pg_trigger_depth() = 0 and current_query() ~* E''^\\\\s*update\\\\s+("?\\\\w+"?\\\\.)?"?users"?\\\\s[^;]*;?\\\\s*$'' and strpos(coalesce(current_setting(''ghostdb.updating_aeb24056'', true), ''''), extract(epoch from statement_timestamp())::text) = 0 then ''plain '' else '''' end || extract(epoch from statement_timestamp())::text, true) is null)',
-        case when packs and (relkind = 'p') and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end),
+        case when packs and (relkind = 'p') and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end),
       ('ghostdb_on_leave_names', 'after delete', 'for each row when (case when current_setting(''ghostdb.updating_aeb24056'', true) > '''' and current_setting(''ghostdb.updating_aeb24056'', true) = extract(epoch from statement_timestamp())::text then set_config(''ghostdb.moving_aeb24056'', extract(epoch from statement_timestamp())::text, true) > '''' end)',
-        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end),
+        case when packs and (relkind = 'p' or relispartition) and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end),
       ('ghostdb_on_enter_names', 'after insert', 'for each row when (current_setting(''ghostdb.moving_aeb24056'', true) > '''' and current_setting(''ghostdb.moving_aeb24056'', true) = extract(epoch from statement_timestamp())::text)',
-        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end)
-    ) as wanted (name, event, level, state)
-    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
+        case when packs and (relkind = 'p' or relispartition) and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end)
+    ) as due (name, event, level, state)
+    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name offset 0) as has on true
     where (relkind <> 'f' or level = 'for each row')) as triggers where tgenabled is distinct from state
-    union all select member, true from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_trigger on tgrelid = member
+    union all select member, true from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members join pg_trigger on tgrelid = member
     join pg_proc on pg_proc.oid = tgfoid join pg_namespace on pg_namespace.oid = pronamespace
     where proname = any (array['ghostdb_note_names', 'ghostdb_outbox_names']::name[])
       and tgfoid is distinct from to_regprocedure('"ghostdb"."ghostdb_note_names"()')
@@ -380,16 +385,18 @@ $ghostdb$;
   for step in
     select tgfoid::regprocedure as noter, format('%I.ghostdb_outbox', nspname) as notes,
       array_agg(format('drop trigger if exists %I on %s', tgname, member) order by member <> root) as drops
-    from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_trigger on tgrelid = member
+    from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members join pg_trigger on tgrelid = member
     join pg_proc on pg_proc.oid = tgfoid join pg_namespace on pg_namespace.oid = pronamespace
     where proname = any (array['ghostdb_note_names', 'ghostdb_outbox_names']::name[])
       and tgfoid is distinct from to_regprocedure('"ghostdb"."ghostdb_note_names"()')
     group by tgfoid, nspname
   loop
     execute array_to_string(step.drops, ';');
-    if not exists (select from pg_trigger where tgfoid = step.noter and tgrelid not in (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree))
+    if not exists (select from pg_trigger where tgfoid = step.noter and tgrelid not in (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree))
       and step.noter::text <> step.noter::oid::text then
       execute format('drop function %s', step.noter);
     end if;
@@ -404,35 +411,38 @@ $ghostdb$;
       and case (select relkind from pg_class where oid = root)
         when 'r' then not exists (select from pg_inherits where inhparent = root)
         when 'p' then current_setting('server_version_num')::int >= 150000
-          and not exists (select from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_class on oid = member where relkind = 'f')
+          and not exists (select from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members, lateral (select relkind from pg_class where oid = member offset 0) as class where relkind = 'f')
         else false end);
   -- A table that was attached with a row trigger of its own cannot get the copy of its parent's.
-  for step in select member, tgname from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members
-    join pg_class on pg_class.oid = member and relispartition and member <> root
-    join pg_trigger on tgrelid = member and tgname = any (array['ghostdb_on_row_names', 'ghostdb_on_leave_names', 'ghostdb_on_enter_names']::name[])
-    where not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P')
+  for step in select member, tgname from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members, lateral (select relispartition from pg_class where oid = member offset 0) as class, lateral (
+      select tgname from pg_trigger where relispartition and member <> root and tgrelid = member and tgname = any (array['ghostdb_on_row_names', 'ghostdb_on_leave_names', 'ghostdb_on_enter_names']::name[])
+        and not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P' offset 0)
+      offset 0) as own
   loop
     execute format('drop trigger if exists %I on %s', step.tgname, step.member);
   end loop;
   for step in 
-    select member, wanted.*, tgenabled::text
-    from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_class on oid = member, lateral (values
+    select member, due.*, tgenabled::text
+    from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members, lateral (select relkind, relispartition from pg_class where oid = member offset 0) as class, lateral (values
       ('ghostdb_on_row_names', 'after insert or update or delete', 'for each row', case when packs and relkind = 'r' then 'R' else 'A' end),
       ('ghostdb_on_truncate_names', 'before truncate', 'for each statement', 'A'),
       ('ghostdb_on_insert_names', 'after insert', 'referencing new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_update_names', 'after update', 'referencing old table as old_rows new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_merge_names', 'before update', E'for each statement when (set_config(''ghostdb.updating_aeb24056'', case when pg_trigger_depth() = 0 and current_query() ~* E''^\\\\s*update\\\\s+("?\\\\w+"?\\\\.)?"?users"?\\\\s[^;]*;?\\\\s*$'' and strpos(coalesce(current_setting(''ghostdb.updating_aeb24056'', true), ''''), extract(epoch from statement_timestamp())::text) = 0 then ''plain '' else '''' end || extract(epoch from statement_timestamp())::text, true) is null)',
-        case when packs and (relkind = 'p') and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end),
+        case when packs and (relkind = 'p') and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end),
       ('ghostdb_on_leave_names', 'after delete', 'for each row when (case when current_setting(''ghostdb.updating_aeb24056'', true) > '''' and current_setting(''ghostdb.updating_aeb24056'', true) = extract(epoch from statement_timestamp())::text then set_config(''ghostdb.moving_aeb24056'', extract(epoch from statement_timestamp())::text, true) > '''' end)',
-        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end),
+        case when packs and (relkind = 'p' or relispartition) and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end),
       ('ghostdb_on_enter_names', 'after insert', 'for each row when (current_setting(''ghostdb.moving_aeb24056'', true) > '''' and current_setting(''ghostdb.moving_aeb24056'', true) = extract(epoch from statement_timestamp())::text)',
-        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end)
-    ) as wanted (name, event, level, state)
-    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
+        case when packs and (relkind = 'p' or relispartition) and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end)
+    ) as due (name, event, level, state)
+    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name offset 0) as has on true
     where (relkind <> 'f' or level = 'for each row')
     and (state is null) = (tgname is not null) and (member = root or not relispartition or not level ^@ 'for each row')
   loop
@@ -447,22 +457,23 @@ $ghostdb$;
     end if;
   end loop;
   for step in 
-    select member, wanted.*, tgenabled::text
-    from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_class on oid = member, lateral (values
+    select member, due.*, tgenabled::text
+    from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members, lateral (select relkind, relispartition from pg_class where oid = member offset 0) as class, lateral (values
       ('ghostdb_on_row_names', 'after insert or update or delete', 'for each row', case when packs and relkind = 'r' then 'R' else 'A' end),
       ('ghostdb_on_truncate_names', 'before truncate', 'for each statement', 'A'),
       ('ghostdb_on_insert_names', 'after insert', 'referencing new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_update_names', 'after update', 'referencing old table as old_rows new table as new_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_delete_names', 'after delete', 'referencing old table as old_rows for each statement', case when packs then 'O' end),
       ('ghostdb_on_merge_names', 'before update', E'for each statement when (set_config(''ghostdb.updating_aeb24056'', case when pg_trigger_depth() = 0 and current_query() ~* E''^\\\\s*update\\\\s+("?\\\\w+"?\\\\.)?"?users"?\\\\s[^;]*;?\\\\s*$'' and strpos(coalesce(current_setting(''ghostdb.updating_aeb24056'', true), ''''), extract(epoch from statement_timestamp())::text) = 0 then ''plain '' else '''' end || extract(epoch from statement_timestamp())::text, true) is null)',
-        case when packs and (relkind = 'p') and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end),
+        case when packs and (relkind = 'p') and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end),
       ('ghostdb_on_leave_names', 'after delete', 'for each row when (case when current_setting(''ghostdb.updating_aeb24056'', true) > '''' and current_setting(''ghostdb.updating_aeb24056'', true) = extract(epoch from statement_timestamp())::text then set_config(''ghostdb.moving_aeb24056'', extract(epoch from statement_timestamp())::text, true) > '''' end)',
-        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end),
+        case when packs and (relkind = 'p' or relispartition) and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end),
       ('ghostdb_on_enter_names', 'after insert', 'for each row when (current_setting(''ghostdb.moving_aeb24056'', true) > '''' and current_setting(''ghostdb.moving_aeb24056'', true) = extract(epoch from statement_timestamp())::text)',
-        case when packs and (relkind = 'p' or relispartition) and has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute') then 'O' end)
-    ) as wanted (name, event, level, state)
-    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
+        case when packs and (relkind = 'p' or relispartition) and (select has_function_privilege('public', 'set_config(text, text, boolean)', 'execute') and has_function_privilege('public', 'current_setting(text, boolean)', 'execute') and has_function_privilege('public', 'current_query()', 'execute') and has_function_privilege('public', 'statement_timestamp()', 'execute') and has_function_privilege('public', 'pg_trigger_depth()', 'execute')) then 'O' end)
+    ) as due (name, event, level, state)
+    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name offset 0) as has on true
     where (relkind <> 'f' or level = 'for each row')
     and tgenabled::text <> state order by member <> root
   loop
@@ -475,8 +486,9 @@ $ghostdb$;
     end;
   end loop;
   -- Who adds a partition copies the row trigger, and needs the right to its function.
-  for step in select distinct relowner::regrole as owner from (with recursive tree (member) as (select root union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree) as members join pg_class on oid = member loop
+  for step in select distinct relowner::regrole as owner from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree) as members join pg_class on oid = member loop
     execute format('grant execute on function %s to %s', '"ghostdb"."ghostdb_note_names"()', step.owner);
   end loop;
 end

@@ -13,14 +13,16 @@ const maxColumns = 32
  * An expression for the names of a table's columns that are in a key or an index, and can narrow it. A name with a quote
  * or a backslash is left out, since it would need escapes in the function. `root` is an expression for the table.
  */
-const of = (root: string) => `array(select attname::text from pg_attribute, lateral (
-        select bool_or(is_primary) as is_primary from (${membersOf(root)}) as members cross join lateral (
-          select (indkey::int2[])[0:indnkeyatts - 1], indisprimary from pg_index where indrelid = member
-          union all select conkey, false from pg_constraint where conrelid = member and contype = 'f'
-        ) as keys (numbers, is_primary) join pg_attribute as own on own.attrelid = member and own.attnum = any (numbers)
-        where own.attname = pg_attribute.attname
-      ) as keyed
-      where attrelid = ${root} and attnum > 0 and is_primary is not null and attgenerated <> 'v'
+const of = (root: string) => `array(select attname::text from (
+        select name, bool_or(is_primary) as is_primary from (${membersOf(root)}) as members, lateral (
+          select number, bool_or(is_primary) as is_primary from (
+            select unnest((indkey::int2[])[0:indnkeyatts - 1]), indisprimary from pg_index where indrelid = member
+            union all select unnest(conkey), false from pg_constraint where conrelid = member and contype = 'f'
+          ) as parts (number, is_primary) group by number
+        ) as keys, lateral (select attname from pg_attribute where attrelid = member and attnum = number offset 0) as own (name)
+        group by name
+      ) as keyed, lateral (select * from pg_attribute where attrelid = ${root} and attname = name offset 0) as pg_attribute
+      where attnum > 0 and attgenerated <> 'v'
         and attname !~ ${literal(`["'\\\\]`)} and ${ColumnKinds.ofAttribute} is not null
       order by is_primary desc, attnum limit ${maxColumns})`
 

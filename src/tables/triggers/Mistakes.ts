@@ -18,16 +18,21 @@ export const missingColumns = (names: string): string => `select name, (select m
     from unnest(${names}) as name
     where not exists (select from pg_attribute where attrelid = root and attname = name)`
 
+/** A condition that spares the search if no column is given, or the server has no virtual columns. */
+const mayBeVirtual = (columns: string) =>
+  `cardinality(${columns}::name[]) > 0 and current_setting('server_version_num')::int >= 180000`
+
 /** The `attname` of each virtual column among these, which a trigger sees as null. */
 export const virtualColumns = (
   columns: string
-): string => `select attname from (${membersOf("root")}) as members join pg_attribute on attrelid = member
-  where attname = any (${columns}) and attgenerated = 'v'`
+): string => `select attname from (${membersOf("root")}) as members, lateral (select attname from pg_attribute
+    where attrelid = member and attname = any (${columns}) and attgenerated = 'v' offset 0) as virtual
+  where ${mayBeVirtual(columns)}`
 
 /** The `attname` of each virtual column that is computed from an ignored one, and is not ignored itself. */
 export const computedFrom = (ignored: string): string => `select computed.attname from pg_attribute as computed
     join pg_attrdef on (adrelid, adnum) = (computed.attrelid, computed.attnum)
     join pg_depend on classid = 'pg_attrdef'::regclass and objid = pg_attrdef.oid and refclassid = 'pg_class'::regclass
     join pg_attribute as source on (source.attrelid, source.attnum) = (refobjid, refobjsubid)
-    where computed.attrelid = root and computed.attgenerated = 'v'
+    where ${mayBeVirtual(ignored)} and computed.attrelid = root and computed.attgenerated = 'v'
       and source.attname = any (${ignored}) and computed.attname <> all (${ignored})`

@@ -24,10 +24,16 @@ export interface Subject {
 /**
  * A query for a table and all that inherit from it, as its partitions do. Other sessions' temporary tables cannot be
  * altered. `pg_partition_tree` would lock each partition, and so could deadlock with a transaction that truncates some.
+ * Here and below, `offset 0` keeps the planner to the indexes, whatever the catalog's statistics say.
  */
 export const membersOf = (table: string): string =>
-  `with recursive tree (member) as (select ${table} union select inhrelid::regclass from tree
-    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree`
+  `with recursive tree (member) as (select ${table} union select inhrelid::regclass from tree, lateral (select inhrelid
+    from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
+  ) select member from tree`
+
+/** A list for `from` that has each `member` of a table with these columns of `pg_class`. */
+export const membersWith = (table: string, columns: string): string =>
+  `(${membersOf(table)}) as members, lateral (select ${columns} from pg_class where oid = member offset 0) as class`
 
 /**
  * The SQL condition that statement triggers, which pack many rows into one note, can record a table's writes. They miss
@@ -39,7 +45,7 @@ export const canUseStatementTriggers = (table: string): string => `(
       and case (select relkind from pg_class where oid = ${table})
         when 'r' then not exists (select from pg_inherits where inhparent = ${table})
         when 'p' then current_setting('server_version_num')::int >= 150000
-          and not exists (select from (${membersOf(table)}) as members join pg_class on oid = member where relkind = 'f')
+          and not exists (select from ${membersWith(table, "relkind")} where relkind = 'f')
         else false end)`
 
 const transitions = {
@@ -59,10 +65,10 @@ export const wantedOf = ({ clause, name }: Subject, packs = "packs"): string => 
     `(${name(event)}, 'after ${event}', 'referencing ${transitions[event]} for each statement', case when ${packs} then 'O' end)`
   const ofMove = (event: keyof Conditions, time: string, level: string, where: string) =>
     `(${name(event)}, '${time}', ${clause((conditions) => `for each ${level} when (${conditions[event]})`)},
-        case when ${packs} and (${where}) and ${PartitionMoves.arePossible} then 'O' end)`
+        case when ${packs} and (${where}) and (select ${PartitionMoves.arePossible}) then 'O' end)`
   return `
-    select member, wanted.*, tgenabled::text
-    from (${membersOf("root")}) as members join pg_class on oid = member, lateral (values
+    select member, due.*, tgenabled::text
+    from ${membersWith("root", "relkind, relispartition")}, lateral (values
       (${name("row")}, 'after insert or update or delete', 'for each row', case when ${packs} and relkind = 'r' then 'R' else 'A' end),
       (${name("truncate")}, 'before truncate', 'for each statement', 'A'),
       ${ofStatement("insert")},
@@ -71,8 +77,8 @@ export const wantedOf = ({ clause, name }: Subject, packs = "packs"): string => 
       ${ofMove("merge", "before update", "statement", "relkind = 'p'")},
       ${ofMove("leave", "after delete", "row", "relkind = 'p' or relispartition")},
       ${ofMove("enter", "after insert", "row", "relkind = 'p' or relispartition")}
-    ) as wanted (name, event, level, state)
-    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
+    ) as due (name, event, level, state)
+    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name offset 0) as has on true
     where (relkind <> 'f' or level = 'for each row')`
 }
 
@@ -86,20 +92,36 @@ export const locks = (table: string, subject: Subject, more = ""): string => `
     select member, state is null as is_exclusive from (${wantedOf(subject)}) as triggers where tgenabled is distinct from state${more}
   ) as changes order by member <> root`
 
+/** A query for the row triggers that a partition had before it was attached. With one, it cannot get the copy of its parent's. */
+const ofAttached = (subject: Subject) => {
+  const ofRows = (["row", "leave", "enter"] as const).map(subject.name)
+  return `select member, tgname from ${membersWith("root", "relispartition")}, lateral (
+      select tgname from pg_trigger where relispartition and member <> root and tgrelid = member and tgname = any (array[${ofRows.join(", ")}]::name[])
+        and not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P' offset 0)
+      offset 0) as own`
+}
+
+/**
+ * The condition that {@link create} would change nothing. It uses the variables `root` and `packs`. Before PostgreSQL 15,
+ * only a superuser can switch a row trigger that has copies on partitions.
+ */
+export const areCurrent = (subject: Subject): string => `not exists (${wantedOf(subject)}
+    and tgenabled::text is distinct from state and (tgenabled = 'O' and state = 'A' and level = 'for each row'
+      and current_setting('server_version_num')::int < 150000 and current_setting('is_superuser') = 'off'
+      and case when member = root then relkind = 'p' and exists (select from pg_inherits where inhparent = root)
+        else relispartition end) is not true)
+    and not exists (${ofAttached(subject)})`
+
 /**
  * Creates the rule's triggers. It changes only what is not as it should be, so that a second run locks no table. It
  * uses the variables `root`, `packs` and `step`.
  */
 export const create = (subject: Subject): string => {
-  const ofRows = (["row", "leave", "enter"] as const).map(subject.name)
   const wanted = wantedOf(subject)
   return `
   packs := ${canUseStatementTriggers("root")};
   -- A table that was attached with a row trigger of its own cannot get the copy of its parent's.
-  for step in select member, tgname from (${membersOf("root")}) as members
-    join pg_class on pg_class.oid = member and relispartition and member <> root
-    join pg_trigger on tgrelid = member and tgname = any (array[${ofRows.join(", ")}]::name[])
-    where not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P')
+  for step in ${ofAttached(subject)}
   loop
     execute format('drop trigger if exists %I on %s', step.tgname, step.member);
   end loop;

@@ -1,0 +1,95 @@
+/**
+ * Finds and drops leftover triggers: those that a table has kept after it was renamed, swapped out or detached. They cost
+ * each write a note that nobody reads, and name columns that the table may lose.
+ *
+ * **A trigger is left over only if no layer can resolve its declaration to its table, or to a parent of that.** So the
+ * declarations of other programs and releases keep working, also where a `search_path` chooses among tables of one name.
+ * The function's name tells which table was declared: `todos@QUEUE.COLUMNS`, as `RuleNames.ofTable` makes it.
+ */
+import { prefix as tagPrefix } from "../../cache/tags/TableTagPrefix.ts"
+import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as RuleNames from "../../tables/declare/RuleNames.ts"
+import * as TableTags from "../../tables/declare/TableTags.ts"
+import * as FoundColumns from "../../tables/triggers/FoundColumns.ts"
+import { functionPrefix, type Names } from "./Names.ts"
+
+/** The `QUEUE` of a table's declarations without the option `cache`. */
+const queueOf = ({ schema, table }: Rule) =>
+  RuleNames.queue(RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], [])).slice(-8)
+
+/** The same in SQL, for a name that needs no escape in a tag. */
+const queueIn = (name: string) =>
+  `left(encode(sha256(convert_to('["${tagPrefix}' || ${name} || '",""]', 'UTF8')), 'hex'), 8)`
+
+/**
+ * The condition that the function's declaration may mean the table `relname`. The hash decides if it can be computed. It
+ * cannot for a name with escapes, nor if the declaration may have a `cache`, which a table by name never has. The
+ * beginning of the table's name then decides, in which an underscore may stand for any other character.
+ */
+const mayBeDeclared = `case
+          when queue in (${queueIn("relname")},
+            ${queueIn("nspname || ':' || relname")}) then true
+          when relname !~ ('^' || regexp_replace(beginning, '_+', '[^A-Za-z0-9]+', 'g')
+            || case when length(beginning) < ${RuleNames.shownLength} then '$' else '' end) then false
+          else concat(nspname, relname) ~ '[^A-Za-z0-9_]'
+            or queue <> all (queues) and (select cardinality(${FoundColumns.listedIn("prosrc")}) = 0 from pg_proc where oid = noter) end`
+
+/**
+ * A query for each pair of a trigger function and a table, for the triggers that pass a test. It needs a relation
+ * `listed` with the arrays `roots` and `queues`. Only its owner may drop a table's triggers.
+ */
+const placesOf = (
+  { schema }: Names,
+  test: string
+) => `select noter, member, is_on_listed or queue = any (queues) as is_listed,
+        not is_declared and (select pg_has_role(relowner, 'usage') and relpersistence <> 't' from pg_class where oid = member) as is_left
+      from listed, (select distinct tgfoid, tgrelid::regclass from pg_trigger where ${test}) as pairs (noter, member),
+      lateral (select split_part(substr(proname, ${functionPrefix.length + 1}), '@', 1), left(split_part(proname, '@', 2), 8) from pg_proc
+        where oid = noter and pronamespace = to_regnamespace(${literal(identifier(schema))}) and proname ^@ ${literal(functionPrefix)}
+        offset 0) as own (beginning, queue),
+      lateral (with recursive line (ancestor) as (
+          select member::oid union select inhparent from line, lateral (select inhparent from pg_inherits where inhrelid = ancestor offset 0) as parents
+        ) select bool_or(ancestor = any (roots)) as is_on_listed, bool_or(${mayBeDeclared}) as is_declared
+        from line, lateral (select relname::text, (select nspname::text from pg_namespace where oid = relnamespace)
+          from pg_class where oid = ancestor offset 0) as named (relname, nspname)) as found`
+
+/** The rest of a block that drops the triggers which the query `leftovers` gives, and their function if it has no others. */
+const drop = `
+    begin
+      -- The copies on partitions go with their parent's trigger.
+      for step in execute format('select noter::regprocedure, member, tgname from (%s) as leftovers
+        join pg_trigger on tgfoid = noter and tgrelid = member where not exists (select from pg_depend
+          where classid = ''pg_trigger''::regclass and objid = pg_trigger.oid and deptype = ''P'')', leftovers)
+      loop
+        execute format('drop trigger if exists %I on %s', step.tgname, step.member);
+        noter := step.noter;
+      end loop;
+      begin
+        if noter is not null then execute format('drop function if exists %s', noter); end if;
+      exception when dependent_objects_still_exist or insufficient_privilege then
+      end;
+    end`
+
+/**
+ * Adds a step of `LockRetries` for each function with leftover triggers that concerns these tables: it has a trigger on
+ * one of them, or declares one. A step looks for its tables again once it has locked them, since one may be renamed back.
+ */
+export const steps = (names: Names, tables: ReadonlyArray<Rule>): string => {
+  const ofFunction = `with listed (roots, queues) as (select '{}'::oid[], %L::text[])
+      select noter, member, true as is_exclusive from (${placesOf(names, "tgfoid = %s")}) as places
+      where is_left order by (select relispartition from pg_class where oid = member)`
+  return `
+  -- These steps drop the triggers that a renamed table or a detached partition has kept.
+  for wanted in with listed (roots, queues) as materialized (select
+      array(select to_regclass(name)::oid from unnest(${array(tables.map(RuleNames.table), "text")}) as name),
+      ${array(tables.map(queueOf), "text")})
+    select noter, (select queues from listed) as queues from (${placesOf(names, "tgname ^@ 'ghostdb_'")}) as places
+    group by noter having bool_or(is_left) and bool_or(is_listed)
+  loop
+    locks := locks || format(${dollarQuoted(`      ${ofFunction}`)}, wanted.queues, wanted.noter);
+    works := works || format('do %L', format('declare leftovers text := %L; noter text; step record;', locks[cardinality(locks)])
+      || ${dollarQuoted(drop.slice(1))});
+  end loop;
+`
+}
