@@ -104,12 +104,13 @@ const bundledBy = async (program: string) => {
 }
 
 describe.each(["Outbox", "PgCache"])("the module %s", (entry) => {
-  it("needs no package but Effect, and no module of Node.js", async () => {
+  it("needs no package but Effect and the user's driver, and no module of Node.js", async () => {
     const { packages } = await loadedBy([sourceOf(entry)])
     assert.include(packages, "effect/Effect")
     assert.deepStrictEqual(
-      packages.filter((name) => !name.startsWith("effect/")),
-      []
+      packages.filter((name) => !name.startsWith("effect/")).sort(),
+      // The layer imports one of these only to copy a client of it.
+      entry === "PgCache" ? ["@effect/sql-pg/PgClient", "postgres"] : []
     )
   })
 })

@@ -39,8 +39,10 @@ export const listed = (steps: ReadonlyArray<Step>): string =>
  */
 const [shortestWait, longestWait] = [100, 1600]
 
-/** Takes the advisory lock by which migrations run one at a time. */
-const takeAdvisoryLock = "perform pg_advisory_xact_lock(hashtext('ghostdb_outbox'));"
+/** An expression for the key of the advisory lock by which migrations run one at a time. */
+export const advisoryKey = "hashtext('ghostdb_outbox')"
+
+const takeAdvisoryLock = `perform pg_advisory_xact_lock(${advisoryKey});`
 
 const tableLocks =
   "pg_locks where granted and database = (select oid from pg_database where datname = current_database())"

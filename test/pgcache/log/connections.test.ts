@@ -7,7 +7,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import * as PgBouncer from "../../support/pgBouncer.ts"
 import { poll, until } from "../../support/until.ts"
 import { connect, run, Server, start } from "../support.ts"
-import { attach, items, log, lower, passSecond, pool, sessionOn, suite, type World, world } from "./world.ts"
+import { attach, items, log, lower, passSecond, pool, suite, type World, world } from "./world.ts"
 
 const sumOf = PgCache.query(
   "sum",
@@ -40,7 +40,7 @@ suite("a layer", (test) => {
   })
 
   for (const level of ["read committed", "repeatable read", "serializable"]) {
-    test(`shares one connection under ${level} without a deadlock, prunes, and changes no setting`, function* () {
+    test(`beside a pool of one connection under ${level} has no deadlock, prunes, and changes no setting`, function* () {
       const w = yield* Effect.andThen(lower({ period: 50 }), world)
       yield* w.sql(`alter database ${w.database} set default_transaction_isolation = '${level}'`)
       const { on, sql } = yield* client(w)
@@ -76,16 +76,13 @@ suite("a layer", (test) => {
     const w = yield* world
     const [{ on }, driver] = [yield* client(w), yield* pool(w.port, w.database, { max: 1 })]
     const [onClient, onDriver] = [yield* on(start(PgCache.layer([items]))), yield* w.process({ driver })]
-    const prepared = "select from pg_prepared_statements where statement ~ '_confirm' and not from_sql"
-    const isPrepared = (rows: ReadonlyArray<unknown>) => rows.length === 1
-    yield* poll(
-      Effect.andThen(
-        on(onClient(sumOf(1))),
-        on(Effect.flatMap(SqlClient.SqlClient, (sql) => sql.unsafe(prepared).unprepared))
-      ),
-      isPrepared
-    )
-    yield* poll(Effect.andThen(onDriver.read(1), sessionOn(driver)(prepared)), isPrepared)
+    // Only a session itself can list its prepared statements, so the confirmation tells of its own.
+    yield* w.inConfirmations(`if exists (select from pg_prepared_statements where statement ~ '_confirm' and not from_sql)
+      then perform pg_advisory_lock(pg_backend_pid()); end if`)
+    const prepared = w.sql.count(`pg_locks where locktype = 'advisory' and objid = pid`)
+    yield* poll(Effect.andThen(on(onClient(sumOf(1))), prepared), (count) => count > 0)
+    const before = yield* prepared
+    yield* poll(Effect.andThen(onDriver.read(1), prepared), (count) => count > before)
   })
 
   test("gives its connection back while reads go on, and when they end", function* () {
