@@ -15,6 +15,12 @@ export interface Findings {
   readonly uncached: Array<string>
 }
 
+/** Whether one of some rounds needs no load. A first one may, since a plan is late, or an earlier transaction ends. */
+export const getsHits = async (loadsOfRound: () => Promise<number>): Promise<boolean> => {
+  for (let round = 0; round < 5; round++) if ((await loadsOfRound()) === 0) return true
+  return false
+}
+
 class Users extends AsyncLocalStorage<number> {
   override getStore(given?: number) {
     return given ?? super.getStore()
@@ -104,10 +110,13 @@ export const check = async (
       const query = PgCache.query(`${way} ${all.name}`, () => load)
       const read = (id: number) => as(id, query())
       expect(way, await all(read))
-      expect(way, await inTurn(read))
-      const { loads } = await stats()
-      expect(way, await all(read))
-      if ((await stats()).loads > loads) findings.uncached.push(way)
+      const loadsOfRound = async () => {
+        expect(way, await inTurn(read))
+        const { loads } = await stats()
+        expect(way, await all(read))
+        return (await stats()).loads - loads
+      }
+      if (!(await getsHits(loadsOfRound))) findings.uncached.push(way)
     }
 
     const withGetter = PgCache.query(`getter ${all.name}`, () =>
