@@ -6,6 +6,7 @@ import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Fiber, Schema } from "effect"
 import type { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
+import { Conditions } from "../../src/pgcache/memory/Conditions.ts"
 import { History } from "../../src/pgcache/memory/History.ts"
 import * as Snapshot from "../../src/pgcache/memory/Snapshot.ts"
 import * as TableTags from "../../src/tables/declare/TableTags.ts"
@@ -149,7 +150,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
 it("a history that has forgotten a change accepts nothing from before it", () => {
   const at = (ticket: number) => ({ ticket, snapshot: Snapshot.parse(`${ticket}:${ticket}:`) })
-  const history = new History(2000)
+  const history = new History(2000, new Conditions())
   history.restart(at(1))
   history.add("first", [1], at(2))
   const accepts = (ticket: number, tag: string) => [
@@ -171,7 +172,7 @@ it("a history that has forgotten a change accepts nothing from before it", () =>
 it("a job on one table makes the history forget nothing of another", () => {
   const at = (ticket: number) => ({ ticket, snapshot: Snapshot.parse(`${ticket}:${ticket}:`) })
   const row = (table: string, id: number) => `${TableTags.ofTable(undefined, table)}/id=${id}`
-  const history = new History(5000)
+  const history = new History(5000, new Conditions())
   history.restart(at(1))
   history.add(row("items", 1), [1], at(2))
   for (let ticket = 3; ticket < 200; ticket++) history.add(row("events", ticket), [ticket - 1], at(ticket))

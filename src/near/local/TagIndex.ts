@@ -34,6 +34,11 @@ export class TagIndex {
     )
   }
 
+  /** Whether a value has this tag, and it is not marked. */
+  has(tagKey: string): boolean {
+    return this.#tags.has(tagKey)
+  }
+
   written(tagKey: string): void {
     const tag = this.#tags.get(tagKey)
     if (tag === undefined) return

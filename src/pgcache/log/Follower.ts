@@ -6,6 +6,7 @@ import * as RealTime from "../../tables/connection/RealTime.ts"
 import type * as Session from "../../tables/connection/Session.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
 import type { Deriver } from "../../tables/derive/Derive.ts"
+import { type ChangedRow, plainOf } from "../memory/Conditions.ts"
 import type { Position } from "../memory/History.ts"
 import type { Memory } from "../memory/Memory.ts"
 import * as Snapshot from "../memory/Snapshot.ts"
@@ -15,6 +16,12 @@ import type { Answer, Inspected, Note, Queries, Stamped } from "./Queries.ts"
 
 /** Whether a note may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
 const isOfNote = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
+
+/** What the notes of one confirmation say of a tag. */
+interface Changed {
+  readonly xids: Array<number>
+  readonly rows: Array<ChangedRow>
+}
 
 export class Follower {
   private readonly queries: Queries
@@ -109,7 +116,8 @@ export class Follower {
     const isNewEpoch = "working" in answer
     const open = this.#suspects.filter((xid) => !Snapshot.sees(snapshot, xid))
     if (isNewEpoch || open.length < this.#suspects.length || notes === null) this.memory.dropAll(position)
-    else if (notes.length > 0) for (const [tag, xids] of this.#tagsOf(notes)) this.memory.expire(tag, xids, position)
+    else if (notes.length > 0)
+      for (const [tag, { rows, xids }] of this.#tagsOf(notes)) this.memory.expire(tag, xids, position, rows)
     for (const tag of this.deriver.takeOutdated()) this.memory.expire(tag, [], position)
     this.#suspects = open
     this.position = position
@@ -126,19 +134,24 @@ export class Follower {
   /** The epoch of a shared entry with these tags, or undefined if this process cannot vouch for one of them. */
   epochOf(tags: ReadonlyArray<string>): string | undefined {
     const isCurrent = tags.every((tag) => !isDefinition(tag) || this.deriver.isCurrent(tag))
-    return isCurrent ? this.catalog?.epochOf(tags.filter((tag) => !isDefinition(tag))) : undefined
+    const epoch = isCurrent ? this.catalog?.epochOf(tags.filter((tag) => !isDefinition(tag))) : undefined
+    // A process that knows no conditions would hear of no change of such a tag, so it must not accept the entry.
+    return epoch !== undefined && tags.some((tag) => plainOf(tag) !== tag) ? `${epoch} conditions` : epoch
   }
 
-  /** The tags that some notes expire, each with its transactions. The notes of other declarations concern no entry here. */
-  #tagsOf(notes: ReadonlyArray<Note>): ReadonlyMap<string, ReadonlyArray<number>> {
-    const changed = new Map<string, Array<number>>()
+  /** The plain tags that some notes expire. The notes of other declarations concern no entry here. */
+  #tagsOf(notes: ReadonlyArray<Note>): ReadonlyMap<string, Changed> {
+    const changed = new Map<string, Changed>()
     for (const [rule, xid, data] of notes) {
       for (const table of this.declarations.tablesOf(rule)) {
-        for (const text of (Array.isArray(data) ? data : [data]).flatMap((row) => TableTags.expired(table, row, []))) {
-          const tag = text.toWellFormed()
-          const xids = changed.get(tag)
-          if (xids === undefined) changed.set(tag, [xid])
-          else if (xids.at(-1) !== xid) xids.push(xid)
+        for (const json of Array.isArray(data) ? data : [data]) {
+          const tags = TableTags.expired(table, json, []).map((tag) => tag.toWellFormed())
+          const row = { tags, kept: undefined }
+          for (const tag of tags) {
+            const { rows, xids } = changed.getOrInsertComputed(tag, () => ({ xids: [], rows: [] }))
+            rows.push(row)
+            if (xids.at(-1) !== xid) xids.push(xid)
+          }
         }
       }
     }

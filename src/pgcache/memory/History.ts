@@ -5,6 +5,7 @@
  */
 import { tableOf } from "../../cache/tags/TableTagPrefix.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
+import { type Conditions, type Kept, plainOf } from "./Conditions.ts"
 import * as Snapshot from "./Snapshot.ts"
 
 /** One confirmation. Its `ticket` is the tick of `ReadGroups` at which it was sent. */
@@ -15,25 +16,46 @@ export interface Position {
 
 interface Change {
   readonly position: Position
-  /** The transactions that this confirmation has reported for the tag. Who sees them also sees all earlier ones. */
-  readonly xids: ReadonlyArray<number>
+  /**
+   * The transactions that this confirmation has reported for the tag. Who sees them also sees all earlier ones. They are
+   * undefined if they are forgotten.
+   */
+  readonly xids: ReadonlyArray<number> | undefined
+  readonly kept: Kept
 }
 
-/** The bytes of a change on the heap. It may be the only one that holds its snapshot. */
-const sizeOf = (tag: string, { position, xids }: Change) =>
-  400 + tag.length + 8 * xids.length + 2 * position.snapshot.text.length
+/** The last change of a plain tag, and before it those that have not kept the same columns, the newest first. */
+type Changes = ReadonlyArray<Change>
+
+/** A tag remembers so many changes. The oldest then counts as one of all columns. */
+const maxChanges = 6
+
+const withChange = (earlier: Changes, change: Change): Changes => {
+  if (change.kept === undefined) return [change]
+  const all = [change, ...earlier.filter(({ kept }) => kept !== change.kept)]
+  const oldest = all.length > maxChanges ? all[maxChanges - 1] : undefined
+  return oldest === undefined ? all : [...all.slice(0, maxChanges - 1), { ...oldest, kept: undefined }]
+}
+
+/** The bytes of a tag's changes on the heap. Each may be the only one that holds its snapshot. */
+const sizeOf = (tag: string, changes: Changes) =>
+  changes.reduce(
+    (sum, { position, xids }) => sum + 400 + 8 * (xids?.length ?? 0) + 2 * position.snapshot.text.length,
+    tag.length
+  )
 
 /** The changes of one table. */
 class Table {
-  readonly changes = new Lru<string, Change>(Infinity, Infinity, sizeOf)
-  /** The position of the last change that it has forgotten. */
-  forgotten: Position | undefined
+  readonly changes = new Lru<string, Changes>(Infinity, Infinity, sizeOf)
+  /** The last change that it has forgotten, if there is one. It stands for that of each tag that `changes` lacks. */
+  forgotten: Changes = []
   /** The ticket of its last change. */
   changedAt = 0
 }
 
 export class History {
   readonly #maxBytes: number
+  readonly #conditions: Conditions
   readonly #tables = new Map<string | undefined, Table>()
   /** No change from before this position is known. */
   #start: Position | undefined
@@ -41,7 +63,8 @@ export class History {
   #changedAt = 0
   #bytes = 0
 
-  constructor(maxBytes: number) {
+  constructor(maxBytes: number, conditions: Conditions) {
+    this.#conditions = conditions
     this.#maxBytes = maxBytes
   }
 
@@ -49,12 +72,12 @@ export class History {
     return this.#bytes
   }
 
-  add(tag: string, xids: ReadonlyArray<number>, position: Position): void {
+  add(tag: string, xids: ReadonlyArray<number>, position: Position, kept?: Kept): void {
     const table = this.#tables.getOrInsertComputed(tableOf(tag), () => new Table())
     const before = table.changes.total
     table.changedAt = position.ticket
     this.#changedAt = position.ticket
-    table.changes.set(tag, { position, xids })
+    table.changes.set(tag, withChange(table.changes.get(tag) ?? table.forgotten, { position, xids, kept }))
     this.#bytes += table.changes.total - before
     while (this.#bytes > this.#maxBytes) this.#forgetOne()
   }
@@ -73,7 +96,7 @@ export class History {
     return tags.every((tag) => {
       const table = this.#tables.get(tableOf(tag))
       if (table === undefined || table.changedAt <= ticket) return true
-      return ((table.changes.get(tag)?.position ?? table.forgotten)?.ticket ?? ticket) <= ticket
+      return (this.#lastChange(table, tag)?.position.ticket ?? ticket) <= ticket
     })
   }
 
@@ -82,20 +105,28 @@ export class History {
     if (this.#start === undefined || !Snapshot.includes(snapshot, this.#start.snapshot)) return false
     return tags.every((tag) => {
       const table = this.#tables.get(tableOf(tag))
-      const change = table?.changes.get(tag)
-      if (change !== undefined) return change.xids.every((xid) => Snapshot.sees(snapshot, xid))
-      return table?.forgotten === undefined || Snapshot.includes(snapshot, table.forgotten.snapshot)
+      const change = table && this.#lastChange(table, tag)
+      if (change === undefined) return true
+      return (
+        change.xids?.every((xid) => Snapshot.sees(snapshot, xid)) ??
+        Snapshot.includes(snapshot, change.position.snapshot)
+      )
     })
+  }
+
+  /** The last change that may have ended a tag. It heeds the columns of a condition, but not its further values. */
+  #lastChange({ changes, forgotten }: Table, tag: string): Change | undefined {
+    return (changes.get(plainOf(tag)) ?? forgotten).find(({ kept }) => !this.#conditions.spares(tag, kept))
   }
 
   #forgetOne(): void {
     const largest = this.#tables
       .values()
       .reduce((one, other) => (one.changes.total >= other.changes.total ? one : other))
-    for (const [tag, change] of largest.changes) {
+    for (const [tag, changes] of largest.changes) {
       largest.changes.delete(tag)
-      largest.forgotten = change.position
-      this.#bytes -= sizeOf(tag, change)
+      largest.forgotten = changes.slice(0, 1).map(({ position }) => ({ position, xids: undefined, kept: undefined }))
+      this.#bytes -= sizeOf(tag, changes)
       return
     }
   }

@@ -7,6 +7,7 @@ import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import { shown } from "../../core/model/shown.ts"
 import type * as Refusal from "../../tables/Refusal.ts"
+import { plainOf } from "../memory/Conditions.ts"
 
 /**
  * The numbers of one query.
@@ -71,7 +72,7 @@ export class Tally {
 
   onLoaded(tags: ReadonlyArray<string>): void {
     for (const tag of tags) {
-      const table = tag.includes("/") ? undefined : tableOf(tag)
+      const table = plainOf(tag).includes("/") ? undefined : tableOf(tag)
       if (table !== undefined) this.#whole.add(table)
     }
   }

@@ -67,9 +67,13 @@ const adopt = <A, E, R>(
   recording: Recording,
   derived: Derived
 ): Effect.Effect<void> => {
-  const [{ cache, query }, { definitions, ignored, probes, readsSettings, refusal, rows }] = [call, derived]
+  const [{ cache, query }, { definitions, ignored, probes, readsSettings, refusal }] = [call, derived]
   const time = derived.time ?? (ignored && `the ignored column ${ignored}`)
   cache.auditor?.onDerived(load, derived)
+  // Declared rows have no condition, so a tag with one would only repeat theirs.
+  const rows = query.hasReads
+    ? derived.rows.map((some) => ({ ...some, also: undefined, reads: undefined }))
+    : derived.rows
   // Where its own rows of a batch are declared, those of the other callers would only cost hits.
   const isDeclared = (some: Rows) =>
     cache.log &&

@@ -1,11 +1,12 @@
 /**
  * Checks the derived rows of random queries on one random schema, in two ways. In **other worlds**, all rows but the
- * derived ones are replaced, and the result must stay. And under **writes**, some of which race with the loads and their
+ * derived ones are replaced, and so are their unread columns, and the result must stay. And under **writes**, some of which race with the loads and their
  * probes, each result that the process would still serve must be right. Both are tried again **without primary keys**.
  */
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Sha256 from "../../../src/core/model/Sha256.ts"
+import { plainOf } from "../../../src/pgcache/memory/Conditions.ts"
 import * as TableTags from "../../../src/tables/declare/TableTags.ts"
 import type * as Derive from "../../../src/tables/derive/Derive.ts"
 import { bare, pool } from "../../pgcache/log/world.ts"
@@ -34,6 +35,8 @@ export interface Report {
   narrowed: number
   /** How many results were kept beyond a write, and compared. */
   compared: number
+  /** How many values of unread columns were replaced in the other worlds. */
+  updated: number
 }
 
 interface Case extends Queries.Query {
@@ -47,8 +50,8 @@ const worlds = 4
 const printed = (rows: Read["result"], columns?: number) =>
   rows.map((row) => JSON.stringify(row.slice(0, columns))).sort()
 
-/** Whether a change of this row would end a result with these tags. It has each column in each form that a note may. */
-const isNamed = (tags: ReadonlySet<string>, table: string, row: Schemas.Row) => {
+/** The tags that a change of this row expires. It has each column in each form that a note may. */
+const tagsOf = (table: string, row: Schemas.Row) => {
   const forms = Object.entries(row).flatMap(([name, value]) => {
     const [text, hash] = value === null ? [null, null] : [String(value), Sha256.hex(String(value))]
     return [
@@ -57,13 +60,11 @@ const isNamed = (tags: ReadonlySet<string>, table: string, row: Schemas.Row) => 
       [`digest(${name})`, hash?.slice(0, 16) ?? null]
     ]
   })
-  return TableTags.expired(TableTags.ofTable(undefined, table), Object.fromEntries(forms), []).some((tag) =>
-    tags.has(tag)
-  )
+  return TableTags.expired(TableTags.ofTable(undefined, table), Object.fromEntries(forms), [])
 }
 
 export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds, seed }: Options) {
-  const report: Report = { old: [], refused: [], narrowed: 0, compared: 0 }
+  const report: Report = { old: [], refused: [], narrowed: 0, compared: 0, updated: 0 }
   const w = yield* bare
   const hasIcu = (yield* w.sql.count("pg_collation where collprovider = 'i'")) > 0
   const [dice, schema] = [Dice.make(seed, "derived"), Schemas.make(Dice.make(seed, "schema"), hasIcu)]
@@ -101,11 +102,28 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
     }
   }
 
-  /** Fills the twin with the rows that these tags name, and with others. Unless it `hasKeys`, ids repeat among them. */
-  const replace = (tags: ReadonlySet<string>, hasKeys: boolean) => {
+  /**
+   * Fills the twin with the rows that these tags name, and with others. The named ones get each update of a column that
+   * would not end the tags. Unless it `hasKeys`, ids repeat among them.
+   */
+  const replace = (tags: ReadonlyArray<string>, hasKeys: boolean) => {
+    const byPlain = Map.groupBy(tags, plainOf)
     const replaced = Array.from(rows, ([table, own]) => {
-      const kept = own.filter((row) => isNamed(tags, table, row))
-      const all = [...[...someRows(), ...someRows()].filter((row) => !isNamed(tags, table, row)), ...kept]
+      const isNamed = (row: Schemas.Row, kept?: ReadonlySet<string>) => {
+        const changed = { tags: tagsOf(table, row), kept }
+        return changed.tags.some((plain) =>
+          byPlain.get(plain)?.some((tag) => process.log.conditions.ends(tag, [changed]))
+        )
+      }
+      const updated = (row: Schemas.Row, column: keyof Schemas.Row) => {
+        const next = { ...row, [column]: Schemas.rowOf(dice, 0)[column] }
+        const kept = new Set(Schemas.columns).difference(new Set([column]))
+        if (isNamed(row, kept) || isNamed(next, kept)) return row
+        report.updated++
+        return next
+      }
+      const kept = own.filter((row) => isNamed(row)).map((row) => Schemas.columns.slice(1).reduce(updated, row))
+      const all = [...[...someRows(), ...someRows()].filter((row) => !isNamed(row)), ...kept]
       const some = hasKeys ? [...new Map(all.map((row) => [row.id, row])).values()] : all
       return `delete from ${table}; ${Schemas.insertion(table, some)}`
     })
@@ -133,7 +151,7 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
     reads.set(one, read)
     if (read.whole.length === 0) report.narrowed++
     for (let world = 0; world < worlds; world++) {
-      yield* replace(new Set(read.tags), true)
+      yield* replace(read.conditional, true)
       yield* judge("in another world", one, read, twin.fresh)
     }
     if (at % 20 === 19) yield* twin.fresh(`vacuum ${Schemas.tables}`)
@@ -144,7 +162,7 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
   yield* twin.fresh(dropKeys)
   for (const [one, read] of reads) {
     if (one.text.includes("limit")) continue
-    yield* replace(new Set([...read.tags, ...read.omitted.flatMap(({ tagsFor }) => tagsFor(new Set()))]), false)
+    yield* replace([...read.conditional, ...read.omitted.flatMap(({ tagsFor }) => tagsFor(new Set()))], false)
     yield* judge("in a world without keys", one, read, twin.fresh)
   }
 

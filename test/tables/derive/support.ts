@@ -6,6 +6,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import type pg from "pg"
 import * as StoreStats from "../../../src/cache/stats/StoreStats.ts"
 import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
+import { plainOf } from "../../../src/pgcache/memory/Conditions.ts"
 import { isInDoubt } from "../../../src/pgcache/memory/Memory.ts"
 import { tablesOf } from "../../../src/pgcache/Options.ts"
 import { Load } from "../../../src/pgcache/read/Load.ts"
@@ -31,7 +32,9 @@ export interface Options {
 
 export interface Read extends Derived {
   readonly result: ReadonlyArray<ReadonlyArray<unknown>>
+  /** Its plain tags, and the same with their conditions. */
   readonly tags: ReadonlyArray<string>
+  readonly conditional: ReadonlyArray<string>
   /** The quoted names of the tables on which it depends as a whole. */
   readonly whole: ReadonlyArray<string>
   /** Whether the process would still serve the result, after one more confirmation. */
@@ -132,7 +135,8 @@ export const processOn = (
         return {
           ...derived,
           result,
-          tags,
+          tags: tags.map(plainOf),
+          conditional: tags,
           whole: wholeOf(derived),
           isKept: Effect.andThen(confirm, holds)
         } satisfies Read

@@ -1,0 +1,98 @@
+/**
+ * A tag may have a **condition**, so that only some of the notes for its rows end it. That names the columns which its
+ * reader has read, and further values which its rows have. Shared entries hold such tags, so they are a stored format.
+ *
+ * ```text
+ * outbox-table:users/login=ann                          the plain tag
+ * outbox-table:users/?3fa09c1e77b2d450&org=7/login=ann  with the id of the read columns, and an organization
+ * ```
+ */
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { ReadColumns } from "../../tables/declare/DeclaredTable.ts"
+
+/** The columns that an update has kept. It is undefined if it has kept none, and for any other change. */
+export type Kept = ReadonlySet<string> | undefined
+
+/** One row of a note. */
+export interface ChangedRow {
+  /** The plain tags that it expires. */
+  readonly tags: ReadonlyArray<string>
+  readonly kept: Kept
+}
+
+/** A further column with more values than this is left out, since each tag would hold them all. */
+const maxValues = 10
+
+/** The room for the names of read columns, in characters. */
+const room = 1_000_000
+
+/** Where a tag's condition begins and ends, if it has one. The names of tables and columns are escaped in a tag. */
+const spanOf = (tag: string): readonly [start: number, end: number] | undefined => {
+  const start = tag.indexOf("/")
+  if (start < 0 || tag[start + 1] !== "?") return undefined
+  const end = tag.indexOf("/", start + 1)
+  return [start, end < 0 ? tag.length : end]
+}
+
+/** A tag without its condition. */
+export const plainOf = (tag: string): string => {
+  const span = spanOf(tag)
+  return span === undefined ? tag : tag.slice(0, span[0]) + tag.slice(span[1])
+}
+
+/** The id of the read columns, which may be empty, and then each further column with its values. */
+const partsOf = (tag: string): ReadonlyArray<string> => {
+  const span = spanOf(tag)
+  return span === undefined ? [] : tag.slice(span[0] + 2, span[1]).split("&")
+}
+
+/** The column and the value of a plain tag, if it has a value. */
+const pairOf = (tag: string): readonly [column: string, value: string] | undefined => {
+  const at = tag.indexOf("=")
+  return at < 0 ? undefined : [tag.slice(tag.indexOf("/") + 1, at), encodeURIComponent(tag.slice(at + 1))]
+}
+
+/** Whether a row may have one of the values of a condition's part. It may if the note does not tell that column. */
+const mayHave = ({ tags }: ChangedRow, part: string): boolean => {
+  const [column, values = ""] = part.split("=")
+  const tag = tags.find((one) => one.startsWith(`${column}=`, one.indexOf("/") + 1))
+  return tag === undefined || values.split(",").includes(pairOf(tag)?.[1] ?? "")
+}
+
+export class Conditions {
+  /** The read columns by their ids. One that is unknown here stands for all. */
+  readonly #names = new Lru<string, ReadonlyArray<string>>(Infinity, room, (_, names) => 100 + names.join().length)
+
+  /** Gives the plain tags of some rows a condition. `also` has the plain tags of each further column. */
+  add(
+    tags: ReadonlyArray<string>,
+    reads: ReadColumns | undefined,
+    also: ReadonlyArray<ReadonlyArray<string>> = []
+  ): ReadonlyArray<string> {
+    if (reads !== undefined && this.#names.use(reads.id) === undefined) this.#names.set(reads.id, reads.names)
+    let condition = reads?.id ?? ""
+    for (const some of also) {
+      const pairs = some.map(pairOf).filter((pair) => pair !== undefined)
+      if (pairs[0] !== undefined && pairs.length <= maxValues)
+        condition += `&${pairs[0][0]}=${pairs.map(([, value]) => value)}`
+    }
+    if (condition === "") return tags
+    return tags.map((tag) => {
+      const at = tag.indexOf("/")
+      if (at < 0) return `${tag}/?${condition}`
+      // The tags for unknown rows and unknown values stay plain.
+      return tag.includes("=") ? `${tag.slice(0, at)}/?${condition}${tag.slice(at)}` : tag
+    })
+  }
+
+  /** Whether an update has kept all columns that a tag's reader has read. */
+  spares(tag: string, kept: Kept): boolean {
+    return kept !== undefined && this.#names.get(partsOf(tag)[0] ?? "")?.every((name) => kept.has(name)) === true
+  }
+
+  /** Whether a tag ends with one of these rows, which all expire its plain tag. */
+  ends(tag: string, rows: ReadonlyArray<ChangedRow>): boolean {
+    const further = partsOf(tag).slice(1)
+    return rows.some((row) => !this.spares(tag, row.kept) && further.every((part) => mayHave(row, part)))
+  }
+}
