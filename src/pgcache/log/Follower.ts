@@ -122,8 +122,9 @@ export class Follower {
     this.#suspects = open
     this.position = position
     if (!isNewEpoch) return
+    if (this.catalog?.isOfEpoch(answer)) this.deriver.checkPlans()
+    else this.deriver.forgetPlans()
     this.catalog = new Catalog(this.declarations, answer)
-    this.deriver.forgetPlans()
     // A snapshot lists only the open transactions below its `xmax`.
     this.#suspects = [
       ...snapshot.open,
