@@ -147,7 +147,7 @@ export class Follower {
       for (const table of this.declarations.tablesOf(rule)) {
         for (const json of Array.isArray(data) ? data : [data]) {
           const tags = TableTags.expired(table, json, []).map((tag) => tag.toWellFormed())
-          const row = { tags, kept: undefined }
+          const row = { tags, kept: this.catalog?.keptBy(rule, json) }
           for (const tag of tags) {
             const { rows, xids } = changed.getOrInsertComputed(tag, () => ({ xids: [], rows: [] }))
             rows.push(row)
