@@ -1,4 +1,5 @@
 /** Random queries on the schemas of `schemas.ts`. A third of them are pages in the style of an ORM. */
+import * as Columns from "./columns.ts"
 import type { Dice } from "./dice.ts"
 import { columns, keys, range, tables } from "./schemas.ts"
 
@@ -11,7 +12,8 @@ export interface Query {
 
 type Scope = ReadonlyArray<string>
 
-export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
+export const make = (dice: Dice): Query => {
+  const { chance, oneOf, pick, upTo } = dice
   const parameters: Array<unknown> = []
   let aliases = 0
   const parameter = (value: unknown = upTo(range)) => `$${parameters.push(value)}`
@@ -135,6 +137,7 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
       () => `${pick(["left", ""])} join ${own} needless on needless.id = t0.id`
     )} where t0.${key()} = ${parameter()}`
 
+  if (chance(0.12)) return { text: Columns.make(dice), parameters, page: undefined }
   if (chance(0.12)) return { text: chance(0.6) ? unprinted() : needless(), parameters, page: undefined }
 
   // A narrowed table and a subquery that is joined to it, or the other way round, show a wrong rule soonest.

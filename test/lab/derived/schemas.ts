@@ -70,6 +70,7 @@ export const make = (dice: Dice, hasIcu: boolean): Schema => {
       from b ${dice.pick(["left", "left", ""])} join c on c.${dice.pick(keys)} = b.${dice.pick(keys)}`,
     "create function total(bigint) returns int language plpgsql stable as 'begin return (select sum(v) from b where x = $1); end'",
     "create function kids(bigint) returns setof b language sql stable as 'select * from b where r = $1'",
+    "create function some_of(bigint) returns setof int language sql stable as 'select generate_series(1, 9) limit $1'",
     `alter table c enable row level security; create policy own on c using (${policy})`,
     ...unprinted(hasIcu),
     `grant select on ${tables}, w, names, named to public`

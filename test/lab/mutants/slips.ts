@@ -31,6 +31,11 @@ export const slips = {
   "a plan prints each collation": ["plan/Conditions.ts", "scope.hasLooseTexts &&", "false &&", /name|caseless|nested/],
   "a plan prints each cast": ["plan/Conditions.ts", "if (hasHiddenCasts)", "if (false)", /short|cut/],
   "a plan omits no table": ["derive/Omitted.ts", "< count ?", "< 0 ?", /needless/],
+  "a whole row reads no column": ["plan/UsedColumns.ts", ' || isPrinted("*")', "", /few/],
+  "a plan prints the test of a subquery": ["plan/UsedColumns.ts", "|| isTested ", "", /few/],
+  "a plan prints a limit": ["plan/UsedColumns.ts", "hasBounds || ", "", /few.*(?:limit|offset|some_of)/],
+  "a plan prints the rows of VALUES": ["plan/UsedColumns.ts", '"Values Scan"', '""', /few.*values/],
+  "a statement names each column that it reads": ["derive/ReadColumns.ts", "&& hasWholeRows", "&& false", /few/],
   "functions read nothing": ["derive/Derive.ts", "of plan.hidden)", "of [])"],
   "the result gives values for any join": [
     "plan/Narrowing.ts",

@@ -11,10 +11,11 @@ it.each(Object.entries(slips))("the slip that %s has one place in the source", (
 suite("random queries on a random schema", (test) => {
   for (const seed of [1, 2]) {
     test(`give no old value for the seed ${seed}`, function* () {
-      const { compared, narrowed, old, refused } = yield* check({ seed, queries: 30, rounds: 4 })
+      const { compared, narrowed, old, refused, updated } = yield* check({ seed, queries: 30, rounds: 4 })
       assert.deepStrictEqual([old, refused], [[], []])
       assert.isAbove(narrowed, 0)
       assert.isAbove(compared, 0)
+      assert.isAbove(updated, 0)
     })
   }
 
