@@ -1,0 +1,257 @@
+/**
+ * The option `migrate`: runs the migration for each table whose rows in the catalog have changed since its last one.
+ *
+ * A **pass** reads the catalog, and then migrates the tables that are due. One runs at the layer's start, after each
+ * confirmation that has found another catalog, and every few seconds while somebody reads, since no confirmation shows
+ * a new index. A pass that leaves work undone is repeated for about a minute, even if nobody reads.
+ *
+ * - **It never queues behind a long transaction**, since each writer of the table would queue behind it. A table waits
+ *   until the transactions that held it in the last pass have ended.
+ * - **Each table backs off**, also after a success, until its shape changes. So two programs that disagree about a
+ *   function replace it once a minute at worst.
+ * - **One table's trouble stays its own.** If the statement for several fails, each gets one.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import type * as Scope from "effect/Scope"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { warnOnce } from "../../core/backend/WarningLog.ts"
+import { type Connection, driverErrorOf, hasCode, type Pool } from "../../tables/connection/Pool.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import * as Session from "../../tables/connection/Session.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
+import { describe, type Rule } from "../../tables/declare/Rule.ts"
+import * as Migration from "../sql/Migration.ts"
+import type { Names } from "../sql/Names.ts"
+import * as Survey from "../sql/Survey.ts"
+
+/** In milliseconds. Tests change them. */
+export const limits = {
+  /** How long the layer's start waits for the first pass. */
+  start: 3000,
+  /** The time between two passes while somebody reads. */
+  interval: 5000,
+  /** The pause after a first attempt, which doubles up to the longest. */
+  firstPause: 250,
+  longestPause: 60_000,
+  /** A statement's connection counts as silent after this. The migration waits a minute for each lock. */
+  statement: 600_000
+}
+
+/** So many passes follow one that has left work undone, unless a read asks for more. */
+const mostRepeats = 8
+
+/** The random part keeps processes that have started together from acting together. */
+const pauseAfter = (attempts: number) =>
+  Math.min(limits.firstPause * 2 ** (attempts - 1), limits.longestPause) * (0.75 + Math.random() / 4)
+
+/** Whether the server has refused a statement, and can take another. */
+const isOfStatement = (error: unknown) => hasCode(error, /^(?!08|53|57P)(?:\d\w|P0|XX)\w{3}$/)
+
+/** Why a table's triggers do not work, with the remedy. */
+const causes = {
+  missing: "it does not exist: create it, or correct its name or the search_path. Hits then begin by themselves",
+  foreign:
+    "the layer's role does not own it, so migrate leaves it alone: run the SQL of PgCache.migration as its owner",
+  disabled:
+    "one of its triggers is disabled, which migrate leaves alone: enable it, or run the SQL of PgCache.migration",
+  held: "its migration waits for the end of a long transaction. Hits then begin by themselves",
+  other:
+    "its triggers do not work, although the migration has run: run the SQL of PgCache.migration of your newest release"
+}
+
+/** What the layer remembers of a declaration. */
+class Progress {
+  shape: string | undefined
+  /** What was installed before the last migration of this shape that succeeded. */
+  migrated: string | undefined
+  attempts = 0
+  /** When the last attempt ended, and when the next may begin, by the monotonic clock. */
+  endedAt = -Infinity
+  nextAt = 0
+  /** The transactions that held the table in the last pass, if that looked, and since when it has been held. */
+  holders: ReadonlySet<string> | undefined
+  heldSince: number | undefined
+}
+
+interface Due {
+  readonly rule: Rule
+  readonly progress: Progress
+  readonly installed: string
+}
+
+class Migrator {
+  readonly #context: ClientContext
+  readonly #pool: Pool
+  readonly #session: Session.Session
+  readonly #names: Names
+  readonly #rules: ReadonlyArray<Rule>
+  readonly #run: <A>(work: Effect.Effect<A>) => Fiber.Fiber<A>
+  readonly #progress = new Map<string, Progress>()
+  #running: Fiber.Fiber<unknown> | undefined
+  #timer: ReturnType<typeof setTimeout> | undefined
+  #repeats = 0
+  /** The list that the last confirmation has given, and the time from which the same list begins a pass. */
+  #broken: ReadonlyArray<Rule> | undefined
+  #checksAt = 0
+  #isClosed = false
+  /** Whether the last pass has missed a table. */
+  #missesTable = false
+
+  /** `run` runs an effect that belongs to no caller. */
+  constructor(
+    context: ClientContext,
+    pool: Pool,
+    { names, rules, timeout }: { readonly names: Names; readonly rules: ReadonlyArray<Rule>; readonly timeout: number },
+    run: <A>(work: Effect.Effect<A>) => Fiber.Fiber<A>
+  ) {
+    this.#context = context
+    this.#pool = pool
+    this.#session = Session.make(pool, () => timeout)
+    this.#names = names
+    this.#rules = rules
+    this.#run = run
+  }
+
+  /** Begins a pass unless one is running, and waits for it for at most so many milliseconds. */
+  passWithin(millis: number): Effect.Effect<unknown> {
+    return Effect.suspend(() => Effect.exit(RealTime.joinWithin(this.#begin([]), millis)))
+  }
+
+  /** A program often creates its tables between the layer's start and its first read, which can then hit at once. */
+  beforeFirstConfirmation(): Effect.Effect<unknown> {
+    return this.#missesTable ? this.passWithin(timeLimits.startup) : Effect.void
+  }
+
+  /** Gets the declarations whose triggers do not work. The list is another one whenever the catalog is. */
+  onConfirmation(broken: ReadonlyArray<Rule>): void {
+    if (this.#running !== undefined || (broken === this.#broken && RealTime.now() < this.#checksAt)) return
+    if (broken !== this.#broken) this.#repeats = 0
+    this.#broken = broken
+    this.#begin(broken)
+  }
+
+  /** Gives up a running migration, whose finished steps stay. */
+  close(): Fiber.Fiber<unknown> {
+    this.#isClosed = true
+    clearTimeout(this.#timer)
+    return this.#run(this.#running === undefined ? Effect.void : Fiber.interrupt(this.#running))
+  }
+
+  #begin(broken: ReadonlyArray<Rule>): Fiber.Fiber<unknown> {
+    if (this.#running !== undefined) return this.#running
+    clearTimeout(this.#timer)
+    const pass = this.#isClosed ? Effect.succeed(true) : this.#pass(broken)
+    const fiber = this.#run(Effect.catch(pass, (error) => Effect.as(this.#failed(error), false)))
+    this.#running = fiber
+    fiber.addObserver((exit) => {
+      this.#running = undefined
+      this.#checksAt = RealTime.now() + limits.interval
+      if (Exit.isSuccess(exit) && exit.value) this.#repeats = 0
+      else if (!this.#isClosed && this.#repeats < mostRepeats) {
+        this.#timer = setTimeout(() => this.#begin([]), pauseAfter(++this.#repeats))
+        // Some runtimes give a number.
+        this.#timer.unref?.()
+      }
+    })
+    return fiber
+  }
+
+  /** Says whether no work is left. It warns only of the `broken` declarations, since the others' reads may hit. */
+  #pass(broken: ReadonlyArray<Rule>): Session.Query<boolean> {
+    return Effect.gen({ self: this }, function* () {
+      const rows = yield* this.#session<Survey.Table>(Survey.tables(this.#names, this.#rules))
+      const [tables, now] = [new Map(rows.map((row) => [row.name, row])), RealTime.now()]
+      const due: Array<Due> = []
+      this.#missesTable = rows.some(({ obstacle }) => obstacle === "missing")
+      for (const rule of this.#rules) {
+        const { installed = "", obstacle, shape } = tables.get(rule.name) ?? {}
+        const known = this.#progress.get(rule.name)
+        const progress = known !== undefined && known.shape === shape ? known : Object.assign(new Progress(), { shape })
+        this.#progress.set(rule.name, progress)
+        const isDue = obstacle === null && progress.migrated !== installed
+        if (isDue) due.push({ rule, progress, installed })
+        // A confirmation shows a migration up to a second late, and most transactions end soon.
+        const since = isDue ? (progress.heldSince ?? now) : progress.endedAt
+        const cause = obstacle ?? (now - since < limits.interval ? undefined : isDue ? "held" : "other")
+        if (cause === undefined || !broken.includes(rule)) continue
+        yield* warnOnce(
+          this.#context,
+          `GhostDB PgCache: reads of ${describe(rule)} run their loads, because ${causes[cause]}`
+        )
+      }
+      yield* this.#migrate(yield* this.#free(due.filter(({ progress }) => now >= progress.nextAt)))
+      return !this.#missesTable && due.every(({ installed, progress }) => progress.migrated === installed)
+    })
+  }
+
+  /** Leaves out the tables that a transaction holds which may be long: it was there in the last pass, or that did not look. */
+  #free(due: ReadonlyArray<Due>): Session.Query<ReadonlyArray<Due>> {
+    if (due.length === 0) return Effect.succeed(due)
+    return Effect.map(this.#session<Survey.Holder>(Survey.holders(due.map(({ rule }) => rule))), (rows) => {
+      const byName = Map.groupBy(rows, ({ name }) => name)
+      return due.filter(({ progress, rule }) => {
+        const holders = new Set(byName.get(rule.name)?.map(({ transaction }) => transaction))
+        const isFree = holders.isDisjointFrom(progress.holders ?? holders)
+        progress.holders = isFree ? undefined : holders
+        progress.heldSince = isFree ? undefined : (progress.heldSince ?? RealTime.now())
+        return isFree
+      })
+    })
+  }
+
+  #migrate(due: ReadonlyArray<Due>): Effect.Effect<void> {
+    if (due.length === 0) return Effect.void
+    const rules = due.map(({ rule }) => rule)
+    const end = (hasSucceeded: boolean) => {
+      for (const { installed, progress } of due) {
+        if (hasSucceeded) progress.migrated = installed
+        progress.endedAt = RealTime.now()
+        progress.nextAt = progress.endedAt + pauseAfter(++progress.attempts)
+      }
+    }
+    return Effect.matchEffect(this.#send(Migration.up(this.#names, rules, { sparesDisabled: true })), {
+      onSuccess: () => Effect.sync(() => end(true)),
+      onFailure: (error) => {
+        if (due.length > 1 && isOfStatement(error))
+          return Effect.forEach(due, (one) => this.#migrate([one]), { discard: true })
+        end(false)
+        return this.#failed(error)
+      }
+    })
+  }
+
+  /** Sends a statement outside a transaction, so that it commits after each table, and holds no lock while the process waits. */
+  #send(statement: string): Session.Query<unknown> {
+    let connection: Connection | undefined
+    const sent = Effect.flatMap(this.#pool, (own) => {
+      connection = own
+      return Effect.interruptible(own.run(statement))
+    }).pipe(Effect.scoped, Effect.uninterruptible)
+    const giveUp = (fiber: Fiber.Fiber<unknown, unknown>) =>
+      Effect.sync(() => {
+        if (fiber.pollUnsafe() === undefined && connection?.abandon() !== "leave") fiber.interruptUnsafe()
+      })
+    return Effect.acquireUseRelease(
+      Effect.forkDetach(sent),
+      (fiber) => RealTime.joinWithin(fiber, limits.statement),
+      giveUp
+    ).pipe(Effect.filterOrFail(Option.isSome, () => Session.noAnswerIn(limits.statement)))
+  }
+
+  /** The confirmations report an outage. */
+  #failed(error: unknown): Effect.Effect<void> {
+    if (!isOfStatement(error)) return Effect.void
+    const reason = String(Object(driverErrorOf(error)).message).replace(/^GhostDB PgCache: /, "")
+    return warnOnce(this.#context, `GhostDB PgCache: the option migrate has failed, and tries again later: ${reason}`)
+  }
+}
+
+/** Runs the first pass, and waits a moment for it. It takes the arguments of the class. */
+export const make = (...parts: ConstructorParameters<typeof Migrator>): Effect.Effect<Migrator, never, Scope.Scope> =>
+  Effect.acquireRelease(
+    Effect.sync(() => new Migrator(...parts)),
+    (migrator) => RealTime.joinWithin(migrator.close(), timeLimits.startup)
+  ).pipe(Effect.tap((migrator) => migrator.passWithin(limits.start)))
