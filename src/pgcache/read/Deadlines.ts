@@ -24,6 +24,9 @@ export const begin = <A, E, R>({ clock }: Call<A, E, R>, load: Load, recording: 
   recording.timesSince = Math.min(load.began.real, load.began.ofClock)
 }
 
+/** A parameter that changes within so many milliseconds is rounded to a minute at most, and so follows the clock. */
+const minute = 60_000
+
 const moving = Refusal.make("time", "the clock for a parameter")
 
 /** Gives a load that has ended, and the loads around it, the times that it has read or sent. */
@@ -41,7 +44,7 @@ export const apply = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recor
   const found = load.began && ClockParameters.judge(call, load, statements, load.began.real)
   if (found === undefined) return
   // A `ttl` says for how long a result may lag behind a parameter, as it does for `now()`.
-  if (call.query.hasTtl) load.isTimed ||= found.readsClock !== "no" || found.changesAt <= Date.now() + 60_000
+  if (call.query.hasTtl) load.isTimed ||= found.readsClock !== "no" || found.changesAt <= Date.now() + minute
   else if (found.readsClock === "no") load.endAt({ real: found.changesAt, ofClock: Infinity })
   else load.keepPrivate({ ...moving, isGuess: found.readsClock === "perhaps" })
 }
