@@ -1,4 +1,4 @@
-/** The table of products, and its migration. */
+/** The table of products, and what creates it. */
 
 import { Effect, Layer, Schema } from "effect"
 import { SqlClient } from "effect/sql"
@@ -19,17 +19,14 @@ export const productRows = PgCache.table("products", { id: "integer", category: 
 /** Their triggers log each changed row, also if another program writes. */
 export const tables = [productRows]
 
-export const Migrated = Layer.effectDiscard(
-  Effect.gen(function* () {
-    const sql = yield* SqlClient.SqlClient
-    yield* Effect.gen(function* () {
-      // Processes that start together take turns.
-      yield* sql`select pg_advisory_xact_lock(hashtext('products'))::text`
-      yield* sql`create table if not exists products
-        (id int primary key, name text not null, category text not null, price float8 not null)`
-      yield* sql`insert into products values
-        (1, 'Sencha', 'tea', 9), (2, 'Assam', 'tea', 7), (3, 'Yirgacheffe', 'coffee', 12) on conflict do nothing`
-    }).pipe(sql.withTransaction)
-    yield* sql.unsafe(PgCache.migration(tables))
-  })
-)
+const createProducts = Effect.gen(function* () {
+  const sql = yield* SqlClient.SqlClient
+  // Processes that start together take turns.
+  yield* sql`select pg_advisory_xact_lock(hashtext('products'))::text`
+  yield* sql`create table if not exists products
+    (id int primary key, name text not null, category text not null, price float8 not null)`
+  yield* sql`insert into products values
+    (1, 'Sencha', 'tea', 9), (2, 'Assam', 'tea', 7), (3, 'Yirgacheffe', 'coffee', 12) on conflict do nothing`
+})
+
+export const Migrated = Layer.effectDiscard(SqlClient.SqlClient.use((sql) => sql.withTransaction(createProducts)))

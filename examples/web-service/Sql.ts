@@ -21,23 +21,9 @@ export const Embedded = Layer.unwrap(
   })
 )
 
-const databaseUrl = Config.option(Config.Redacted("DATABASE_URL"))
-
-/** Connections are replaced each minute, so that a pool follows a switchover. */
-const pool = (url: Redacted.Redacted, maxConnections: number) =>
-  PgClient.layer({ url, maxConnections, connectTimeout: "5 seconds", connectionTTL: "1 minute" })
-
 export const FromEnvironment = Layer.unwrap(
   Effect.gen(function* () {
-    const url = yield* databaseUrl
-    return Option.isNone(url) ? Embedded : pool(url.value, 10)
-  })
-)
-
-/** The cache's own pool, so that confirmations never queue behind the service's queries. PGlite must be shared. */
-export const ForCache = Layer.unwrap(
-  Effect.gen(function* () {
-    const url = yield* databaseUrl
-    return Option.isNone(url) ? Layer.empty : pool(url.value, 2)
+    const url = yield* Config.option(Config.Redacted("DATABASE_URL"))
+    return Option.isNone(url) ? Embedded : PgClient.layer({ url: url.value })
   })
 )

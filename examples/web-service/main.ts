@@ -20,14 +20,16 @@ import * as Sql from "./Sql.ts"
 
 const port = Number(process.env.PORT ?? 3000)
 
+const options = { migrate: true, release: process.env.RELEASE }
+
 const Cache = existsSync("gdb.conf")
-  ? Layer.provide(PgCache.layerShared(tables, { release: process.env.RELEASE }), GhostDBLive("gdb.conf"))
-  : PgCache.layer(tables)
+  ? Layer.provide(PgCache.layerShared(tables, options), GhostDBLive("gdb.conf"))
+  : PgCache.layer(tables, options)
 
 Server.pipe(
   Layer.tap(() => HttpServer.addressFormattedWith((url) => Effect.log(`try: curl ${url}/products/1`))),
   Layer.provide(Products.layer),
-  Layer.provide(Layer.provide(Cache, Sql.ForCache)),
+  Layer.provide(Cache),
   Layer.provide(Migrated),
   Layer.provide(Sql.FromEnvironment),
   Layer.provide(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port })),

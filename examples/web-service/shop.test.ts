@@ -14,8 +14,8 @@ import { Embedded } from "./Sql.ts"
 // On a busy machine, the embedded database needs more time than vitest gives by default.
 vi.setConfig({ hookTimeout: 120_000, testTimeout: 120_000 })
 
-const Local = PgCache.layer(tables, { audit: true })
-const Shared = PgCache.layerShared(tables, { audit: true, release: "test" })
+const Local = PgCache.layer(tables, { migrate: true, audit: true })
+const Shared = PgCache.layerShared(tables, { migrate: true, audit: true, release: "test" })
 
 /**
  * Each test has a server and a cache of its own. With `audit`, a load that reads rows without saying so fails the test,

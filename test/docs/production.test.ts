@@ -22,14 +22,14 @@ it("each near cache has a limit in bytes", () => {
   expect(caches.filter(({ text }) => !text.includes("maxBytes"))).toEqual([])
 })
 
-// `outbox/drivers/set-ups.test.ts` drops this pool's connections, and those of Effect SQL and postgres.js.
-it("the only pool of pg is the one that is tested against dropped connections", () => {
+// `outbox/drivers/set-ups.test.ts` drops the connections of the outbox's pool, and those of Effect SQL and postgres.js.
+it("only the two set-ups make a pool of pg, and each listens to its errors", () => {
   // Drizzle and Prisma make a pool themselves unless they are given one.
   const pools = occurrences(
     /new (?:pg\.Client|(?:pg\.)?Pool)\(|(?:= drizzle|new PrismaPg)\((?!\{ client|Outbox|pool\))/g
   )
   const pages = ["examples/guide/outbox-setup.md", "examples/guide/with-postgresql.md"]
   expect(pools).toEqual(pages.map((source) => ({ source, text: "new pg.Pool(" })))
-  const [tested, copy] = occurrences(/^function discard.*?pool\.end\(\)\)$/gms)
-  expect(copy?.text).toBe(tested!.text)
+  expect(occurrences(/^function discard.*?pool\.end\(\)\)$/gms)).toHaveLength(1)
+  expect(occurrences(/\.on\("error", \(error\)/g).map(({ source }) => source)).toEqual(expect.arrayContaining(pages))
 })

@@ -42,7 +42,15 @@ const asPasted = programWith(page, "export const Live").code
 /** The example with the outbox in place of `PgCache`, as the page describes it. */
 const example = edited(asPasted.replaceAll("PgCache", "Outbox"), [
   [/^/, 'import { Transactions } from "effect-ghostdb"\n'],
-  [/pool\(10\)/, "pool(10).pipe(Transactions.track(PgClient.PgClient, { singleWrites: true }))"]
+  [
+    /^export const Live.*?^\)$/ms,
+    `const pool = (maxConnections) => PgClient.layer({ url, maxConnections, connectTimeout: "5 seconds" })
+    export const migrate = Effect.provide(PgClient.PgClient.use((sql) => sql.unsafe(Outbox.migration(tables))), pool(1))
+    export const Live = Outbox.layer(tables).pipe(
+      Layer.provide(pool(2)),
+      Layer.provideMerge(pool(10).pipe(Transactions.track(PgClient.PgClient, { singleWrites: true })))
+    )`
+  ]
 ])
 
 const withExecute: Edit = [
