@@ -10,6 +10,7 @@ import * as EffectSql from "../../tables/observe/EffectSql.ts"
 import type { Storage } from "../../tables/observe/Stores.ts"
 import * as Stores from "../../tables/observe/Stores.ts"
 import * as Prints from "./Prints.ts"
+import * as TracerData from "./TracerData.ts"
 
 /** Stands for the whole context, if a load may have read any service unseen. */
 export const all = "*"
@@ -31,9 +32,13 @@ export const keyOf = (key: string) => ({ key }) as Context.Key<never, unknown>
 /** An `AsyncLocalStorage` that a load has read counts as a service, under a name that only this process knows. */
 const [storages, storageNames] = [new Map<string, Storage>(), new Map<Storage, string>()]
 
+/** The exception is the storage of OpenTelemetry, which is the same in each process. Shared entries hold its name. */
+export const ofOpenTelemetry = "OpenTelemetry's context"
+
 export const nameOfStorage = (storage: Storage): string =>
   storageNames.getOrInsertComputed(storage, () => {
-    const name = `AsyncLocalStorage ${storages.size + 1}`
+    const isOfTracing = !storages.has(ofOpenTelemetry) && TracerData.isContext(Stores.peek(storage))
+    const name = isOfTracing ? ofOpenTelemetry : `AsyncLocalStorage ${storages.size + 1}`
     storages.set(name, storage)
     return name
   })
@@ -42,17 +47,12 @@ export const storageOf = (name: string): Storage | undefined => storages.get(nam
 
 export const allStorages = (): IteratorObject<Storage> => storages.values()
 
-/** Whether a store is a context of OpenTelemetry, which each traced statement reads. */
-export const isOfTracing = (store: unknown): boolean =>
-  ["getValue", "setValue", "deleteValue"].every((name) => typeof Object(store)[name] === "function")
-
 /** A store is that of the calling code, which must run for the caller with this context. */
 export const valueOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): unknown => {
   const value = Context.getOrUndefined(context, key)
   if (value === undefined) {
     const storage = storages.get(key.key)
-    const store = storage && Stores.read(storage)
-    return store === undefined || isOfTracing(store) ? undefined : store
+    return storage && TracerData.of(storage, Stores.read(storage))
   }
   return key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
 }

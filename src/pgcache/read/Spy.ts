@@ -186,7 +186,6 @@ export class Spy implements Waits.Reader {
     Stores.watch(recording, (storage) => {
       if (muted > 0) return
       for (const outer of recording.outer) if (outer.isOpen) outer.onStore?.(storage)
-      if (Services.isOfTracing(Stores.peek(storage))) return
       this.storeReads++
       const name = Services.nameOfStorage(storage)
       this.#share(name)

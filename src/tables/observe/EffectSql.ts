@@ -20,6 +20,7 @@ import * as ParameterTypes from "../text/ParameterTypes.ts"
 import * as Steps from "../text/Steps.ts"
 import * as Callers from "./Callers.ts"
 import * as Outputs from "./Outputs.ts"
+import * as Readers from "./Readers.ts"
 import { type Recording, record, Transaction } from "./Recording.ts"
 import * as Reserved from "./Reserved.ts"
 import * as RowTimes from "./RowTimes.ts"
@@ -206,9 +207,19 @@ const onSpan = (span: Tracer.Span, fiber: AnyFiber): void => {
   }
 }
 
+const evaluate = "~effect/Effect/evaluate"
+
+/** A tracer may read its storage around each step of a fiber, which is too often to look at the stack. */
+const contextAround =
+  (context: NonNullable<Tracer.Tracer["context"]>): NonNullable<Tracer.Tracer["context"]> =>
+  (primitive, fiber) =>
+    Readers.withTracing(true, () =>
+      context({ [evaluate]: () => Readers.withTracing(false, () => primitive[evaluate](fiber)) }, fiber)
+    )
+
 const tracerAround = (outer: Tracer.Tracer): Tracer.Tracer => ({
   ...(outer === Tracer.nativeTracer && { isSilent: true }),
-  ...(outer.context && { context: outer.context.bind(outer) }),
+  ...(outer.context && { context: contextAround(outer.context.bind(outer)) }),
   span: (options) => {
     const [span, fiber] = [outer.span(options), Fiber.getCurrent()]
     if (fiber !== undefined) onSpan(span, fiber)

@@ -8,6 +8,7 @@
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
 import * as Callers from "./Callers.ts"
+import * as Readers from "./Readers.ts"
 import type { Recording } from "./Recording.ts"
 
 export type Storage = Pick<NodeInternals.Storage, "getStore">
@@ -61,8 +62,13 @@ export const hook = (): boolean => {
   return true
 }
 
+/** True while this package reads a store for the calling code, whoever that is. */
+let isOnBehalf = false
+
 const tell = (storage: Storage): void => {
-  for (const recording of Callers.recordings()) recording.onStore?.(storage)
+  const recordings = Callers.recordings()
+  if (recordings.length === 0 || (!isOnBehalf && Readers.isTracersOwn(storage))) return
+  for (const recording of recordings) recording.onStore?.(storage)
 }
 
 let watched = 0
@@ -71,7 +77,7 @@ const onClose = (): void => {
   if (--watched === 0) shared.listeners.delete(tell)
 }
 
-/** Tells a recording of each read by its load, until it closes. */
+/** Tells a recording of each read by its load, apart from a tracer's own, until it closes. */
 export const watch = (recording: Recording, onStore: (storage: Storage) => void): void => {
   if (!hook()) recording.refuse("unseen")
   recording.onStore = onStore
@@ -80,7 +86,15 @@ export const watch = (recording: Recording, onStore: (storage: Storage) => void)
 }
 
 /** The current store, as a read of the calling code. A subclass's own `getStore` may hide the store, or throw. */
-export const read = (storage: Storage): unknown => prototype?.getStore.call(storage)
+export const read = (storage: Storage): unknown => {
+  const before = isOnBehalf
+  isOnBehalf = true
+  try {
+    return prototype?.getStore.call(storage)
+  } finally {
+    isOnBehalf = before
+  }
+}
 
 /** The current store, of which no load is told. */
 export const peek = (storage: Storage): unknown => {

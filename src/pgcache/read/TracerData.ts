@@ -1,0 +1,94 @@
+/**
+ * What stands for a tracer's store in the keys of a query that reads it. The store is new for each request, but a program
+ * finds its caller only in the data that it has put there: a user, tags, baggage, or a value under a key of its own. So
+ * that data counts, and the ids and times of spans do not. `tables/observe/Readers.ts` passes over the tracer's own reads.
+ */
+import * as Readers from "../../tables/observe/Readers.ts"
+import type { Storage } from "../../tables/observe/Stores.ts"
+import * as Kinds from "./Kinds.ts"
+
+type Members = ReadonlyArray<readonly [name: unknown, value: unknown]>
+
+const isObject = (value: unknown): value is object => typeof value === "object" && value !== null
+
+const hasMethod = (value: unknown, name: string): boolean => typeof Object(value)[name] === "function"
+
+const isEmpty = (value: unknown): boolean =>
+  value === undefined || (isObject(value) && Kinds.isPlain(value) && Reflect.ownKeys(value).length === 0)
+
+/** A store without data is like none, so that a job and a request without a user have one key. */
+const dataOf = (members: Members): Members | undefined => {
+  const present = members.filter(([, value]) => !isEmpty(value))
+  return present.length === 0 ? undefined : present
+}
+
+/** The members of an object but the `internal` ones. One whose methods may tell more counts by its identity. */
+const membersOf = (value: unknown, internal?: RegExp): unknown => {
+  if (!isObject(value)) return value
+  const hasMethods = !Kinds.isPlain(value) && Reflect.ownKeys(Object.getPrototypeOf(value)).length > 1
+  if (hasMethods && Kinds.hidesState(value)) return value
+  return dataOf(Object.entries(value).filter(([name]) => internal?.test(name) !== true))
+}
+
+/** Matches the members in which Sentry keeps the trace, the request and its own state. */
+const ofSentry =
+  /^_(?:notifyingListeners|scopeListeners|eventProcessors|breadcrumbs|attachments|propagationContext|sdkProcessingMetadata|client|transactionName|session|lastEventId)$/
+
+const isScopes = (value: unknown): value is object => isObject(value) && "scope" in value && "isolationScope" in value
+
+/**
+ * Sentry's scopes also lead to the request's headers and its spans. So they count by their identity too if the program
+ * is known to have asked for them, which is so wherever the tracer's own reads can be told apart.
+ */
+const ofScopes = (storage: Storage, scopes: object): unknown =>
+  dataOf([
+    ...Object.entries(scopes).map(([name, scope]) => [name, membersOf(scope, ofSentry)] as const),
+    ["identity", Readers.isOfTracer(storage) ? scopes : undefined]
+  ])
+
+const baggageKey = Symbol.for("OpenTelemetry Baggage Key")
+
+/** Whether a store is a context of OpenTelemetry. */
+export const isContext = (store: unknown): boolean =>
+  hasMethod(store, "getValue") && hasMethod(store, "setValue") && hasMethod(store, "deleteValue")
+
+/** No method of a context lists its values, but the API's own class has them in a map. */
+const ofContext = (storage: Storage, context: object): unknown => {
+  const values: unknown = Reflect.get(context, "_currentContext")
+  const baggage: unknown = Object(context).getValue(baggageKey)
+  const others = [...(values instanceof Map ? values : [])].filter(
+    ([key]) => !/^(?:opentelemetry|next\.)/i.test(Object(key).description)
+  )
+  return dataOf([
+    ["baggage", hasMethod(baggage, "getAllEntries") ? dataOf(Object(baggage).getAllEntries()) : baggage],
+    ...others.map(([key, value]) => [key, isScopes(value) ? ofScopes(storage, value) : value] as const)
+  ])
+}
+
+/** Matches the tags by which dd-trace describes a span, its process and its request. */
+const ofDatadog =
+  /^(?:(?:_dd|http|network|span|resource|service|express|db|out|peer)\..*|service|component|env|version|language|process_id|runtime-id)$/
+
+/** The baggage of a span of dd-trace, and the tags that it and the request's span have. */
+const ofSpan = (span: unknown): unknown => {
+  if (!hasMethod(span, "context")) return membersOf(span)
+  const { _baggageItems: baggage, _tags: tags, _trace: trace } = Object(Object(span).context())
+  if (baggage === undefined || tags === undefined) return span
+  return dataOf([
+    ["baggage", baggage],
+    ["tags", membersOf(tags, ofDatadog)],
+    ["root", membersOf(trace?.started?.[0]?.context()._tags, ofDatadog)]
+  ])
+}
+
+/** The data in a tracer's store, which is undefined if there is none. Any other store stands for itself. */
+export const of = (storage: Storage, given: unknown): unknown => {
+  const isOfDatadog = hasMethod(storage, "getHandle")
+  // Without the async context frames of Node.js, dd-trace enters only a handle of its store.
+  const store: unknown = isOfDatadog && given !== undefined ? Object(storage).getStore(given) : given
+  if (!isObject(store)) return store
+  if (isContext(store)) return ofContext(storage, store)
+  if (isScopes(store)) return ofScopes(storage, store)
+  if (!isOfDatadog || !Kinds.isPlain(store)) return store
+  return dataOf(Object.entries(store).map(([name, value]) => [name, name === "span" ? ofSpan(value) : value]))
+}
