@@ -30,6 +30,7 @@ import type { Change } from "../text/Settings.ts"
 import * as Shape from "../text/Shape.ts"
 import * as Targets from "../text/Targets.ts"
 import { Listed } from "./Listed.ts"
+import * as NamedTimes from "./NamedTimes.ts"
 import * as Plan from "./Plan.ts"
 import * as PlanFunction from "./PlanFunction.ts"
 import { limits, outdated, Planner } from "./Planner.ts"
@@ -55,6 +56,8 @@ export interface Derived {
   readonly unlisted: ReadonlyArray<string>
   /** The tags of the definitions that it relies on, such as those of views. */
   readonly definitions: ReadonlyArray<string>
+  /** The names of those definitions. */
+  readonly names: ReadonlyArray<string>
   /** What reads the present time, if anything does, such as `now()`. */
   readonly time: string | undefined
   /** Whether it may read a setting by `current_setting`. */
@@ -106,6 +109,8 @@ export interface Deriver {
   readonly forgetPlans: () => void
   /** The tags of `definitions` that have become outdated since the last call. */
   readonly takeOutdated: () => ReadonlyArray<string>
+  /** The tag of `definitions` for a name, if a relation, a function or a domain has that. */
+  readonly tagOf: (name: string) => string | undefined
   /** Whether such a tag, which may come from another process, is up to date. */
   readonly isCurrent: (tag: string) => boolean
 }
@@ -214,7 +219,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
     defers: boolean
   ): Effect.fn.Return<Derived> {
     const [deadline, endedAt] = [RealTime.now() + limits.wait, Date.now()]
-    const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Set<string>()]
+    const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Map<string, string>()]
     const probes: Array<Probe.Probe> = []
     const omitted: Array<Rows> = []
     const refusals: Array<Refusal.Refusal | undefined> = []
@@ -225,6 +230,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       const { catalog, plan } = yield* planOf(statement, shape, deadline)
       refusals.push(plan.refusal)
       time ??= plan.time
+      if (NamedTimes.isAmong(statement.parameters, shape, plan.namedTimes)) time ??= "a parameter such as 'now'"
       if (PresentTime.isPresent(statement.parameters, beganAt, endedAt)) time ??= "a parameter that is the present time"
       readsSettings ||= plan.readsSettings
       ignored ??= plan.ignored
@@ -232,7 +238,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       for (const name of plan.unlisted) unlisted.add(name)
       for (const word of plan.definitions) {
         const tag = catalog?.tagOf(word)
-        if (tag !== undefined) definitions.add(tag)
+        if (tag !== undefined) definitions.set(word, tag)
         // The statement may have run with the definition from before.
         if (tag !== first?.tagOf(word)) refusals.push(changed.refusal)
       }
@@ -260,7 +266,8 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       omitted,
       probes,
       unlisted: [...unlisted],
-      definitions: [...definitions],
+      definitions: [...definitions.values()],
+      names: [...definitions.keys()],
       time,
       readsSettings,
       ignored,
@@ -303,6 +310,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       outdatedTags = []
       return tags
     },
+    tagOf: (name) => planner?.catalog.tagOf(name),
     isCurrent: (tag) => planner?.catalog.tags.has(tag) === true
   }
 }

@@ -13,6 +13,7 @@ import * as Refusal from "../Refusal.ts"
 import { keyOf } from "../text/Words.ts"
 import * as Collations from "./Collations.ts"
 import type { Listed } from "./Listed.ts"
+import * as NamedTimes from "./NamedTimes.ts"
 import * as Omitted from "./Omitted.ts"
 import * as ReadColumns from "./ReadColumns.ts"
 import * as Scans from "./Scans.ts"
@@ -30,6 +31,8 @@ export interface Plan {
   /** The words that name its relations, functions and domains, and the constraints on which it may rely. */
   readonly definitions: ReadonlyArray<string>
   readonly time: string | undefined
+  /** How a parameter such as `today` may become a time. */
+  readonly namedTimes: NamedTimes.Parameters
   readonly readsSettings: boolean
   readonly ignored: string | undefined
   readonly refusal: Refusal.Refusal | undefined
@@ -41,6 +44,8 @@ export interface Explained {
   readonly root: Node
   /** The kinds of its placeholders. */
   readonly kinds: ReadonlyArray<Plain | null>
+  /** Whether their types hold only texts. */
+  readonly areTexts: NamedTimes.Parameters["areTexts"]
   /** The oids of the tables whose policies apply to its role. */
   readonly secured: ReadonlyArray<number>
 }
@@ -52,8 +57,9 @@ export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
   hidden: [],
   omitted: [],
   unlisted: [],
-  definitions: [],
+  definitions: [...(reach?.definitions ?? [])],
   time: reach?.time,
+  namedTimes: NamedTimes.unknown,
   readsSettings: reach?.words.has("current_setting") ?? true,
   ignored: undefined,
   refusal: reach?.refusal ?? refusal
@@ -144,6 +150,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))
   )
   const storedTime = TimeCasts.hasOne(root, new Set(textColumns)) ? "a stored text as a time, such as 'now'" : undefined
+  const { hasLiteral, ...namedTimes } = NamedTimes.of(catalog, reach, root, explained.areTexts)
 
   // Unique indexes let the planner remove an outer join, and let a page count on one partner for each row.
   const constrained = ["left", "right", "full"].some((word) => reach.words.has(word)) ? [...reach.relations] : omitted
@@ -155,7 +162,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     omitted: omitted.flatMap((relation) => listed.declarationsOf(relation)[0]?.all ?? []),
     unlisted: [...unlisted],
     definitions: [...new Set([...reach.definitions, ...constrained.map(({ name }) => constraintsOf(keyOf(name)))])],
-    time: reach.time ?? storedTime,
+    time: reach.time ?? storedTime ?? (hasLiteral ? "a text such as 'now'" : undefined),
+    namedTimes,
     readsSettings: reach.words.has("current_setting"),
     ignored,
     refusal

@@ -15,6 +15,7 @@ import * as Tokens from "../text/Tokens.ts"
 import * as WriteDetection from "../text/WriteDetection.ts"
 import * as Basis from "./Basis.ts"
 import type { Listed } from "./Listed.ts"
+import * as NamedTimes from "./NamedTimes.ts"
 import * as Plan from "./Plan.ts"
 import * as PlanFunction from "./PlanFunction.ts"
 import type { Requests } from "./Requests.ts"
@@ -61,13 +62,17 @@ const settings = `select concat(${Object.entries({
 
 const [int4, unknownType] = [23, 705]
 
+/** An array with one value for each placeholder, of the type that it or its elements have. */
+const ofPlaceholders = (valueOf: (type: string) => string) =>
+  `array(select ${valueOf("coalesce((select typelem from pg_type where oid = type and typcategory = 'A'), type)")}
+    from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at)
+    where name = '${PlanFunction.prepared}' and at >= ${Shape.firstPlaceholder} order by at)`
+
 /** A query for all that is asked beside the plan. */
 const factsOf = ({ secured }: Catalog) => `select json_build_object('server', ${Stamp.server}, 'stamp', ${Stamp.stamp},
   'schemas', current_schemas(true) || current_user,
   'secured', array(select oid::bigint from pg_class where oid = any ('{${secured}}') and row_security_active(oid)),
-  'kinds', array(select ${ColumnKinds.ofType("coalesce((select typelem from pg_type where oid = type and typcategory = 'A'), type)")}
-    from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at)
-    where name = '${PlanFunction.prepared}' and at >= ${Shape.firstPlaceholder} order by at))`
+  'kinds', ${ofPlaceholders(ColumnKinds.ofType)}, 'areTexts', ${ofPlaceholders(NamedTimes.isTextType)})`
 
 /**
  * A query for the prefixes of the extensions' settings. A connection knows a library's settings only once it has loaded
@@ -219,10 +224,8 @@ export class Planner {
   #explain({ settings: own, source }: Statement, text: string, given: ReadonlyArray<number>) {
     const types = [...Array<number>(Shape.firstPlaceholder - 1).fill(int4), ...given.map((type) => type || unknownType)]
     const explain = `explain (verbose, costs off, format json) execute ${PlanFunction.prepared} (${types.map(() => "null")})`
-    return PlanFunction.call(this.#requests.planFunction, source, {
-      settings: own,
-      statement: { text, types },
-      queries: [factsOf(this.catalog), settings, explain, extensions]
-    })
+    const prepare = (text: string, queries: ReadonlyArray<string> = []) =>
+      PlanFunction.call(this.#requests.planFunction, source, { settings: own, statement: { text, types }, queries })
+    return prepare(text, [factsOf(this.catalog), settings, explain, extensions])
   }
 }

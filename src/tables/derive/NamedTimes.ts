@@ -1,0 +1,75 @@
+/**
+ * Tells a text such as `today` that becomes a time from one that stays a text, as a slug or a search does. There are
+ * three ways from a text to a time:
+ *
+ * - The parser turns a literal into a constant, which the plan shows without its word. So PostgreSQL is asked to prepare
+ *   the statement with other words, and refuses if one of them has to be a time.
+ * - A placeholder has a type that holds times.
+ * - The statement converts a text as it runs: by a cast that the plan shows, or by a function or a type that hides it.
+ */
+import type { Catalog } from "../catalog/Catalog.ts"
+import type { Reach } from "../catalog/Reach.ts"
+import type { Node } from "../plan/Nodes.ts"
+import * as TimeCasts from "../plan/TimeCasts.ts"
+import type { Shape } from "../text/Shape.ts"
+import * as TimeWords from "../text/TimeWords.ts"
+
+/** How the parameters of a statement may become times. */
+export interface Parameters {
+  /** Whether it casts an expression to a time, which may take any part of a text. */
+  readonly hasCast: boolean
+  /** For each placeholder, whether its value stays a text. */
+  readonly areTexts: ReadonlyArray<boolean | null>
+}
+
+export const unknown: Parameters = { hasCast: false, areTexts: [] }
+
+/** An SQL condition for whether the type with this oid holds only texts, and never reads one as a time. */
+export const isTextType = (oid: string): string =>
+  `(select typcategory in ('S', 'E') or typname ~ '^(jsonb?|xml|bytea|hstore|tsquery|tsvector|ltree|lquery)$'
+    from pg_type as text_type where text_type.oid = ${oid})`
+
+/** Whether a statement calls code of the database's own, whose casts no plan shows. */
+export const callsCode = (catalog: Catalog, { definitions }: Reach): boolean =>
+  definitions.values().some((word) => catalog.routinesOf(word).some(({ isOwn, source }) => isOwn && source !== null))
+
+/** Matches the functions of PostgreSQL that parse a text into any type. */
+const parsers = /^(?:\w*(?:populate|to)_record(?:set)?|json_(?:table|value|query)|xmltable|\w+_in)$/
+
+/** `areTexts` says which placeholders have such a type. It also says whether a constant of the plan may become a time. */
+export const of = (
+  catalog: Catalog,
+  reach: Reach,
+  root: Node,
+  areTexts: Parameters["areTexts"]
+): Parameters & { readonly hasLiteral: boolean } => {
+  const hasCast = TimeCasts.hasOneOfGiven(root)
+  const converts =
+    hasCast ||
+    TimeCasts.hasUnknownCast(root) ||
+    callsCode(catalog, reach) ||
+    reach.calls.values().some((word) => parsers.test(word))
+  const strings = converts ? TimeCasts.expressionsOf(root).flatMap((text) => text.match(/'[^']*'/g) ?? []) : []
+  return {
+    hasCast,
+    areTexts: converts ? [] : areTexts,
+    hasLiteral: strings.some(hasCast ? TimeWords.hasOne : TimeWords.mayBeOne)
+  }
+}
+
+/** No parameter is nested deeper, unless it has a cycle. */
+const mostLevels = 8
+
+const hasText = (value: unknown, test: (text: string) => boolean, level = 0): boolean => {
+  if (typeof value === "string") return test(value)
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || level === mostLevels) return false
+  return Object.values(value).some((part) => hasText(part, test, level + 1))
+}
+
+/** Whether one of a statement's values becomes such a time. */
+export const isAmong = (values: ReadonlyArray<unknown>, { slots }: Shape, { areTexts, hasCast }: Parameters): boolean =>
+  values.some(
+    (value, at) =>
+      hasText(value, hasCast ? TimeWords.hasOne : TimeWords.mayBeOne) &&
+      areTexts[slots.findIndex(([first, last]) => first <= at && at <= last)] !== true
+  )
