@@ -1,6 +1,7 @@
 /**
  * The application's clients and pools from which a layer has results. All entries go when a connection of one changes
- * its state, or when one no longer leads to the layer's server, as after a switchover that the layer has missed.
+ * its state, or when one no longer leads to the layer's server, as after a switchover that the layer has missed. A
+ * temporary table ends only the entries that reach its name.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -20,7 +21,7 @@ interface Use {
 }
 
 export class Sources implements Watcher {
-  /** How often the entries were dropped for a source. */
+  /** How often entries were dropped for a source. */
   drops = 0
   readonly #log: Log
   readonly #memory: Memory
@@ -39,6 +40,15 @@ export class Sources implements Watcher {
   readonly onChange = (source: Source, isCustom: boolean): void => {
     const use = this.#bySource.get(source)
     if (use !== undefined && (use.readsSettings || !isCustom)) this.#dropAll()
+  }
+
+  readonly hasName = (name: string): boolean => this.#log.deriver.tagOf(name) !== undefined
+
+  readonly onTemporary = (source: Source, name: string): void => {
+    const [tag, { position }] = [this.#log.deriver.tagOf(name), this.#log.follower]
+    if (tag === undefined || position === undefined || !this.#bySource.has(source)) return
+    this.drops++
+    this.#memory.expire(tag, [], { ...position, ticket: ReadGroups.tick() })
   }
 
   /** Says that a result of this source is about to be stored. */

@@ -83,9 +83,9 @@ const adopt = <A, E, R>(
     load.follow(some)
   for (const probe of probes) load.join(probe)
   for (const tag of definitions) load.tags.add(tag)
-  for (const { since, source, text } of recording.statements) {
-    const change = source.changeFor(text, since, readsSettings)
-    if (change !== undefined) load.refuse(Refusal.make("session", change))
+  for (const { since, source } of recording.statements) {
+    const change = source.refusalOf(derived.names, since, readsSettings)
+    if (change !== undefined) load.refuse(change)
   }
   const isExcused = refusal?.reason === "unmigrated" && query.hasReads
   if (refusal !== undefined && !isExcused) load.refuse(refusal)

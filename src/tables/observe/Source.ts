@@ -8,9 +8,11 @@ import * as Effect from "effect/Effect"
 import { perProcess } from "../../core/model/perProcess.ts"
 import type { Pool } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
+import * as Refusal from "../Refusal.ts"
 import * as Setters from "../text/Setters.ts"
 import * as Settings from "../text/Settings.ts"
 import type { Step } from "../text/Steps.ts"
+import { TemporaryTables } from "./TemporaryTables.ts"
 
 /** A layer that keeps results. */
 export interface Watcher {
@@ -18,6 +20,10 @@ export interface Watcher {
   readonly changesBy: (text: string) => ReadonlyArray<Settings.Change>
   /** Says that a connection has changed its state. `isCustom` holds for a setting such as `app.user`. */
   readonly onChange: (source: Source, isCustom: boolean) => void
+  /** Whether its database has a lasting relation of a name. */
+  readonly hasName: (name: string) => boolean
+  /** Says that a connection has got a temporary table, which hides the other relations of its name. */
+  readonly onTemporary: (source: Source, name: string) => void
 }
 
 export const watchers = perProcess("Observe/1/watchers", () => new Set<Watcher>())
@@ -33,7 +39,7 @@ export const openTransaction = "an open transaction"
 
 const outlastResetAll = ["role", "session_authorization", Settings.unknownName, openTransaction]
 
-/** With more names of temporary tables, or of settings on one connection, the pool counts as changed for good. */
+/** With more settings on one connection, that counts as changed for good. */
 const mostNames = 1000
 
 export class Source {
@@ -54,7 +60,11 @@ export class Source {
   readonly #initial = new WeakMap<object, Set<string>>()
   /** The last change that was undone, of a custom setting and of any other. */
   readonly #undone = new Map<boolean, { readonly name: string; readonly version: number }>()
-  readonly #temporary = new Set<string>()
+  readonly #temporary = new TemporaryTables(
+    this,
+    (name) => watchers.values().some((watcher) => watcher.hasName(name)),
+    (name) => watchers.forEach((watcher) => watcher.onTemporary(this, name))
+  )
 
   constructor(pool: Pool, typeOf: (value: unknown) => number, isDriver: boolean) {
     this.#pool = pool
@@ -84,28 +94,34 @@ export class Source {
       Effect.catchCauseIf(Cause.hasInterrupts, () => Effect.fail("its pool has been closed"))
     )
 
-  /** A change that may concern a statement from the version `since`. Custom settings count only if it `readsSettings`. */
-  changeFor(text: string, since: number, readsSettings: boolean): string | undefined {
+  /**
+   * Refuses a statement from the version `since`, which reaches these `names`, if a change may concern it. Custom settings
+   * count only if it `readsSettings`.
+   */
+  refusalOf(names: ReadonlyArray<string>, since: number, readsSettings: boolean): Refusal.Refusal | undefined {
+    const change = this.#changeFor(since, readsSettings)
+    if (change !== undefined) return Refusal.make("session", change)
+    const hidden = this.#temporary.among(names, since)
+    return hidden === undefined ? undefined : Refusal.make("session", `the temporary table ${hidden}`)
+  }
+
+  #changeFor(since: number, readsSettings: boolean): string | undefined {
     const matters = (name: string) => readsSettings || !this.#isCustom(name)
     for (const names of this.#changes.values()) for (const name of names) if (matters(name)) return name
     for (const { name, version } of this.#undone.values()) if (version > since && matters(name)) return name
-    if (this.#temporary.size === 0) return undefined
-    const name = text
-      .toLowerCase()
-      .match(/[^\s"(),.;]+/g)
-      ?.find((word) => this.#temporary.has(word))
-    return name && `the temporary table ${name}`
+    return undefined
   }
 
   /** Follows the statements of a connection. Those of the pool's own set-up are the same on each. */
   follow(steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>, connection: object, isSetUp = false): void {
     for (const step of steps) {
+      this.#temporary.follow(step, connection)
       if (step.control !== undefined) continue
       const { changes } = Settings.of(step.text, parameters)
       for (const change of [...changes, ...Setters.ofStatement(step.text, ofRoutinesIn)]) {
         if (isSetUp && change._tag === "Set") this.#initial.getOrInsert(connection, new Set()).add(change.name)
         if (isSetUp) continue
-        if (change._tag === "Temporary") this.#addTemporary(change.name)
+        if (change._tag === "Temporary") this.#temporary.add(change.name, connection)
         else if (change._tag === "Reset") this.#reset(connection, change.name, changes.includes(change))
         else if (change._tag === "Set" && !change.isLocal) this.change(connection, change.name)
       }
@@ -128,11 +144,13 @@ export class Source {
   /** Says that a connection goes back to a pool in which it cannot be told from the others. */
   onReleased(connection: object): void {
     for (const name of this.#changes.get(connection) ?? []) this.change(this, name)
+    this.#temporary.releaseAll(connection, this)
     this.onClosed(connection)
   }
 
   onClosed(connection: object): void {
     for (const name of this.#changes.get(connection) ?? []) this.undo(connection, name)
+    this.#temporary.releaseAll(connection)
   }
 
   #isCustom(name: string): boolean {
@@ -146,12 +164,5 @@ export class Source {
     const isReset = (other: string) => (name === undefined ? !outlastResetAll.includes(other) : other === name)
     for (const other of this.#changes.get(connection) ?? []) if (isSure && isReset(other)) this.undo(connection, other)
     for (const other of initial ?? []) if (name === undefined || other === name) this.change(connection, other)
-  }
-
-  #addTemporary(name: string): void {
-    if (this.#temporary.has(name)) return
-    if (this.#temporary.size === mostNames) this.change(this, "temporary tables")
-    else this.#temporary.add(name)
-    for (const { onChange } of watchers) onChange(this, false)
   }
 }

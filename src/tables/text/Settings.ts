@@ -1,5 +1,6 @@
 /** Tells by its words what a statement does to the state of its connection. */
 import { codeOf, commentEnd } from "./Tokens.ts"
+import * as Words from "./Words.ts"
 import { firstWordOf } from "./WriteDetection.ts"
 
 export type Change =
@@ -136,8 +137,19 @@ const ofCalls = (text: string, parameters: ReadonlyArray<unknown>): Effects => {
   return { ...only(...changes), isAll: /^\s*select[\s,]*$/i.test(rest) }
 }
 
-const temporary =
-  /\b(?:create\s+(?:or\s+replace\s+)?(?:local\s+|global\s+)?|into\s+)temp(?:orary)?\s+(?:(?:recursive\s+)?view\s+|table\s+|sequence\s+)?(?:if\s+not\s+exists\s+)?(?:pg_temp\.)?"?([^\s"(]+)/i
+/** Matches the keywords of a statement that makes a temporary relation, up to its name. */
+const beforeTemporary =
+  /(?:^create (?:or replace )?| into )(?:(?:local |global )?temp(?:orary)? (?:recursive )?(?:view |table |sequence )?(?:if not exists )?(?:pg_temp )?|(?:recursive )?(?:view |table |sequence )?(?:if not exists )?pg_temp )/
+
+/** The name of the temporary relation that a statement makes. */
+const temporaryOf = (text: string): string | undefined => {
+  const { words } = Words.of(text)
+  const keywords = words.map((word) => (word.isQuoted && word.text !== "pg_temp" ? "_" : word.text)).join(" ")
+  const found = beforeTemporary.exec(keywords)
+  return found === null
+    ? undefined
+    : words[keywords.slice(0, found.index + found[0].length).split(" ").length - 1]?.text
+}
 
 /** The effects of one statement. Each statement of an observed pool passes here, so most leave after one search. */
 export const of = (text: string, parameters: ReadonlyArray<unknown>): Effects => {
@@ -145,8 +157,9 @@ export const of = (text: string, parameters: ReadonlyArray<unknown>): Effects =>
   if (word === "set" || word === "reset") return ofSet(word, text)
   if (word === "savepoint" || word === "release") return only({ _tag: "Savepoint" })
   if (word === "discard") return /\ball\b/i.test(text) ? only({ _tag: "Reset", name: undefined }) : only()
-  if (!/set_config|temp(?:orary)?\s/i.test(text)) return none
-  const name = word === "create" || word === "select" ? temporary.exec(text)?.[1]?.toLowerCase() : undefined
+  if (!/set_config|temp(?:orary)?\b/i.test(text)) return none
+  const isMaker = word === "create" || ((word === "select" || word === "with") && /\binto\b/i.test(text))
+  const name = isMaker ? temporaryOf(text) : undefined
   if (name === undefined) return ofCalls(text, parameters)
-  return /\bon\s+commit\s+drop\b/i.test(text) ? none : { changes: [{ _tag: "Temporary", name }], isAll: false }
+  return /\bon\s+commit\s+drop\b/i.test(codeOf(text)) ? none : { changes: [{ _tag: "Temporary", name }], isAll: false }
 }
