@@ -52,8 +52,7 @@ const servers = REDIS !== undefined ? Redis.layer(JSON.parse(REDIS)) : NODES_FIL
 const cache: Layer.Layer<PgCache.PgCache, unknown, SqlClient.SqlClient> = servers
   ? Layer.provide(PgCache.layerShared([todos], { ...options, release: "1" }), servers)
   : PgCache.layer([todos], options)
-const pool = (maxConnections: number) => PgClient.layer({ url: Redacted.make(DATABASE_URL), maxConnections })
-const runtime = ManagedRuntime.make(cache.pipe(Layer.provide(pool(2)), Layer.provideMerge(pool(10))))
+const runtime = ManagedRuntime.make(Layer.provideMerge(cache, PgClient.layer({ url: Redacted.make(DATABASE_URL) })))
 
 await runtime.runPromise(Effect.void)
 process.on("message", async ({ id, key, route }: Request<Route>) => {
