@@ -93,7 +93,8 @@ describe("metrics --prometheus", () => {
       notStored: { failed: 1 }
     }
     const families = lint(`${nodes}\n${storeExposition([{ process: "p", until: 0, stores: [store] }])}`)
-    const used = new Set(dashboard.match(/ghostdb_[a-z_]+/g))
+    // The command prints nothing of `PgCache`, and each counter of a store with `_total`.
+    const used = new Set(dashboard.match(/ghostdb_(?:client_\w+_total|(?!client_|pgcache_)\w+)/g))
     assert.includeMembers(
       [...used],
       ["miss_reasons", "not_stored", "failed_audits"].map((name) => `ghostdb_client_store_${name}_total`)

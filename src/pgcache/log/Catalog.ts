@@ -8,10 +8,9 @@ import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
 import * as NamedTable from "../../tables/declare/NamedTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
-import * as TableTags from "../../tables/declare/TableTags.ts"
 import * as Format from "../sql/Format.ts"
 import * as KeptColumns from "../sql/KeptColumns.ts"
-import type { Declarations } from "./Declarations.ts"
+import { type Declarations, tagOf } from "./Declarations.ts"
 import type { Answer, Inspected, Stamped } from "./Queries.ts"
 
 export class Catalog {
@@ -30,6 +29,7 @@ export class Catalog {
   readonly outdated: ReadonlyArray<Rule>
   /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
   readonly inexact: Array<{ readonly rule: Rule; readonly column: string }> = []
+  readonly #rules: ReadonlyArray<Rule>
   /** For each table whose declarations all work, by its quoted name: the columns that can narrow it, with their kinds. */
   readonly #columns = new Map<string, Set<string>>()
   /** For each such table, by its name in tags: a hash of the epoch, its declarations and their stamps. */
@@ -40,7 +40,7 @@ export class Catalog {
   constructor(declarations: Declarations, { notes: _, ...inspected }: Inspected) {
     this.inspected = inspected
     const [{ rules }, { epoch, functions, stamps, working }] = [declarations, inspected]
-    const tagOf = ({ schema, table }: Rule) => TableTags.ofTable(schema, table)
+    this.#rules = rules
     this.broken = rules.filter(({ name }) => !Object.hasOwn(working, name))
     this.outdated = rules.filter(({ name }) => {
       const { format = Format.current, list } = functions[name] ?? {}
@@ -71,6 +71,14 @@ export class Catalog {
 
   holdsFor(answer: Stamped): boolean {
     return this.isOfEpoch(answer) && String(answer.stamps) === String(this.inspected.stamps)
+  }
+
+  /** The declarations for which an earlier inspection has found another stamp, or other columns. */
+  changedSince(earlier: Catalog): ReadonlyArray<Rule> {
+    return this.#rules.filter(({ name }, at) => {
+      const [now, then] = [this, earlier].map(({ inspected }) => [inspected.stamps?.[at], inspected.working[name]])
+      return JSON.stringify(now) !== JSON.stringify(then)
+    })
   }
 
   /** The columns that can narrow a table, or undefined if its writes may leave no note. */

@@ -7,14 +7,20 @@ import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
 
+/** The tag of a declaration's whole table. */
+export const tagOf = ({ schema, table }: Rule): string => TableTags.ofTable(schema, table)
+
 export class Declarations {
   readonly rules: ReadonlyArray<Rule>
   /** By a declaration's name: the tag of its whole table, and its own tag for that, if it has one. */
   readonly #tables = new Map<string, ReadonlyArray<string>>()
+  /** The declarations of each table, by the tag that a change of its unknown rows expires. */
+  readonly #byUnknownRows: ReadonlyMap<string, ReadonlyArray<Rule>>
 
   constructor(rules: ReadonlyArray<Rule>) {
     this.rules = rules
-    for (const [table, ofTable] of Map.groupBy(rules, ({ schema, table }) => TableTags.ofTable(schema, table))) {
+    this.#byUnknownRows = Map.groupBy(rules, (rule) => TableTags.ofUnknownRows(tagOf(rule)))
+    for (const [table, ofTable] of Map.groupBy(rules, tagOf)) {
       const differ = new Set(ofTable.map(({ ignoredColumns }) => JSON.stringify(ignoredColumns))).size > 1
       for (const { ignoredColumns, name } of ofTable) {
         const hasOwn = differ && ignoredColumns !== undefined
@@ -27,6 +33,16 @@ export class Declarations {
   /** The tags of the whole table, under each of which a declaration's notes expire rows. Another program's has none. */
   tablesOf(name: string): ReadonlyArray<string> {
     return this.#tables.get(name) ?? []
+  }
+
+  /** All declarations of a declaration's table. The first stands for the table. */
+  ofTable(rule: Rule): ReadonlyArray<Rule> {
+    return this.#byUnknownRows.get(TableTags.ofUnknownRows(tagOf(rule))) ?? []
+  }
+
+  /** The first declaration of the table whose unknown rows this tag stands for, if it is such a tag. */
+  withUnknownRows(tag: string): Rule | undefined {
+    return this.#byUnknownRows.get(tag)?.[0]
   }
 
   /** Some rows, with the tags that their readers record. */

@@ -1,4 +1,4 @@
-/** Follows the log: each confirmation brings memory up to its snapshot, by rules 3 and 4. */
+/** Follows the log: each confirmation brings memory up to its snapshot. */
 import * as Effect from "effect/Effect"
 import { isTag as isDefinition } from "../../tables/catalog/Catalog.ts"
 import { hasCode } from "../../tables/connection/Pool.ts"
@@ -12,6 +12,8 @@ import type { Memory } from "../memory/Memory.ts"
 import * as Snapshot from "../memory/Snapshot.ts"
 import { Catalog } from "./Catalog.ts"
 import type { Declarations } from "./Declarations.ts"
+import { Drops } from "./Drops.ts"
+import type { Meter } from "./Meter.ts"
 import type { Answer, Inspected, Note, Queries, Stamped } from "./Queries.ts"
 
 /** Whether a note may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
@@ -34,20 +36,27 @@ export class Follower {
   catalog: Catalog | undefined
   /** Whether confirmations can have tokens. Otherwise each has the stamps. */
   mayWatch = true
-  /** The transactions that were open when the epoch began, and still are. Any of them may have written without a note. */
-  #suspects: ReadonlyArray<number> = []
+  readonly #drops: Drops
   /** When the last confirmation with stamps was sent, by the monotonic clock. */
   #stampedAt = -Infinity
   /** The same for the stamp of the definitions that derived rows rely on. */
   #refreshedAt = -Infinity
 
   /** The stamps also cover the triggers' functions, which no token does. So they expire, after `stampInterval` milliseconds. */
-  constructor(queries: Queries, declarations: Declarations, memory: Memory, deriver: Deriver, stampInterval: number) {
+  constructor(
+    queries: Queries,
+    declarations: Declarations,
+    memory: Memory,
+    deriver: Deriver,
+    meter: Meter,
+    stampInterval: number
+  ) {
     this.queries = queries
     this.declarations = declarations
     this.memory = memory
     this.deriver = deriver
     this.stampInterval = stampInterval
+    this.#drops = new Drops(declarations, memory, meter)
   }
 
   /** Sends a confirmation and applies its answer. A failure changes nothing, so the next one covers the gap (rule 8). */
@@ -111,31 +120,25 @@ export class Follower {
   }
 
   #apply(answer: Answer | Inspected, position: Position): void {
-    const { notes } = answer
-    const { snapshot } = position
-    const isNewEpoch = "working" in answer
-    const open = this.#suspects.filter((xid) => !Snapshot.sees(snapshot, xid))
-    if (isNewEpoch || open.length < this.#suspects.length || notes === null) this.memory.dropAll(position)
-    else if (notes.length > 0)
-      for (const [tag, { rows, xids }] of this.#tagsOf(notes)) this.memory.expire(tag, xids, position, rows)
-    for (const tag of this.deriver.takeOutdated()) this.memory.expire(tag, [], position)
-    this.#suspects = open
+    const before = this.catalog
+    if ("working" in answer) {
+      this.catalog = new Catalog(this.declarations, answer)
+      if (before?.isOfEpoch(answer)) this.deriver.checkPlans()
+      else this.deriver.forgetPlans()
+    }
+    const changed = this.#tagsOf(answer.notes ?? [])
+    for (const [tag, { rows, xids }] of changed) this.memory.expire(tag, xids, position, rows)
+    const outdated = this.deriver.takeOutdated()
+    const isRedefined = outdated.some((tag) => this.memory.has(tag))
+    for (const tag of outdated) this.memory.expire(tag, [], position)
+    this.#drops.apply(answer, position, [before, this.catalog], changed.keys(), isRedefined)
     this.position = position
-    if (!isNewEpoch) return
-    if (this.catalog?.isOfEpoch(answer)) this.deriver.checkPlans()
-    else this.deriver.forgetPlans()
-    this.catalog = new Catalog(this.declarations, answer)
-    // A snapshot lists only the open transactions below its `xmax`.
-    this.#suspects = [
-      ...snapshot.open,
-      ...Array.from({ length: answer.unused - snapshot.xmax }, (_, at) => snapshot.xmax + at)
-    ]
   }
 
   /** The epoch of a shared entry with these tags, or undefined if this process cannot vouch for one of them. */
-  epochOf(tags: ReadonlyArray<string>): string | undefined {
+  epochOf(tags: ReadonlyArray<string>, catalog = this.catalog): string | undefined {
     const isCurrent = tags.every((tag) => !isDefinition(tag) || this.deriver.isCurrent(tag))
-    const epoch = isCurrent ? this.catalog?.epochOf(tags.filter((tag) => !isDefinition(tag))) : undefined
+    const epoch = isCurrent ? catalog?.epochOf(tags.filter((tag) => !isDefinition(tag))) : undefined
     // A process that knows no conditions would hear of no change of such a tag, so it must not accept the entry.
     return epoch !== undefined && tags.some((tag) => plainOf(tag) !== tag) ? `${epoch} conditions` : epoch
   }

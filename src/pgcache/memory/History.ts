@@ -89,6 +89,16 @@ export class History {
     this.#start = position
   }
 
+  /** The same for the table with this tag. Call it after the changes of that position have been added. */
+  restartTable(tag: string, position: Position): void {
+    const table = new Table()
+    table.forgotten = [{ position, xids: undefined, kept: undefined }]
+    table.changedAt = position.ticket
+    this.#changedAt = position.ticket
+    this.#bytes -= this.#tables.get(tableOf(tag))?.changes.total ?? 0
+    this.#tables.set(tableOf(tag), table)
+  }
+
   /** Rule 5: whether none of these tags has changed after the confirmation with this ticket. */
   isUnchangedSince(ticket: number, tags: ReadonlyArray<string>): boolean {
     if (this.#start === undefined || ticket < this.#start.ticket) return false

@@ -1,0 +1,102 @@
+/**
+ * Decides by rules 3 and 4 which entries a confirmation drops, apart from those of the rows in its notes.
+ *
+ * A **suspect** is a transaction that may have written without a note. At a new epoch, each open transaction is one for
+ * all tables. At a table's new stamp, it is one for that table alone, since only that table's triggers can have failed:
+ *
+ * 1. Somebody replaces the trigger function of `todos`, which takes no lock on the table.
+ * 2. A transaction updates a todo, and leaves no note.
+ * 3. The migration restores the function. A process drops the entries of `todos`, and loads the old row again.
+ * 4. The transaction commits, and the process drops those entries once more.
+ */
+import type { Rule } from "../../tables/declare/Rule.ts"
+import type { Position } from "../memory/History.ts"
+import type { Memory } from "../memory/Memory.ts"
+import * as Snapshot from "../memory/Snapshot.ts"
+import type { Catalog } from "./Catalog.ts"
+import type { Declarations } from "./Declarations.ts"
+import type { Cause, Meter } from "./Meter.ts"
+import type { Answer } from "./Queries.ts"
+
+/** An epoch is the server's identity, followed by its last loss. */
+const serverOf = (epoch: string) => epoch.slice(0, epoch.lastIndexOf(" "))
+
+/** The transactions that were open at an inspection. A snapshot lists only those below its `xmax`. */
+const openAt = ({ open, xmax }: Snapshot.Snapshot, { inspected }: Catalog) => [
+  ...open,
+  ...Array.from({ length: inspected.unused - xmax }, (_, at) => xmax + at)
+]
+
+export class Drops {
+  private readonly declarations: Declarations
+  private readonly memory: Memory
+  private readonly meter: Meter
+  /** The suspects that are still open, by a table's first declaration. Those of all tables have none. */
+  readonly #suspects = new Map<Rule | undefined, ReadonlyArray<number>>()
+
+  constructor(declarations: Declarations, memory: Memory, meter: Meter) {
+    this.declarations = declarations
+    this.memory = memory
+    this.meter = meter
+  }
+
+  /**
+   * Drops entries, after the answer's notes have been applied. `catalog` is new if the answer has an inspection. `expired`
+   * are the tags of the notes, and `isRedefined` says whether an entry has ended with a view or a function.
+   */
+  apply(
+    { epoch, notes }: Answer,
+    position: Position,
+    [before, catalog]: ReadonlyArray<Catalog | undefined>,
+    expired: Iterable<string>,
+    isRedefined: boolean
+  ): void {
+    const causes = new Map<Rule | undefined, Cause>()
+    for (const tag of expired) {
+      const table = this.declarations.withUnknownRows(tag)
+      if (table !== undefined) causes.set(table, "unknown_rows")
+    }
+    for (const [table, xids] of this.#suspects) {
+      const open = xids.filter((xid) => !Snapshot.sees(position.snapshot, xid))
+      if (open.length < xids.length) causes.set(table, "open_transaction")
+      this.#suspect(table, open)
+    }
+    if (notes === null) causes.set(undefined, "missed_notes")
+    if (catalog !== undefined && catalog !== before) {
+      const open = openAt(position.snapshot, catalog)
+      if (before?.inspected.epoch === epoch) {
+        for (const rule of catalog.changedSince(before)) {
+          const [table = rule] = this.declarations.ofTable(rule)
+          causes.set(table, "ddl")
+          this.#suspect(table, open)
+        }
+      } else {
+        causes.set(undefined, serverOf(before?.inspected.epoch ?? "") === serverOf(epoch) ? "lost_note" : "restart")
+        this.#suspects.clear()
+        this.#suspect(undefined, open)
+      }
+    }
+
+    const ofAll = causes.get(undefined)
+    if (ofAll !== undefined) {
+      this.memory.dropAll(position)
+      // Before the first confirmation, there was nothing to drop.
+      if (before !== undefined) this.meter.dropped(ofAll)
+      return
+    }
+    for (const [table, cause] of causes) {
+      // A note of unknown rows has expired the table's readers already, and its transaction is known.
+      if (table !== undefined && cause !== "unknown_rows")
+        for (const { name } of this.declarations.ofTable(table))
+          for (const tag of this.declarations.tablesOf(name)) this.memory.dropTable(tag, position)
+      this.meter.dropped(cause, table)
+    }
+    // DDL on a listed table changes a definition too.
+    if (isRedefined && !causes.values().some((cause) => cause === "ddl")) this.meter.dropped("definition")
+  }
+
+  #suspect(table: Rule | undefined, xids: ReadonlyArray<number>): void {
+    if (xids.length === 0) this.#suspects.delete(table)
+    else this.#suspects.set(table, xids)
+  }
+}

@@ -1,0 +1,89 @@
+/** Counts what an operator needs to see of one layer, for its statistics and as metrics. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { constVoid } from "effect/Function"
+import * as Metric from "effect/Metric"
+import type * as Scope from "effect/Scope"
+import { perOwner } from "../../core/model/perProcess.ts"
+import * as Instrument from "../../core/runtime/Instrument.ts"
+import type { Registry } from "../../core/runtime/Registry.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+
+/** The causes for which all entries of one table go. */
+const ofTable = ["ddl", "unknown_rows", "open_transaction"] as const
+
+/** The causes for which entries of any table go. For each but `definition`, all do. */
+const ofAny = ["restart", "lost_note", "missed_notes", "open_transaction", "connection", "definition"] as const
+
+export type Cause = (typeof ofTable | typeof ofAny)[number]
+
+/**
+ * How often a layer has dropped entries for one cause, apart from the changes of single rows.
+ *
+ * @stability unstable
+ * @category models
+ * @since 0.14.0
+ */
+export interface Drop {
+  /** The guide's page on `PgCache` explains each. */
+  readonly cause: Cause
+  /** The listed table whose entries have gone, or `"*"` for those of any table. */
+  readonly table: string
+  readonly count: number
+}
+
+/** A table's name in metrics. */
+export const labelOf = ({ schema, table }: Rule): string => (schema === undefined ? table : `${schema}.${table}`)
+
+const dropsOf = (cause: Cause, table: string) =>
+  Instrument.counter("ghostdb.pgcache.drops", "Drops of a table's entries, or of all", { cause, table })
+
+export class Meter {
+  readonly #registry: Registry
+  readonly #confirmations = Instrument.counter("ghostdb.pgcache.confirmations", "Confirmations that have come")
+  readonly #drops = new Map<string, Drop>()
+
+  /** Prometheus sees no increase in the first sample of a series, so all of them begin now, at 0. */
+  constructor(registry: Registry, rules: ReadonlyArray<Rule>) {
+    this.#registry = registry
+    const drops = [
+      ...ofAny.map((cause) => dropsOf(cause, "*")),
+      ...rules.flatMap((rule) => ofTable.map((cause) => dropsOf(cause, labelOf(rule))))
+    ]
+    for (const series of [...drops, this.#confirmations]) series.updateUnsafe(0, registry)
+  }
+
+  get drops(): ReadonlyArray<Drop> {
+    return [...this.#drops.values()]
+  }
+
+  dropped(cause: Cause, rule?: Rule): void {
+    const table = rule === undefined ? "*" : labelOf(rule)
+    const key = `${cause} ${table}`
+    this.#drops.set(key, { cause, table, count: (this.#drops.get(key)?.count ?? 0) + 1 })
+    dropsOf(cause, table).updateUnsafe(1, this.#registry)
+  }
+
+  confirmed(): void {
+    this.#confirmations.updateUnsafe(1, this.#registry)
+  }
+}
+
+interface Sized {
+  readonly bytes: number
+}
+
+/** The memories of the layers that share a series, by its registry and its further attributes. */
+const memories = perOwner("PgCache/memories/1", () => new Map<string, Set<Sized>>())
+
+/** Adds a layer's memory to the gauge until the scope closes. The gauge is computed when it is read, so no load pays for it. */
+export const showBytes = (registry: Registry, memory: Sized): Effect.Effect<void, never, Scope.Scope> =>
+  Effect.suspend(() => {
+    const attributes = JSON.stringify(Context.get(registry, Metric.CurrentMetricAttributes))
+    const all = memories(Context.get(registry, Metric.MetricRegistry)).getOrInsertComputed(attributes, () => new Set())
+    const gauge = Instrument.gauge("ghostdb.pgcache.bytes", "The estimated memory for entries and notes", {})
+    const get = () => ({ value: all.values().reduce((sum, { bytes }) => sum + bytes, 0) })
+    all.add(memory)
+    Metric.registerUnsafe(gauge, registry, { get, update: constVoid, modify: constVoid })
+    return Effect.addFinalizer(() => Effect.sync(() => all.delete(memory)))
+  })
