@@ -47,7 +47,7 @@ export class Sources implements Watcher {
   readonly onTemporary = (source: Source, name: string): void => {
     const [tag, { position }] = [this.#log.deriver.tagOf(name), this.#log.follower]
     if (tag === undefined || position === undefined || !this.#bySource.has(source)) return
-    this.drops++
+    this.#count()
     this.#memory.expire(tag, [], { ...position, ticket: ReadGroups.tick() })
   }
 
@@ -79,9 +79,14 @@ export class Sources implements Watcher {
     }
   }
 
+  #count(): void {
+    this.drops++
+    this.#log.meter.dropped("connection")
+  }
+
   #dropAll(): void {
     const { position } = this.#log.follower
-    this.drops++
+    this.#count()
     this.#bySource = new WeakMap()
     this.#uses.clear()
     // With a new ticket, no running load is stored either.
