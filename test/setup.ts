@@ -6,6 +6,7 @@ import * as FastCheck from "fast-check"
 import { tenants } from "../src/cache/context/Namespaces.ts"
 import * as StorePrefixes from "../src/core/backend/StorePrefixes.ts"
 import * as Patience from "../src/pgcache/log/Patience.ts"
+import * as Account from "../src/pgcache/memory/Account.ts"
 import { registry } from "../src/pgcache/read/Namesakes.ts"
 
 // Files share their process, and a query whose name an earlier file has taken would not be shared.
@@ -17,6 +18,8 @@ import * as Planner from "../src/tables/derive/Planner.ts"
 Patience.limits.silence = Infinity
 // And any plan for late.
 Planner.limits.wait = 3_600_000
+// Many tests waste loads on purpose, and a load's price depends on its time. The tests of admission set their own limit.
+Account.limits.waste = 1e9
 
 // Files share their process, and a store would refuse the keys under the longer prefixes of earlier files.
 StorePrefixes.all.clear()

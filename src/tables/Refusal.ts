@@ -18,8 +18,8 @@ const sentences = {
   uncopied: (what: string) => `its result has ${what}, which cannot be copied; give it a schema, or return plain data`,
   getter: () =>
     "a getter of its result, or its schema, reads who the caller is; return plain data, and compute that part outside the query",
-  unrepeated: (what: string) =>
-    `its keys never repeat, since ${what} differs from call to call; give the function only the data that it needs`,
+  unrepeated: (causeAndRemedy: string) => `its keys never repeat, since ${causeAndRemedy}`,
+  unprofitable: () => "its recent loads have not led to hits",
   store: () =>
     "it reads a store or names a tag, whose invalidations do not reach it; read the store outside the query, or make that a PgCache.query too",
   other_layer: (name: string) => `it reads the query ${name} of another layer, whose log does not reach it`,

@@ -5,7 +5,6 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Config, ConfigProvider, Context, Effect, Fiber, Layer, Logger, Schema } from "effect"
 import { GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { limits } from "../../src/pgcache/read/Repeats.ts"
 import { inOwnProcess } from "../support/inOwnProcess.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { bare, inWorld, isHit, lastStats } from "./bare.ts"
@@ -159,22 +158,6 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       const query = bare(() => Effect.andThen(Effect.log("read"), findName(1)))
       const read = () => Effect.provide(as(1, query()), logger)
       assert.isTrue(yield* Effect.andThen(read(), isHit(read())))
-    })
-
-    test("stops storing if its keys never repeat, names the part that differs, and goes on when one does", function* (logged) {
-      const usual = { ...limits }
-      yield* Effect.acquireRelease(
-        Effect.sync(() => Object.assign(limits, { ofIdentities: 20, ofData: 40 })),
-        () => Effect.sync(() => Object.assign(limits, usual))
-      )
-      const [byRequest, byTime] = [bare(() => Effect.andThen(Request, findName(1))), bare((id, _time) => findName(id))]
-      const times = Array.from({ length: 45 }, (_, at) => at)
-      yield* Effect.forEach(times, () => as(1, byRequest()))
-      assert.deepStrictEqual((yield* lastStats).notStored, { unrepeated: 26 })
-      yield* Effect.forEach(times, (time) => byTime(1, time))
-      assert.deepStrictEqual((yield* lastStats).notStored, { unrepeated: 6 })
-      assert.deepStrictEqual([logged("test/context/Request").length, logged("its argument 2 differs").length], [1, 1])
-      assert.deepStrictEqual(yield* Effect.forEach([44, 44], (time) => isHit(byTime(1, time))), [false, true])
     })
 
     /** A process on the shared servers, with its own definition of a query, and with `services` beside its layer. */

@@ -32,19 +32,8 @@ export class Habits {
   #usualTime: number | undefined
   #missesToConfirm = limits.firstMisses
   #confirmedAt = -Infinity
-  /** How many of its last loads in a row could not be shared. */
-  #refusals = 0
   /** The layer's `Sources.drops` when one of its results was last stored. Another process knows nothing of those. */
   storedAfter = 0
-
-  /** Whether its callers had better not wait for each other. */
-  get isRefused(): boolean {
-    return this.#refusals > 1
-  }
-
-  onJudged(isRefused: boolean): void {
-    this.#refusals = isRefused ? this.#refusals + 1 : 0
-  }
 
   onStart(isConfirmed: boolean, now: number): void {
     if (!isConfirmed) return

@@ -39,6 +39,7 @@ import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
+import { admissionOf } from "./Admission.ts"
 import type { Call } from "./Call.ts"
 import { Flight, isLasting, knownTags, type Outcome, type Tags } from "./Flight.ts"
 import { habitsOf } from "./Habits.ts"
@@ -156,7 +157,8 @@ export class Caller<A, E, R> implements Waiting {
   decide(): Effect.Effect<A, E, R> {
     const { call, claims } = this
     const { expected, running } = this.#key
-    if (running.length === 0 || call.isAhead || this.#hasWaitedInVain || habitsOf(call).isRefused) return this.#lead()
+    if (running.length === 0 || call.isAhead || this.#hasWaitedInVain || !admissionOf(call).isShareable)
+      return this.#lead()
     const [now, frame, deadline] = [
       RealTime.now(),
       Frames.innermost.of(call.fiber),
@@ -226,7 +228,7 @@ export class Caller<A, E, R> implements Waiting {
         this.#hasWaitedInVain = !this.surroundings.hasSameStores(flight.surroundings)
         if (this.#hasWaitedInVain) continue
       }
-      if (flight.serves(call, tags)) return this.#take(outcome)
+      if (flight.serves(call, tags)) return this.#take(flight, outcome)
       habitsOf(call).onChange()
     }
     if (this.#own !== undefined) return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
@@ -242,7 +244,7 @@ export class Caller<A, E, R> implements Waiting {
     return ++this.#failures > 1 && this.#own === undefined
   }
 
-  #take(outcome: Outcome): Effect.Effect<A, E, R> {
+  #take({ stake }: Flight, outcome: Outcome): Effect.Effect<A, E, R> {
     const [{ call }, { result }] = [this, outcome]
     if (DriverTransactions.mayHide(call.fiber, () => knownTags(outcome))) {
       // A leader has to wait for its own load, which may be using its transaction.
@@ -252,6 +254,7 @@ export class Caller<A, E, R> implements Waiting {
     const taken = (answer: Effect.Effect<A, E>) => {
       for (const load of call.outer) load.inherit(outcome, "failure" in result ? undefined : result)
       if (this.#own === undefined) call.missed(this.#reason, "Shared")
+      admissionOf(call).onRead(stake)
       return answer
     }
     // The same definition has failed, so the failure has this call's type.
@@ -272,6 +275,7 @@ export class Caller<A, E, R> implements Waiting {
       this.#exit = Exit.succeed(value as A)
       this.#resume?.()
     })
+    flight.stake = call.stake
     this.#own = flight
     key.running = [...key.running, flight]
     habits.onStart(call.isConfirmed, now)

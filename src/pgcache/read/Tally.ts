@@ -36,7 +36,7 @@ const nameOf = (table: string) => table.split(":").map(decodeURIComponent).join(
 const mayPass: ReadonlyArray<Refusal.Reason> = ["unseen", "unplanned", "mutated"]
 
 /** These are normal, or are reported for another query. */
-const silent: ReadonlyArray<Refusal.Reason> = ["no_statement", "inner", "changed"]
+const silent: ReadonlyArray<Refusal.Reason> = ["no_statement", "inner", "changed", "unprofitable"]
 
 export class Tally {
   readonly #recorder: StoreStats.Recorder

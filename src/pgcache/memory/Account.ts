@@ -1,0 +1,102 @@
+/**
+ * Weighs what some loads have cost against the hits that they have brought. The unit is one hit: a result that is read
+ * again earns 1, and a load has a **price** below that, which is the lower the slower the load is.
+ *
+ * A load counts as waste only once it is known to be: its result was not stored, or has ended unread. So the first pass
+ * of a warm-up wastes nothing, however long it is.
+ */
+
+/** Tests change these limits. */
+export const limits = {
+  /** The waste at which an account closes. That is 64 quick loads. */
+  waste: 8,
+  /** The price of a quick load. Its results pay if one in eight is read again. */
+  price: 1 / 8,
+  /** About how many milliseconds the cache adds to a load. A hit of a load of 50 ms thus pays for 100 others. */
+  overhead: 0.5,
+  /** How many unread results an account watches for their expiry. */
+  watched: 512
+}
+
+export const priceOf = (loadMillis: number): number => Math.min(limits.price, limits.overhead / loadMillis)
+
+/** The loads of an account since its hits have last paid for all of them. The waste of earlier periods does not count. */
+interface Period {
+  /** The price of its loads, and of those that were wasted, each less its hits. */
+  debt: number
+  waste: number
+  readonly watched: Array<Stake>
+}
+
+const newPeriod = (): Period => ({ debt: 0, waste: 0, watched: [] })
+
+export class Account {
+  /** How many of its results have been read again. */
+  hits = 0
+  #period = newPeriod()
+
+  get isOpen(): boolean {
+    return this.#period.waste < limits.waste
+  }
+
+  close(): void {
+    this.#period = { debt: limits.waste, waste: limits.waste, watched: [] }
+  }
+
+  /** Counts a load, and gives the period that its waste would belong to. */
+  charge(price: number): Period {
+    this.#period.debt = Math.min(this.#period.debt + price, limits.waste)
+    return this.#period
+  }
+
+  earn(): void {
+    const period = this.#period
+    this.hits++
+    period.debt--
+    period.waste = Math.max(0, Math.min(period.waste, limits.waste) - 1)
+    if (period.debt <= 0) this.#period = newPeriod()
+  }
+
+  /** Nobody notices the end of a result whose key never comes again. So each stored result checks some earlier ones. */
+  watch(stake: Stake, hasEnded: (stake: Stake) => boolean): void {
+    const { watched } = this.#period
+    for (let first = watched.shift(); first !== undefined; first = watched.shift()) {
+      if (hasEnded(first)) first.end()
+      if (first.isRead || first.hasEnded) continue
+      watched.push(first)
+      break
+    }
+    if (watched.length < limits.watched) watched.push(stake)
+  }
+}
+
+/** One load's part in its account. It holds neither the key nor the result, so it keeps nothing alive that memory evicts. */
+export class Stake {
+  /** It is undefined for a key that has earned its load by an earlier hit. */
+  readonly account: Account | undefined
+  /** The hash of its key. */
+  readonly hash: number
+  isRead = false
+  hasEnded = false
+  /** When its result expires, and the ticket on which its load has relied. */
+  expiresAt = Infinity
+  asOf = 0
+  #price = 0
+  #period: Period | undefined
+
+  constructor(account: Account | undefined, hash: number) {
+    this.account = account
+    this.hash = hash
+  }
+
+  charge(price: number): void {
+    this.#price = price
+    this.#period = this.account?.charge(price)
+  }
+
+  /** Says that its result can serve no later caller. */
+  end(): void {
+    if (!this.isRead && !this.hasEnded && this.#period !== undefined) this.#period.waste += this.#price
+    this.hasEnded = true
+  }
+}

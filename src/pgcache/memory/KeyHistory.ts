@@ -1,0 +1,66 @@
+/**
+ * What a layer remembers of the keys that have missed, by their hashes. It is a table of fixed size, in which a key
+ * takes the place of any other. A key that is forgotten or mistaken only costs a load.
+ */
+import * as Hash from "effect/Hash"
+
+/** Tests change these limits. */
+export const limits = {
+  /** A key that is not worth caching is tried again at each so many of its calls. A prime keeps no step with writes. */
+  trialInterval: 97,
+  /** So many further loads of a key are cached after one of its results was read. */
+  loadsAfterHit: 3
+}
+
+const bits = 15
+
+/** The product spreads similar texts over the high bits, which choose a key's place. */
+export const hashOf = (key: string): number => Math.imul(Hash.string(key), 0x9e3779b1)
+
+const placeOf = (hash: number) => hash >>> (32 - bits)
+
+export class KeyHistory {
+  readonly #hashes = new Int32Array(2 ** bits)
+  /** When each key has last missed, in milliseconds, which wrap around. */
+  readonly #times = new Int32Array(2 ** bits)
+  /** How many calls precede each key's next trial. A negative number counts the loads that it has earned. */
+  readonly #waits = new Int8Array(2 ** bits)
+
+  /** Notes a miss, and says whether the key has had another in the last so many milliseconds. */
+  isRepeated(hash: number, now: number, within: number): boolean {
+    const at = placeOf(hash)
+    const isRepeated = this.#hashes[at] === hash && ((now - (this.#times[at] ?? 0)) | 0) < within
+    // Keys begin at different points of the interval, so that some of them are tried at each pass over many.
+    if (this.#hashes[at] !== hash) this.#set(hash, (hash >>> 0) % limits.trialInterval)
+    this.#times[at] = now
+    return isRepeated
+  }
+
+  hasEarnedLoad(hash: number): boolean {
+    return this.#waitOf(hash) < 0
+  }
+
+  /** Counts a call towards the key's next trial, and says whether this is it. */
+  takeTrial(hash: number): boolean {
+    const wait = this.#waitOf(hash)
+    this.#set(hash, (wait > 0 ? wait : limits.trialInterval) - 1)
+    return wait === 0
+  }
+
+  onRead(hash: number): void {
+    this.#set(hash, -limits.loadsAfterHit)
+  }
+
+  onLoaded(hash: number): void {
+    if (this.hasEarnedLoad(hash)) this.#set(hash, this.#waitOf(hash) + 1)
+  }
+
+  #waitOf(hash: number): number {
+    return this.#hashes[placeOf(hash)] === hash ? (this.#waits[placeOf(hash)] ?? 0) : 0
+  }
+
+  #set(hash: number, wait: number): void {
+    this.#hashes[placeOf(hash)] = hash
+    this.#waits[placeOf(hash)] = wait
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Decides which misses of a query are worth caching. Any other miss is **skipped**: it runs the function as a program
+ * without a cache would, with no confirmation, observation or copy. **That only decides what a call costs, and never
+ * which value it gets.** A valid entry is always used.
+ *
+ * New keys and repeated ones each have an {@link Account}, which closes when their loads are wasted. A miss is admitted if
+ * one of these holds:
+ *
+ * 1. A recent result of its key was read. So hot keys keep their hits beside any number of others.
+ * 2. Its account is open. If only that of new keys has closed, a key is stored when it comes again.
+ * 3. Other calls of its key are running, and may share a load with it.
+ * 4. It is its key's trial, which is one call in a hundred. A hit of that result opens the account again.
+ *
+ * Suppose that a row changes between all reads. After 64 loads, the account of repeated keys closes. Later the writes stop.
+ * Within 100 calls a trial stores the row, the next call hits, and the query's other keys are admitted again.
+ */
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as Refusal from "../../tables/Refusal.ts"
+import { Account, limits, priceOf, Stake } from "../memory/Account.ts"
+import { hashOf, KeyHistory } from "../memory/KeyHistory.ts"
+import type { Content } from "../memory/Memory.ts"
+import type { Call } from "./Call.ts"
+import { KeyDiagnosis } from "./KeyDiagnosis.ts"
+import type { Load } from "./Load.ts"
+
+/** Where calls of a key have overlapped without sharing a load, it takes so many running ones to count as a burst. */
+const leastBurst = 3
+
+const unprofitable = Refusal.make("unprofitable")
+
+const keysOf = ClientContext.slot(() => new KeyHistory())
+
+export class Admission {
+  readonly #keys: KeyHistory
+  readonly #ofNew = new Account()
+  readonly #ofRepeated = new Account()
+  readonly #ofBursts = new Account()
+  readonly diagnosis = new KeyDiagnosis(this.#ofNew)
+  /** How many skipped calls are running, by their slots. */
+  readonly #skipped = new Map<string, number>()
+  /** How many of its last loads in a row could not be shared. */
+  #refusals = 0
+  /** For how many milliseconds its last result was stored. A key that comes again later counts as new. */
+  #lifetime = Infinity
+  /** Whether any of its loads has called another query. */
+  hasInner = false
+
+  constructor(keys: KeyHistory) {
+    this.#keys = keys
+  }
+
+  /** Whether its callers can expect to use each other's loads. */
+  get isShareable(): boolean {
+    return this.#refusals < 2
+  }
+
+  /** Gives the stake of a call that has missed, or undefined to skip it. Its key `isAwaited` if a load of it is shared. */
+  admit<A, E, R>(call: Call<A, E, R>, isAwaited: boolean): Stake | undefined {
+    const { cache, clock, outer, slot } = call
+    const [keys, hash, last] = [this.#keys, hashOf(slot), cache.memory.find(slot)?.content.stake]
+    const isRepeated = keys.isRepeated(hash, clock.currentTimeMillisUnsafe(), this.#lifetime)
+    // Other keys may have taken its place in the history while it had only hits.
+    if (last?.isRead === true && !last.hasEnded) keys.onRead(hash)
+    last?.end()
+    if (keys.hasEarnedLoad(hash)) return new Stake(undefined, hash)
+    const account = isRepeated ? this.#ofRepeated : this.#ofNew
+    if (isRepeated) this.diagnosis.onRepeat()
+    // The loads around a call need its rows, and an audit is there to check each load.
+    if (account.isOpen || outer.length > 0 || cache.auditor !== undefined) return new Stake(account, hash)
+    const isBurst = isAwaited || (this.#skipped.get(slot) ?? 0) >= (this.#ofBursts.isOpen ? 1 : leastBurst)
+    if (isBurst && this.isShareable) return new Stake(this.#ofBursts, hash)
+    return keys.takeTrial(hash) ? new Stake(account, hash) : undefined
+  }
+
+  /** Counts a skipped call as running, until the function that it gives is called. */
+  beginSkipped(slot: string): () => void {
+    const skipped = this.#skipped
+    skipped.set(slot, (skipped.get(slot) ?? 0) + 1)
+    return () => {
+      const others = (skipped.get(slot) ?? 1) - 1
+      if (others > 0) skipped.set(slot, others)
+      else skipped.delete(slot)
+    }
+  }
+
+  /** Says why a call was skipped. It does not matter whether the keys of a refused query repeat. */
+  onSkipped<A, E, R>(call: Call<A, E, R>): Refusal.Refusal {
+    return (this.isShareable ? this.diagnosis.onSkipped(call) : undefined) ?? unprofitable
+  }
+
+  /** Counts a load that has ended, other than by an interruption. A failure has no `content`. */
+  onLoaded<A, E, R>(call: Call<A, E, R>, load: Load, content?: Content): void {
+    const { hasPosition, stake } = call
+    // An early return says nothing of the query's other keys.
+    if (content !== undefined && load.refusal?.reason !== "no_statement")
+      this.#refusals = load.isPrivate ? this.#refusals + 1 : 0
+    // Neither does an outage.
+    if (stake === undefined || !hasPosition) return
+    this.hasInner ||= load.hasInner
+    this.#keys.onLoaded(stake.hash)
+    // A hit would save more of a slow load, but a refused one can have none.
+    stake.charge(load.isPrivate ? limits.price : priceOf(load.millis))
+    if (content === undefined || load.isPrivate) stake.end()
+    else if (stake.account === this.#ofNew) this.diagnosis.onLoaded(call, load, content)
+  }
+
+  /** Watches a result that memory has taken. */
+  onStored<A, E, R>({ cache, clock, stake }: Call<A, E, R>, { expiresAt }: Content, asOf: number): void {
+    if (stake === undefined) return
+    const now = clock.currentTimeMillisUnsafe()
+    this.#lifetime = expiresAt - now
+    stake.expiresAt = expiresAt
+    stake.asOf = asOf
+    // A process often drops all entries soon after its start, which must not end a warm-up.
+    const isDropped = (one: Stake) =>
+      one.account !== this.#ofNew && !cache.memory.history.isUnchangedSince(one.asOf, [])
+    stake.account?.watch(stake, (one) => one.expiresAt <= now || isDropped(one))
+  }
+
+  /** Says that a result has saved a load. Only the first time counts, so hot keys do not pay for the others. */
+  onRead(stake: Stake | undefined): void {
+    if (stake === undefined || stake.isRead) return
+    stake.isRead = true
+    stake.account?.earn()
+    this.#keys.onRead(stake.hash)
+  }
+}
+
+const byQuery = ClientContext.slot(() => new WeakMap<object, Admission>())
+
+export const admissionOf = <A, E, R>({ cache: { context }, query }: Call<A, E, R>): Admission =>
+  byQuery(context).getOrInsertComputed(query.id, () => new Admission(keysOf(context)))

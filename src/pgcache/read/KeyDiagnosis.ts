@@ -1,0 +1,223 @@
+/**
+ * Finds the argument or the service that keeps a query's keys from repeating, for a warning. It compares the parts of
+ * some new keys in a row.
+ *
+ * A warm-up has only new keys too, so that alone shows nothing until their results have ended unread. But a part will
+ * hardly come again if it is another object each time, or the present time, or makes no difference to the load. The
+ * account of new keys then closes at once.
+ */
+import type * as Effect from "effect/Effect"
+import * as Hash from "effect/Hash"
+import { warnOnce } from "../../core/backend/WarningLog.ts"
+import { shown } from "../../core/model/shown.ts"
+import * as Refusal from "../../tables/Refusal.ts"
+import type { Account } from "../memory/Account.ts"
+import type { Content } from "../memory/Memory.ts"
+import type { Call } from "./Call.ts"
+import type { Load } from "./Load.ts"
+import * as Prints from "./Prints.ts"
+import * as Services from "./Services.ts"
+
+/** Tests change these limits. */
+export const limits = {
+  /** So many new keys in a row are compared. */
+  compared: 100,
+  /** A comparison of loads begins at each so many new keys. */
+  interval: 2000,
+  /** It lasts for so many if an argument may be an index, since a list must come twice to show that. */
+  comparedForIndex: 5000,
+  /** After so many skipped calls in a row with new keys, any part that always differs is named. */
+  skipped: 1000
+}
+
+/** So many loads must have repeated an earlier one, before a part counts as making no difference. */
+const leastDuplicates = 8
+
+interface Part {
+  /** Its words in a message. */
+  readonly words: string
+  /** What the user should do if the function does not need it. */
+  readonly omit: string
+  readonly text: string
+}
+
+const partsOf = <A, E, R>({ context, id, query }: Call<A, E, R>): ReadonlyArray<Part> => [
+  // A query with `args` and `reads` has chosen its arguments.
+  ...(query.hasArgs && query.hasReads ? [] : query.listOf(id)).map((arg, at) => ({
+    words: `its argument ${at + 1}`,
+    omit: "leave that argument out",
+    text: Prints.ofArgument(arg)
+  })),
+  ...query.services.known.map(({ key }) => ({
+    words: key.key === Services.all ? "its context, which it copies," : `the service ${shown(key.key)}`,
+    omit: "read that outside the query",
+    text: Services.printOf(context, key)
+  }))
+]
+
+/** Whether a text has a time within a minute of the present, as milliseconds or in ISO 8601. */
+const hasPresentTime = (text: string, now: number): boolean =>
+  (text.match(/\b\d{13}\b|\d{4}-\d\d-\d\dT[\d:.]+Z/g) ?? []).some(
+    (time) => Math.abs((Number(time) || Date.parse(time)) - now) < 60_000
+  )
+
+/** What one part has been in the compared keys. */
+interface Values {
+  readonly omit: string
+  readonly hashes: Set<number>
+  areObjects: boolean
+  areTimes: boolean
+}
+
+/** The first load that has sent some statements, with the hash of the result that its first duplicate has had. */
+interface Original {
+  readonly parts: ReadonlyArray<number>
+  result: number | undefined
+}
+
+class Comparison {
+  size = 0
+  readonly values = new Map<string, Values>()
+  /** For each part, how many loads have repeated an earlier one in which it was different. */
+  readonly #duplicates = new Map<string, number>()
+  readonly #originals = new Map<number, Original>()
+  /** True if equal statements have led to different results, as when the function picks from their rows. */
+  #resultsDiffer = false
+
+  addKey<A, E, R>(call: Call<A, E, R>): ReadonlyArray<Part> {
+    const [parts, now] = [partsOf(call), call.clock.currentTimeMillisUnsafe()]
+    this.size++
+    for (const { omit, text, words } of parts) {
+      const values = this.values.getOrInsert(words, { omit, hashes: new Set(), areObjects: true, areTimes: true })
+      values.hashes.add(Hash.string(text))
+      values.areObjects &&= Prints.isOfIdentity(text)
+      values.areTimes &&= hasPresentTime(text, now)
+    }
+    return parts
+  }
+
+  addLoad<A, E, R>(call: Call<A, E, R>, { innerArguments, recording }: Load, { shared, text }: Content): void {
+    const parts = this.addKey(call)
+    const sent = [...(recording?.statements ?? []).map((one) => [one.text, one.parameters]), ...innerArguments]
+    if (sent.length === 0) return
+    const own = { parts: parts.map((part) => Hash.string(part.text)), result: undefined }
+    const original = this.#originals.getOrInsert(Hash.string(Prints.ofService(sent)), own)
+    if (original === own) return
+    const result = Hash.string(text || Prints.of(shared?.value, () => ""))
+    original.result ??= result
+    this.#resultsDiffer ||= result !== original.result
+    for (const [at, { words }] of parts.entries())
+      if (own.parts[at] !== original.parts[at]) this.#duplicates.set(words, (this.#duplicates.get(words) ?? 0) + 1)
+  }
+
+  makesNoDifference(words: string): boolean {
+    return !this.#resultsDiffer && (this.#duplicates.get(words) ?? 0) >= leastDuplicates
+  }
+
+  /** The parts that were new in nearly each key. The slack is for equal hashes, and for the first load of a service. */
+  get alwaysNew(): ReadonlyArray<readonly [words: string, Values]> {
+    return [...this.values].filter(([, { hashes }]) => hashes.size >= 0.95 * this.size)
+  }
+
+  /** The cause and its remedy, if a part will hardly come again. */
+  get cause(): string | undefined {
+    // Several calls may have one millisecond.
+    for (const [words, { areTimes, hashes }] of this.values)
+      if (areTimes && hashes.size >= this.size / 4)
+        return `${words} has the present time; round that, or compare times after the read`
+    for (const [words, { areObjects, omit }] of this.alwaysNew) {
+      if (areObjects) return `${words} is another object in each call; give the function only the data that it needs`
+      if (this.makesNoDifference(words))
+        return `${words} differs from call to call, although the statements and the result stay the same; ${omit}`
+    }
+    return undefined
+  }
+
+  /** Whether a part has been both 0 and 1. */
+  countsFromZero(words: string): boolean {
+    return ["0", "1"].every((text) => this.values.get(words)?.hashes.has(Hash.string(text)))
+  }
+}
+
+const secondArgument = "its argument 2"
+
+const indexWarning = (query: string) =>
+  `GhostDB PgCache: the query ${shown(query)} loads the same result under several keys, because its argument 2 seems to be the index that Effect.forEach or map passes; call it by a lambda, as in Effect.forEach(ids, (id) => query(id))`
+
+export class KeyDiagnosis {
+  readonly #account: Account
+  #loads = 0
+  #skipped = 0
+  #comparison: Comparison | undefined
+  /** How often the query had saved a load when the comparison, or the row of skipped calls, began. */
+  #savings = 0
+  #refusal: Refusal.Refusal | undefined
+  #hasIndex = false
+
+  /** The account is that of the query's new keys. */
+  constructor(account: Account) {
+    this.#account = account
+  }
+
+  /** The warning that is due after a load, if any. An index is only named, since its keys do repeat in the end. */
+  warning<A, E, R>(call: Call<A, E, R>): Effect.Effect<void> | undefined {
+    if (this.#hasIndex) return warnOnce(call.cache.context, indexWarning(call.query.name))
+    return this.#refusal && call.tally.warning(call.cache.context, call.query.name, this.#refusal)
+  }
+
+  onRepeat(): void {
+    this.#skipped = 0
+  }
+
+  /** Takes a result that was loaded for a new key. */
+  onLoaded<A, E, R>(call: Call<A, E, R>, load: Load, content: Content): void {
+    if (!this.#account.isOpen) return
+    if (this.#comparison === undefined && this.#loads++ % limits.interval === 0) this.#begin(call)
+    const comparison = this.#comparison
+    if (comparison === undefined) return
+    comparison.addLoad(call, load, content)
+    const mayBeIndex = !this.#hasIndex && call.query.arity < 2 && comparison.countsFromZero(secondArgument)
+    this.#hasIndex ||= mayBeIndex && comparison.makesNoDifference(secondArgument)
+    if (comparison.size === limits.compared && !this.#hasIndex) this.#conclude(call, comparison.cause)
+    if (comparison.size >= (mayBeIndex ? limits.comparedForIndex : limits.compared)) this.#comparison = undefined
+  }
+
+  /** Takes a skipped call, and says what keeps the keys from repeating, if that is known. */
+  onSkipped<A, E, R>(call: Call<A, E, R>): Refusal.Refusal | undefined {
+    if (this.#savings !== this.#savingsOf(call)) {
+      this.#savings = this.#savingsOf(call)
+      this.#refusal = undefined
+      this.#skipped = 0
+    }
+    if (this.#refusal !== undefined || ++this.#skipped < limits.skipped) return this.#refusal
+    if (this.#skipped === limits.skipped) this.#begin(call)
+    const comparison = this.#comparison
+    comparison?.addKey(call)
+    if (comparison?.size !== limits.compared) return undefined
+    const names = comparison.alwaysNew.map(([words]) => words)
+    const differ = `${names.join(" and ")} ${names.length > 1 ? "differ" : "differs"} from call to call`
+    const cause = `${differ}; give the function only the data that it needs, or call it without PgCache.query`
+    this.#conclude(call, comparison.cause ?? (names.length > 0 ? cause : undefined))
+    this.#comparison = undefined
+    return this.#refusal
+  }
+
+  #savingsOf<A, E, R>(call: Call<A, E, R>): number {
+    return call.tally.hits + this.#account.hits
+  }
+
+  #begin<A, E, R>(call: Call<A, E, R>): void {
+    this.#comparison = new Comparison()
+    this.#savings = this.#savingsOf(call)
+    this.#refusal = undefined
+  }
+
+  #conclude<A, E, R>(call: Call<A, E, R>, cause: string | undefined): void {
+    if (cause === undefined || this.#savings !== this.#savingsOf(call)) return
+    this.#refusal = Refusal.make("unrepeated", cause)
+    this.#account.close()
+    this.#comparison = undefined
+    // If a hit opens the account again, its next loads are compared.
+    this.#loads = 0
+  }
+}
