@@ -97,7 +97,8 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
       Effect.map(query<{ answer: string }>(text, ...parameters), ([row]) => row?.answer ?? ""),
     planFunction: Names.planFunction(schema),
     // A store's caller waits for the derivation.
-    queueTime: 100
+    queueTime: 100,
+    probesEachLoad: true
   })
   yield* deriver.followWrites
   let hasCatalog = false

@@ -1,7 +1,7 @@
 /**
  * Turns the statements of a load into the rows that they have read, or into a refusal.
  *
- * **For each scan of a statement, it names a whole table, or the rows where a column has given values. A change whose
+ * **For each scan of a statement, it names a whole table, or the rows where some columns have given values. A change whose
  * old and new rows are all outside these cannot change the result.** A function that depends only on its key and its
  * statements' results then sends the same statements, and returns the same value. `../README.md` has the rules.
  */
@@ -24,6 +24,7 @@ import type * as Session from "../connection/Session.ts"
 import type { Rows, Table } from "../declare/DeclaredTable.ts"
 import * as TableTags from "../declare/TableTags.ts"
 import * as ChangedTables from "../observe/ChangedTables.ts"
+import * as Causes from "../plan/Causes.ts"
 import * as Refusal from "../Refusal.ts"
 import * as PresentTime from "../text/PresentTime.ts"
 import type { Change } from "../text/Settings.ts"
@@ -52,6 +53,8 @@ export interface Derived {
   readonly omitted: ReadonlyArray<Rows>
   /** The probes that were deferred, whose rows belong to it too. */
   readonly probes: ReadonlyArray<Probe.Probe>
+  /** The scans of each statement, which tell by which columns it is narrowed. */
+  readonly narrowings: ReadonlyArray<ReadonlyArray<Scans.Scan>>
   /** The tables that it reads and the layer lacks, as `schema.table`. */
   readonly unlisted: ReadonlyArray<string>
   /** The tags of the definitions that it relies on, such as those of views. */
@@ -81,6 +84,8 @@ export interface Options {
   readonly planFunction: string
   /** How long a probe may wait for a connection, in milliseconds. After that, the joined tables count as a whole. */
   readonly queueTime?: number | undefined
+  /** Whether its loads never defer their probes. A scan is then probed only if nothing else narrows it. */
+  readonly probesEachLoad?: boolean | undefined
 }
 
 /**
@@ -133,8 +138,15 @@ const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string)
   return made
 }
 
-export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, tables }: Options): Deriver => {
-  const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction)]
+export const make = ({
+  ask,
+  columnsOf,
+  planFunction,
+  probesEachLoad = false,
+  queueTime = Infinity,
+  tables
+}: Options): Deriver => {
+  const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction, probesEachLoad)]
   const [shapes, setters] = [byText<Shape.Shape>(), byText<ReadonlyArray<Change>>()]
   const writes = byText<{ readonly tables: ReadonlyArray<string> | undefined }>()
   let planner: Planner | undefined
@@ -222,6 +234,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
     const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Map<string, string>()]
     const probes: Array<Probe.Probe> = []
     const omitted: Array<Rows> = []
+    const narrowings: Array<ReadonlyArray<Scans.Scan>> = []
     const refusals: Array<Refusal.Refusal | undefined> = []
     let [time, ignored]: Array<string | undefined> = []
     let readsSettings = false
@@ -249,14 +262,15 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       const known = ofResult ?? Values.of(scans, statement, shape, plan.columns) ?? new Map()
       const needsProbe = scans.some(({ isJoined, whole }) => isJoined && !covered?.has(whole.table))
       const isProbed = needsProbe && plan.refusal === undefined && !Probe.isRefused(scans)
+      const textsOf = Scans.withoutProbe(known)
       for (const scan of scans) {
-        if (scan.isJoined && isProbed) continue
-        const narrowed = scan.isJoined ? undefined : Scans.rowsOf(scan, (term) => known.get(term))
-        for (const some of narrowed ?? [scan.whole]) rows.add(some)
+        if (!scan.isJoined || !isProbed)
+          for (const some of Scans.rowsOf(scan, textsOf, Causes.ofRefusal)) rows.add(some)
       }
+      narrowings.push(scans)
       for (const some of plan.hidden) rows.add(some)
       if (!isProbed) continue
-      const probe = new Probe.Probe(requests, scans, known, statement)
+      const probe = new Probe.Probe(requests, scans, known, statement, plan.columns)
       if (defers) probes.push(probe)
       else for (const some of yield* probe.run(deadline, RealTime.now() + queueTime)) rows.add(some)
     }
@@ -265,6 +279,7 @@ export const make = ({ ask, columnsOf, planFunction, queueTime = Infinity, table
       rows: [...rows],
       omitted,
       probes,
+      narrowings,
       unlisted: [...unlisted],
       definitions: [...definitions.values()],
       names: [...definitions.keys()],

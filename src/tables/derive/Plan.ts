@@ -5,8 +5,11 @@ import type { Reach } from "../catalog/Reach.ts"
 import type { Relation } from "../catalog/Relations.ts"
 import type { Plain } from "../declare/ColumnKinds.ts"
 import type { Rows, Table } from "../declare/DeclaredTable.ts"
-import * as Narrowing from "../plan/Narrowing.ts"
-import { type Node, pathsOf, type Scan } from "../plan/Nodes.ts"
+import * as Causes from "../plan/Causes.ts"
+import * as Joins from "../plan/Joins.ts"
+import { type Column, type Node, pathsOf, type Scan } from "../plan/Nodes.ts"
+import * as Pages from "../plan/Pages.ts"
+import * as Subqueries from "../plan/Subqueries.ts"
 import * as TimeCasts from "../plan/TimeCasts.ts"
 import * as UsedColumns from "../plan/UsedColumns.ts"
 import * as Refusal from "../Refusal.ts"
@@ -16,12 +19,13 @@ import type { Listed } from "./Listed.ts"
 import * as NamedTimes from "./NamedTimes.ts"
 import * as Omitted from "./Omitted.ts"
 import * as ReadColumns from "./ReadColumns.ts"
+import type { Root } from "./Roots.ts"
 import * as Scans from "./Scans.ts"
 
 export interface Plan {
   /** Its scans of listed tables, as narrowed with values from the result, and without. */
   readonly narrowings: readonly [ReadonlyArray<Scans.Scan>, ReadonlyArray<Scans.Scan>]
-  /** How many columns the result has at most. */
+  /** How many columns the result has. */
   readonly columns: number
   /** The listed tables that it may read apart from its scans. */
   readonly hidden: ReadonlyArray<Rows>
@@ -39,15 +43,16 @@ export interface Plan {
 }
 
 /** What PostgreSQL has said of a statement. */
-export interface Explained {
+export interface Explained extends Root {
   readonly text: string
-  readonly root: Node
   /** The kinds of its placeholders. */
   readonly kinds: ReadonlyArray<Plain | null>
   /** Whether their types hold only texts. */
   readonly areTexts: NamedTimes.Parameters["areTexts"]
   /** The oids of the tables whose policies apply to its role. */
   readonly secured: ReadonlyArray<number>
+  /** Whether a scan is probed only if nothing else narrows it, and never for the test of a subquery. */
+  readonly avoidsProbes: boolean
 }
 
 /** The plan of a statement of which nothing is known but what its words reach. */
@@ -75,7 +80,7 @@ const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refu
 }
 
 export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: Explained): Plan => {
-  const { kinds, root, secured, text } = explained
+  const { avoidsProbes, kinds, output, root, secured, text } = explained
   const nodes = pathsOf(root)
   let refusal = nodes.map(({ node }) => refusalOfNode(node)).find(Boolean) ?? reach.refusal
   const unlisted = new Set<string>()
@@ -106,8 +111,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   const isRenamed = ({ Alias = "" }: Node) =>
     [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
   const [usedBy, readsAll] = [UsedColumns.make(root, reach), ReadColumns.areUnknown(catalog, reach)]
-  const [scans, reads] = [new Map<Scan, ReadonlyArray<Table>>(), new Map<Scan, Rows["reads"]>()]
-  for (const { node, path } of nodes) {
+  const [scans, reads] = [new Map<Scan, ReadonlyArray<Table>>(), new Map<Scan, Scans.Reads>()]
+  for (const [at, { node, path }] of nodes.entries()) {
     const { "Relation Name": name, Schema: schema = "" } = node
     if (name === undefined) continue
     const relation = catalog.find(schema, name)
@@ -116,7 +121,12 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     if (relation === undefined || tables.length === 0) continue
     const scan = { node, path, relation }
     scans.set(scan, tables)
-    if (!readsAll && !isRenamed(node)) reads.set(scan, ReadColumns.of(relation, used, reach))
+    if (readsAll || isRenamed(node)) continue
+    const all = ReadColumns.of(relation, used, reach)
+    const bare = Pages.isPaged(scan) && !avoidsProbes ? Pages.withoutOutputs(root, scan) : undefined
+    const placed = bare && pathsOf(bare)[at]
+    const deciding = bare && placed && ReadColumns.of(relation, UsedColumns.make(bare, reach)(placed), reach)
+    reads.set(scan, { all, deciding: deciding?.id === all?.id ? undefined : deciding })
   }
   const hidden = [...reach.hidden]
     .flatMap((relation) => catalog.familyOf(relation))
@@ -136,15 +146,18 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   // A plan does not show an operator's schema, and its own values must not pass for placeholders.
   const isEqualityExact =
     !catalog.answer.hasOwnEquality && !nodes.some(({ node }) => /\$\d{4}/.test(node["Subplan Name"] ?? ""))
+  const subqueries = avoidsProbes ? Subqueries.none : Subqueries.of(root, reach.words)
+  const hasUnion = reach.words.has("union") || reach.hidden.size > 0
+  const conditions = new Map(
+    (isEqualityExact ? [...scans.keys()] : []).map((scan) => [
+      scan,
+      Joins.conditionOf(scan, scope, subqueries, hasUnion)
+    ])
+  )
+  const isNoted = (column: Column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined
+  const isSecured = ({ relation }: Scan) => secured.includes(relation.oid)
   const narrow = (output: ReadonlyArray<string>) =>
-    Narrowing.of({
-      scans: isEqualityExact ? [...scans.keys()] : [],
-      scope,
-      hasUnion: reach.words.has("union") || reach.hidden.size > 0,
-      output,
-      isNoted: (column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined,
-      isSecured: ({ relation }) => secured.includes(relation.oid)
-    })
+    Scans.of(scans, { avoidsProbes, conditions, isNoted, isSecured, output, scope }, listed, reads)
 
   const textColumns = [...scans.keys()].flatMap(({ relation }) =>
     Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))
@@ -156,9 +169,9 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   const constrained = ["left", "right", "full"].some((word) => reach.words.has(word)) ? [...reach.relations] : omitted
 
   return {
-    narrowings: [Scans.of(scans, narrow(root.Output ?? []), listed, reads), Scans.of(scans, narrow([]), listed, reads)],
-    columns: root.Output?.length ?? 0,
-    hidden: [...new Set(hidden)],
+    narrowings: [narrow(output), narrow([])],
+    columns: output.length,
+    hidden: Array.from(new Set(hidden), (all) => ({ ...all, cause: Causes.ofFunction })),
     omitted: omitted.flatMap((relation) => listed.declarationsOf(relation)[0]?.all ?? []),
     unlisted: [...unlisted],
     definitions: [...new Set([...reach.definitions, ...constrained.map(({ name }) => constraintsOf(keyOf(name)))])],
@@ -169,3 +182,9 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     refusal
   }
 }
+
+const wholeScansOf = ({ narrowings: [scans] }: Plan) => scans.filter(({ terms }) => terms === undefined).length
+
+/** Chooses between two plans of one statement. The second shows more, so it wins unless it narrows fewer scans. */
+export const better = (first: Plan, second: Plan): Plan =>
+  second.refusal === undefined && wholeScansOf(second) <= wholeScansOf(first) ? second : first

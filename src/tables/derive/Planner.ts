@@ -19,6 +19,7 @@ import * as NamedTimes from "./NamedTimes.ts"
 import * as Plan from "./Plan.ts"
 import * as PlanFunction from "./PlanFunction.ts"
 import type { Requests } from "./Requests.ts"
+import * as Roots from "./Roots.ts"
 import type { Statement } from "./Statement.ts"
 
 /** Only this package's tests change these limits. Times are in milliseconds. */
@@ -36,9 +37,9 @@ export const limits = {
 
 /**
  * Without indexes and hashes, a plan shows each condition at a scan or a join, and hardly depends on the statistics.
- * Without pruning, it has each partition whatever the parameters are. A hashed `EXISTS` hides its condition, and only a
- * lack of memory forbids that, so it stays possible for a small table. A self-join stays, since the index that makes it
- * needless may be dropped. A setting that the server lacks is left out.
+ * Without pruning, it has each partition whatever the parameters are. With little memory, it hashes a subquery only if
+ * that has few rows. A self-join stays, since the index that makes it needless may be dropped. A setting that the server
+ * lacks is left out.
  */
 const settings = `select concat(${Object.entries({
   plan_cache_mode: "force_generic_plan",
@@ -191,14 +192,16 @@ export class Planner {
       const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
       return keep(Plan.refused(refusal, Reach.of(this.catalog, text)))
     }
-    const planned = Effect.match(this.#explain(statement, text, types), {
+    const avoidsProbes = this.#requests.probesEachLoad
+    const explained = Roots.of(text, !avoidsProbes, (some) => this.#explain(statement, some, types))
+    const planned = Effect.match(explained, {
       onFailure: ({ code, message }) => {
         const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
         // These messages may quote a value.
         const error = /^(?:22|P0|42601)/.test(code) ? `error ${code}` : message
         return keep(Plan.refused(Refusal.make("unplanned", error), Reach.of(this.catalog, text)), pause)
       },
-      onSuccess: ([facts = "", , plan = "", prefixes]) => {
+      onSuccess: ({ facts, prefixes, roots }) => {
         for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
         const { schemas, server, stamp, ...rest } = JSON.parse(facts)
         // The source may lead to the layer's server again, as after a failover.
@@ -207,7 +210,9 @@ export class Planner {
         // The statement may call a function that this catalog lacks.
         if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0)
         const reach = Reach.within(this.catalog, shape.text, schemas)
-        const made = Plan.make(this.catalog, this.#listed, reach, { ...rest, text, root: JSON.parse(plan)[0].Plan })
+        const made = roots
+          .map((root) => Plan.make(this.catalog, this.#listed, reach, { ...rest, ...root, text, avoidsProbes }))
+          .reduce(Plan.better)
         return keep(made, Infinity, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)
       }
     })
@@ -226,6 +231,8 @@ export class Planner {
     const explain = `explain (verbose, costs off, format json) execute ${PlanFunction.prepared} (${types.map(() => "null")})`
     const prepare = (text: string, queries: ReadonlyArray<string> = []) =>
       PlanFunction.call(this.#requests.planFunction, source, { settings: own, statement: { text, types }, queries })
-    return prepare(text, [factsOf(this.catalog), settings, explain, extensions])
+    return prepare(text, [factsOf(this.catalog), settings, explain, extensions]).pipe(
+      Effect.map(([facts = "", , plan = "", prefixes]) => ({ facts, plan, prefixes }))
+    )
   }
 }

@@ -1,9 +1,13 @@
-/** The one query that reads the values by which a statement's joins go from narrowed rows to further tables. */
+/**
+ * The one query that reads the values by which a statement's joins go from narrowed rows to further tables. It has a step
+ * for each scan that leads to another. A step's limit applies to the rows that an index finds, and its other equalities
+ * filter only those, so the limit bounds what it reads.
+ */
 import { identifier, literal } from "../declare/Quote.ts"
-import type { Known, Probed, Scan, Term, Texts } from "./Scans.ts"
+import type { Equality, Known, Probed, Scan, Texts } from "./Scans.ts"
 import type { Settings } from "./Statement.ts"
 
-/** If a scan has more rows than this, the tables that are joined to it count as a whole. */
+/** If a scan has more rows than this, its probe overflows, and narrows no table that is joined to it. */
 export const maxRows = 1000
 
 /** A probe goes by indexes. With row security off, a policy that would hide rows from it is an error. */
@@ -12,59 +16,106 @@ export const settings: Settings = [
   ["row_security", "off"]
 ]
 
-export interface ProbeQuery {
-  readonly text: string
-  /** Gives the texts of each probed column from the query's answer. */
-  readonly read: (answer: string) => (probed: Probed) => Texts
+export interface Answer {
+  /** All texts of an equality, with those that were probed. */
+  readonly textsOf: (equality: Equality) => Texts
+  /** The keys of the steps that have overflowed. */
+  readonly overflows: ReadonlyArray<string>
 }
 
-/** There is no query if no value is certain that it could start from. */
-export const make = (scans: ReadonlyArray<Scan>, known: Known): ProbeQuery | undefined => {
+export interface ProbeQuery {
+  readonly text: string
+  readonly read: (answer: string) => Answer
+}
+
+export interface Options {
+  /** The most rows that a step may read of a scan that the statement reads only up to its page's end. */
+  readonly maxPagedRows: number
+  /** Whether the step with this key is known to overflow. */
+  readonly overflows: (key: string) => boolean
+}
+
+interface Step {
+  readonly name: string
+  readonly query: string
+  /** Stands for the rows that it reads, in any query. */
+  readonly key: string
+  readonly limit: number
+  readonly columns: ReadonlyArray<string>
+  /** The equalities by which it finds its rows. */
+  readonly lookups: ReadonlyArray<Equality>
+}
+
+/** The column of a step that tells whether a row passes its filter. */
+const passes = "ghostdb_passes"
+
+/** There is no query if it has no step: if no value is certain that it could start from, or each would overflow. */
+export const make = (scans: ReadonlyArray<Scan>, known: Known, options: Options): ProbeQuery | undefined => {
   const wanted = Map.groupBy(
-    scans.flatMap(({ terms = [] }) => terms.flatMap(({ probed }) => probed)),
+    scans.flatMap(({ equalities }) => equalities.flatMap(({ probed }) => probed)),
     ({ scan }) => scan
   )
-  const steps = new Map<Scan, { readonly name: string; readonly query: string; readonly columns: Array<string> }>()
+  const steps = new Map<Scan, Step>()
 
-  const conditionOf = (term: Term): string | undefined => {
-    const [texts, column] = [known.get(term), identifier(term.column)]
-    if (texts === undefined || texts.length > maxRows || !term.probed.every(({ scan }) => steps.has(scan)))
-      return undefined
+  const isUsable = (equality: Equality) =>
+    (known.get(equality)?.length ?? Infinity) <= maxRows && equality.probed.every(({ scan }) => steps.has(scan))
+  const conditionOf = (equality: Equality): string => {
+    const [texts, column] = [known.get(equality) ?? [], identifier(equality.column)]
     // A string without a type takes that of the column, so the index serves.
     const members = texts.flatMap((text) => (text === null ? [] : `"${text.toWellFormed().replace(/["\\]/g, "\\$&")}"`))
-    const arrays = term.probed.map(
-      (from) => `array(select ${identifier(from.column)} from ${steps.get(from.scan)?.name})`
+    const arrays = equality.probed.map(
+      (from) => `array(select ${identifier(from.column)} from ${steps.get(from.scan)?.name} where ${passes})`
     )
     if (members.length > 0) arrays.push(literal(`{${members}}`))
     const tests = arrays.map((array) => `${column} = any (${array})`)
-    return [...tests, texts.includes(null) ? `${column} is null` : "false"].join(" or ")
+    return `(${[...tests, texts.includes(null) ? `${column} is null` : "false"].join(" or ")})`
   }
+  const anyOf = (terms: ReadonlyArray<ReadonlyArray<Equality>>) =>
+    terms.map((term) => term.map(conditionOf).join(" and ") || "true").join(" or ")
 
   for (const scan of scans) {
-    const columns = [...new Set(wanted.get(scan)?.map(({ column }) => column))]
-    const conditions = columns.length === 0 ? undefined : scan.terms?.map(conditionOf)
-    if (conditions === undefined || conditions.includes(undefined)) continue
-    const query = `select ${columns.map(identifier)} from only ${scan.relation} where ${conditions.join(" or ")} limit ${maxRows + 1}`
-    steps.set(scan, { name: `step_${steps.size}`, query, columns })
+    const [columns, terms] = [[...new Set(wanted.get(scan)?.map(({ column }) => column))], scan.terms]
+    if (columns.length === 0 || terms === undefined) continue
+    const lookups = terms.map(({ lookup }) => lookup.slice(0, [...lookup.map(isUsable), false].indexOf(false)))
+    if (lookups.some((lookup) => lookup.length === 0)) continue
+    const limit = scan.isPaged ? Math.min(options.maxPagedRows, maxRows) : maxRows
+    const rows = `from only ${scan.relation} where ${anyOf(lookups)} limit ${limit + 1}`
+    const sources = lookups.flat().flatMap(({ probed }) => probed.map((from) => steps.get(from.scan)?.query))
+    const key = [rows, ...sources].join()
+    if (options.overflows(key)) continue
+    // The values of an earlier step may be incomplete, so they filter nothing.
+    const filter = anyOf(terms.map(({ all }) => all.filter((one) => one.probed.length === 0 && isUsable(one))))
+    const query = `select ${columns.map(identifier)}, ${filter} as ${passes} ${rows}`
+    steps.set(scan, { name: `step_${steps.size}`, query, key, limit, columns, lookups: lookups.flat() })
   }
   if (steps.size === 0) return undefined
 
   const all = [...steps.values()]
   const lists = all.map(({ columns, name }) => {
     const texts = columns.map((column) => `to_jsonb(${identifier(column)}) #>> '{}'`)
-    return `(select coalesce(json_agg(array[${texts}]), '[]') from ${name})`
+    return `(select coalesce(json_agg(case when ${passes} then to_json(array[${texts}]) end), '[]') from ${name})`
   })
   return {
     text: `with ${all.map(({ name, query }) => `${name} as materialized (${query})`)} select array_to_json(array[${lists}])`,
     read: (answer) => {
-      const results: ReadonlyArray<ReadonlyArray<ReadonlyArray<string | null>>> = JSON.parse(answer)
-      return ({ column, scan }) => {
+      const results: ReadonlyArray<ReadonlyArray<ReadonlyArray<string | null> | null>> = JSON.parse(answer)
+      const hasOverflowed = (step: Step) => (results[all.indexOf(step)]?.length ?? Infinity) > step.limit
+      const probedTexts = ({ column, scan }: Probed): Texts => {
         const step = steps.get(scan)
-        const rows = step && results[all.indexOf(step)]
-        if (step === undefined || rows === undefined || rows.length > maxRows) return undefined
+        if (step === undefined || hasOverflowed(step) || !step.lookups.every(textsOf)) return undefined
         const at = step.columns.indexOf(column)
-        return rows.flatMap((row) => row[at] ?? [])
+        return results[all.indexOf(step)]?.flatMap((row) => (row === null ? [] : [row[at] ?? null]))
       }
+      const found = new Map<Equality, Texts>()
+      const textsOf = (equality: Equality): Texts =>
+        found.getOrInsertComputed(equality, () => {
+          const [own, lists] = [known.get(equality), equality.probed.map(probedTexts)]
+          if (own === undefined || !lists.every((texts) => texts !== undefined)) return undefined
+          const probed = lists.flat()
+          if (equality.countsNulls && probed.includes(null)) return undefined
+          return [...new Set([...own, ...probed.filter((text) => text !== null)])]
+        })
+      return { textsOf, overflows: all.filter(hasOverflowed).map(({ key }) => key) }
     }
   }
 }

@@ -18,10 +18,13 @@ interface State {
 export class Requests {
   /** The quoted name of the function of `PlanFunction.ts`. */
   readonly planFunction: string
+  /** Whether each load probes its joins, so that a probe costs more than the hits that it may win. */
+  readonly probesEachLoad: boolean
   readonly #states = new WeakMap<Source, State>()
   #lastId = 0
 
-  constructor(planFunction: string) {
+  constructor(planFunction: string, probesEachLoad: boolean) {
+    this.probesEachLoad = probesEachLoad
     this.planFunction = planFunction
   }
 

@@ -1,12 +1,16 @@
 /** A narrowing in the form that each load fills with its values. It has no nodes of the plan, since entries may hold it. */
 import type { Plain } from "../declare/ColumnKinds.ts"
-import { noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
+import { maxWhereValues, noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
 import { qualified } from "../declare/Quote.ts"
-import type * as Narrowing from "../plan/Narrowing.ts"
+import * as Causes from "../plan/Causes.ts"
+import * as Estimates from "../plan/Estimates.ts"
+import * as Narrowing from "../plan/Narrowing.ts"
 import type * as Nodes from "../plan/Nodes.ts"
+import * as Pages from "../plan/Pages.ts"
+import * as Terms from "../plan/Terms.ts"
 import type { Listed } from "./Listed.ts"
 
-/** Texts of a column's values. It is undefined if any is uncertain, and the scan then counts as a whole. */
+/** Texts of a column's values. It is undefined if any is uncertain, and the column then narrows nothing. */
 export type Texts = ReadonlyArray<string | null> | undefined
 
 /** A column whose values, in the narrowed rows of its scan, lead to another scan. */
@@ -16,12 +20,20 @@ export interface Probed {
 }
 
 /** The rows in which a column has one of the `values`, or of those that are `probed`. */
-export interface Term {
+export interface Equality {
   readonly column: string
   readonly kind: Plain
-  readonly values: ReadonlyArray<Exclude<Narrowing.Value, { readonly _tag: "Probed" }>>
+  readonly values: ReadonlyArray<Exclude<Terms.Value, { readonly _tag: "Probed" }>>
   readonly probed: ReadonlyArray<Probed>
+  readonly countsNulls: boolean
   readonly where: ((texts: ReadonlyArray<string | null>) => Rows) | undefined
+}
+
+/** The rows that match `all` of some equalities, of which the most selective comes first. */
+export interface Term {
+  readonly all: ReadonlyArray<Equality>
+  /** Those by which an index finds the rows, in the order of its columns. */
+  readonly lookup: ReadonlyArray<Equality>
 }
 
 export interface Scan {
@@ -30,51 +42,107 @@ export interface Scan {
   readonly whole: Rows
   /** Its rows are those that match one of these. Without any, it counts as a whole. */
   readonly terms: ReadonlyArray<Term> | undefined
+  /** Those of all its terms. */
+  readonly equalities: ReadonlyArray<Equality>
   /** Whether only a probe can tell its rows. */
   readonly isJoined: boolean
+  /** Whether an index gives its rows in the order of a page, so that the statement reads only the first ones. */
+  readonly isPaged: boolean
 }
 
-/** The texts of each term's `values` in one statement. */
-export type Known = ReadonlyMap<Term, Texts>
+/** The texts of each equality's `values` in one statement. */
+export type Known = ReadonlyMap<Equality, Texts>
 
-/** Lists the scans of a plan, each after those that it probes. */
+/** The columns that a scan reads: all of them, and those that decide which rows are on its page, if they are fewer. */
+export interface Reads {
+  readonly all: Rows["reads"]
+  readonly deciding?: Rows["reads"]
+}
+
+/** Narrows the scans of a plan, and lists each after those that it probes. */
 export const of = (
   declared: ReadonlyMap<Nodes.Scan, ReadonlyArray<Table>>,
-  narrowing: Narrowing.Narrowing,
+  options: Narrowing.Options,
   listed: Listed,
-  reads: ReadonlyMap<Nodes.Scan, Rows["reads"]>
+  reads: ReadonlyMap<Nodes.Scan, Reads>
 ): ReadonlyArray<Scan> => {
+  const narrowing = Narrowing.of(options)
   const made = new Map<Nodes.Scan, Scan>()
+  const pages: Array<Scan> = []
   const probedBy = ({ name, scan }: Nodes.Column): ReadonlyArray<Probed> =>
     [made.get(scan) ?? []].flat().map((source) => ({ scan: source, column: name }))
-  for (const scan of new Set([...narrowing.keys(), ...declared.keys()])) {
-    const tables = declared.get(scan) ?? []
-    const terms = narrowing.get(scan)?.map(({ column, values }) => ({
-      column: column.name,
-      kind: column.kind,
-      values: values.filter((value) => value._tag !== "Probed"),
-      probed: values.flatMap((value) => (value._tag === "Probed" ? probedBy(value.column) : [])),
-      where: listed.whereOf(tables, column)
-    }))
-    const isJoined = terms?.some(({ probed }) => probed.length > 0) === true
-    const relation = qualified(scan.relation.schema, scan.relation.name)
-    if (tables[0] !== undefined)
-      made.set(scan, { relation, whole: { ...tables[0].all, reads: reads.get(scan) }, terms, isJoined })
+
+  const make = (scan: Nodes.Scan, whole: Rows, terms: ReadonlyArray<Terms.Term> | undefined): Scan => {
+    const equalities = new Map<Terms.Equality, Equality>()
+    const equalityOf = (equality: Terms.Equality) =>
+      equalities.getOrInsertComputed(equality, ({ column, countsNulls, values }) => ({
+        column: column.name,
+        kind: column.kind,
+        values: values.filter((value) => value._tag !== "Probed"),
+        probed: values.flatMap((value) => (value._tag === "Probed" ? probedBy(value.column) : [])),
+        countsNulls,
+        where: listed.whereOf(declared.get(scan) ?? [], column)
+      }))
+    const lookups = terms?.map(Estimates.lookupsOf) ?? []
+    return {
+      relation: qualified(scan.relation.schema, scan.relation.name),
+      whole,
+      terms: terms?.map((term, at) => ({
+        all: term.map(equalityOf),
+        lookup: lookups[at]?.[0]?.equalities.map(equalityOf) ?? []
+      })),
+      equalities: [...equalities.values()],
+      isJoined: equalities.keys().some(Terms.isProbed),
+      isPaged: lookups.length === 1 && lookups.flat().some(({ order }) => order && Pages.isOrderedBy(scan, order))
+    }
   }
-  return [...made.values()]
+
+  for (const scan of new Set([...narrowing.keys(), ...declared.keys()])) {
+    const [[table] = [], terms, condition] = [declared.get(scan), narrowing.get(scan), options.conditions.get(scan)]
+    if (table === undefined) continue
+    const { all, deciding } = reads.get(scan) ?? {}
+    // The columns that a page only shows matter only in the rows that are on it, which the result names without a probe.
+    const isWide = deciding !== undefined && (terms?.flat().some(Terms.isProbed) ?? true)
+    const shown = isWide && condition ? Pages.shownOf(condition, options.output, options.isNoted) : undefined
+    if (shown !== undefined) pages.push(make(scan, { ...table.all, reads: all, cause: Causes.ofValues }, [[shown]]))
+    const cause = terms === undefined ? Causes.of(scan, options, narrowing) : Causes.ofValues
+    made.set(scan, make(scan, { ...table.all, reads: shown === undefined ? all : deciding, cause }, terms))
+  }
+  return [...made.values(), ...pages]
 }
 
-/** The rows of a scan, if `textsOf` is certain of each term. */
-export const rowsOf = ({ terms, whole }: Scan, textsOf: (term: Term) => Texts): ReadonlyArray<Rows> | undefined => {
-  if (terms === undefined) return undefined
+/** The texts of the equalities that need no probe. */
+export const withoutProbe =
+  (known: Known) =>
+  (equality: Equality): Texts =>
+    equality.probed.length === 0 ? known.get(equality) : undefined
+
+/**
+ * The rows of a scan, by the equalities of which `textsOf` is certain. If a term has none, they are the whole table.
+ * `cause` says why a probe has told no values.
+ */
+export const rowsOf = (
+  { terms, whole }: Scan,
+  textsOf: (equality: Equality) => Texts,
+  cause?: string
+): ReadonlyArray<Rows> => {
+  if (terms === undefined) return [whole]
   const all: Array<Rows> = []
   for (const term of terms) {
-    const texts = textsOf(term)
-    if (texts?.length === 0) continue
-    const rows = texts && term.where?.(texts)
-    if (rows === undefined) return undefined
-    all.push({ ...rows, reads: whole.reads })
+    const matched: Array<Rows> = []
+    let [isEmpty, widened]: [boolean, string | undefined] = [false, undefined]
+    for (const equality of term.all) {
+      const texts = textsOf(equality)
+      isEmpty ||= texts?.length === 0
+      const rows = texts && texts.length <= maxWhereValues ? equality.where?.(texts) : undefined
+      if (rows !== undefined) matched.push(rows)
+      else widened ??= equality.probed.length > 0 ? cause : equality.countsNulls ? Causes.ofNull : whole.cause
+    }
+    if (isEmpty) continue
+    const [main, ...also] = matched
+    if (main === undefined) return [{ ...whole, cause: widened }]
+    all.push({ ...main, reads: whole.reads, also: also.length > 0 ? also : undefined, cause: widened })
   }
   // A scan that can match no row still reads its table, whose triggers must work.
-  return all.length === 0 ? [noneOf(whole)] : all
+  return all.length === 0 ? [{ ...noneOf(whole), cause: undefined }] : all
 }

@@ -1,11 +1,11 @@
-/** Fills the terms of some scans with the values of one statement, as the texts that the triggers note. */
+/** Fills the equalities of some scans with the values of one statement, as the texts that the triggers note. */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import type { Shape } from "../text/Shape.ts"
-import type { Known, Scan, Term, Texts } from "./Scans.ts"
+import type { Equality, Known, Scan, Texts } from "./Scans.ts"
 import type { Statement } from "./Statement.ts"
 
 const givenBy = (
-  value: Term["values"][number],
+  value: Equality["values"][number],
   { output, parameters, settings }: Statement,
   { slots }: Shape,
   columns: number
@@ -26,10 +26,16 @@ const givenBy = (
   }
 }
 
-const textsOf = ({ kind, values }: Term, statement: Statement, shape: Shape, columns: number): Texts => {
-  const texts: Array<string | null> = []
+const textsOf = (
+  { countsNulls, kind, values }: Equality,
+  statement: Statement,
+  shape: Shape,
+  columns: number
+): Texts => {
+  const texts: Array<string | null> = countsNulls ? [null] : []
   for (const value of values) {
     for (const one of givenBy(value, statement, shape, columns) ?? [undefined]) {
+      if (one === null && countsNulls) return undefined
       // Nothing equals null, but `IS NULL` is a constant too.
       if (one === null && value._tag !== "Constant") continue
       // A driver sends a whole number for a text as its digits.
@@ -42,19 +48,19 @@ const textsOf = ({ kind, values }: Term, statement: Statement, shape: Shape, col
   return texts.length < 2 ? texts : [...new Set(texts)]
 }
 
-/** It gives undefined if the result lacks a value that a term takes from it. `columns` is how many the result has at most. */
+/** It gives undefined if the result lacks a value that an equality takes from it. `columns` is how many the result has at most. */
 export const of = (
   scans: ReadonlyArray<Scan>,
   statement: Statement,
   shape: Shape,
   columns: number
 ): Known | undefined => {
-  const known = new Map<Term, Texts>()
-  for (const { terms = [] } of scans) {
-    for (const term of terms) {
-      const texts = textsOf(term, statement, shape, columns)
-      if (texts === undefined && term.values.some(({ _tag }) => _tag === "Output")) return undefined
-      known.set(term, texts)
+  const known = new Map<Equality, Texts>()
+  for (const { equalities } of scans) {
+    for (const equality of equalities) {
+      const texts = textsOf(equality, statement, shape, columns)
+      if (texts === undefined && equality.values.some(({ _tag }) => _tag === "Output")) return undefined
+      known.set(equality, texts)
     }
   }
   return known

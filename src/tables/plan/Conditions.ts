@@ -16,8 +16,13 @@ export type Given =
 export type Operand = Given | { readonly _tag: "Column"; readonly column: Column }
 
 export type Condition =
-  /** The column equals one of the operands. */
-  | { readonly _tag: "Equals"; readonly column: Column; readonly operands: ReadonlyArray<Operand> }
+  /** The column equals one of the operands. If it `countsNulls`, it also holds if either side is null. */
+  | {
+      readonly _tag: "Equals"
+      readonly column: Column
+      readonly operands: ReadonlyArray<Operand>
+      readonly countsNulls?: boolean
+    }
   | { readonly _tag: "And" | "Or"; readonly parts: ReadonlyArray<Condition> }
 
 export interface Scope {
@@ -29,6 +34,8 @@ export interface Scope {
   readonly hasLooseTexts: boolean
   /** Whether a cast that the plan prints may hide another, to a domain. */
   readonly hasHiddenCasts: boolean
+  /** The conditions that follow from the tests of subqueries, by the texts of those. */
+  readonly implied?: ReadonlyMap<string, string>
 }
 
 const always: Condition = { _tag: "And", parts: [] }
@@ -137,7 +144,8 @@ const sameness = (left: string, right: string, scope: Scope): Condition => {
 /** Longer conditions are not read, since they may hold a string of any size. */
 const maxLength = 50_000
 
-export const parse = (text: string | undefined, scope: Scope): Condition => {
+export const parse = (printed: string | undefined, scope: Scope): Condition => {
+  const text = scope.implied?.get(printed ?? "") ?? printed
   if (text === undefined || text.length > maxLength || !text.startsWith("(") || !text.endsWith(")")) return always
   const inner = text.slice(1, -1)
   const [all, any] = [split(inner, " AND "), split(inner, " OR ")]
@@ -149,6 +157,13 @@ export const parse = (text: string | undefined, scope: Scope): Condition => {
   if (other !== undefined) return { _tag: "And", parts: [sameness(one, other, scope), sameness(other, one, scope)] }
   const column = inner.endsWith(" IS NULL") ? columnOf(inner.slice(0, -" IS NULL".length), scope) : undefined
   return column === undefined ? always : { _tag: "Equals", column, operands: [{ _tag: "Constant", text: null }] }
+}
+
+/** The parts of a condition that only `AND` and `OR` combine. In a filter, such a part may as well be false as null. */
+export const atomsOf = (text: string | undefined): ReadonlyArray<string> => {
+  if (text === undefined || text.length > maxLength) return []
+  const inner = /^\((.*)\)$/s.exec(text)?.[1] ?? ""
+  return [split(inner, " AND "), split(inner, " OR ")].find((parts) => parts.length > 1)?.flatMap(atomsOf) ?? [text]
 }
 
 export type Equals = Extract<Condition, { readonly _tag: "Equals" }>

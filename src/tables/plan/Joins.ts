@@ -1,9 +1,10 @@
 /**
  * Finds the conditions without which a row of a scan has no effect on the result: its own filter, and those of the joins
- * above it. In `a left join b on b.id = a.x`, a row of `b` without a partner has none, but such a row of `a` has.
+ * above it, and the test of its subquery. In `a left join b on b.id = a.x`, a row of `b` without a partner has none, but such a row of `a` has.
  */
 import * as Conditions from "./Conditions.ts"
-import { isUnion, type Node, type Scan, sideOf } from "./Nodes.ts"
+import { type Column, isUnion, type Node, type Scan, sideOf } from "./Nodes.ts"
+import type { Subqueries } from "./Subqueries.ts"
 
 /** Through these nodes, a row changes only the rows that it is a part of. That is not so for a limit or a window. */
 const passing = /^(?:Hash|Sort|Incremental Sort|Materialize|Result|Nested Loop|Hash Join|Merge Join)$/
@@ -32,32 +33,58 @@ const isReliable = (operand: Conditions.Operand, scan: Scan, hasUnion: boolean):
   return source !== scan && unions.every((union) => scan.path.includes(union) && !sharesSubquery(scan, union))
 }
 
+/** The columns by which a node groups rows. A plan does not print those of `DISTINCT`, but it may have only one. */
+const groupKeyOf = (node: Node) => {
+  if (node["Node Type"] === "Unique") return node.Output?.length === 1 ? node.Output : undefined
+  return /^(?:Aggregate|Group)$/.test(node["Node Type"]) && !node["Grouping Sets"] ? node["Group Key"] : undefined
+}
+
+/** Whether a column of the scan may be null above it, although it is in no row. */
+const mayBeNulled = ({ path }: Scan) =>
+  path.some((node, at) => {
+    const [type = "Inner", side] = [path[at - 1]?.["Join Type"], sideOf(node)]
+    const isKept = /^(?:Inner|Semi)$/.test(type) || (side === "Outer" && /^(?:Left|Anti)$/.test(type))
+    return node["Grouping Sets"] !== undefined || ((side === "Outer" || side === "Inner") && !isKept)
+  })
+
 /** `hasUnion` says whether the statement has the keyword. */
-export const conditionOf = (scan: Scan, scope: Conditions.Scope, hasUnion: boolean): Conditions.Condition => {
+export const conditionOf = (
+  scan: Scan,
+  scope: Conditions.Scope,
+  { implied, tests }: Subqueries,
+  hasUnion: boolean
+): Conditions.Condition => {
   const parts: Array<Conditions.Condition> = []
   const add = (texts: ReadonlyArray<string | undefined>, test: (equals: Conditions.Equals) => boolean) => {
     const isUsable = (equals: Conditions.Equals) =>
       equals.column.scan === scan && equals.operands.every((one) => isReliable(one, scan, hasUnion)) && test(equals)
-    for (const text of texts) parts.push(Conditions.keep(Conditions.parse(text, scope), isUsable))
+    for (const text of texts) parts.push(Conditions.keep(Conditions.parse(text, { ...scope, implied }), isUsable))
   }
   add([scan.node.Filter, scan.node["Index Cond"]], () => true)
 
   // Above a grouping, only the columns of its key tell which rows went in.
   const groupKeys: Array<ReadonlyArray<string>> = []
+  const isGroupedBy = ({ text }: Column) => groupKeys.every((key) => key.includes(text))
   let below = scan.node
   for (const node of scan.path.toReversed().slice(1)) {
     const side = sideOf(below)
+    const { countsNulls = false, text } = tests.get(below) ?? {}
+    for (const equals of Conditions.certainOf(Conditions.parse(text, scope))) {
+      const { column, operands } = equals
+      const sources = operands.flatMap((operand) => (operand._tag === "Column" ? operand.column.scan : []))
+      if (column.scan !== scan || !isGroupedBy(column) || sources.some(({ path }) => path.some(isUnion))) continue
+      if (countsNulls && [scan, ...sources].some(mayBeNulled)) continue
+      if (operands.every((one) => isReliable(one, scan, hasUnion))) parts.push({ ...equals, countsNulls })
+    }
     if (side !== "Outer" && side !== "Inner") break
-    const key =
-      /^(?:Aggregate|Group)$/.test(node["Node Type"]) && !node["Grouping Sets"] ? node["Group Key"] : undefined
+    const key = groupKeyOf(node)
     if (key !== undefined) groupKeys.push(key)
     else if (!passing.test(node["Node Type"])) break
     if (droppedSides[node["Join Type"] ?? ""]?.includes(side)) {
       add(
         [node["Join Filter"], node["Hash Cond"], node["Merge Cond"]],
         // An outer join below may have made the null, for the lack of a row.
-        ({ column, operands }) =>
-          groupKeys.every((key) => key.includes(column.text)) && !operands.some(Conditions.isNull)
+        ({ column, operands }) => isGroupedBy(column) && !operands.some(Conditions.isNull)
       )
     }
     below = node

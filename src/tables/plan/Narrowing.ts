@@ -1,71 +1,61 @@
 /**
- * Chooses for each scan the rows that can change the result: those where a column has one of some values.
+ * Chooses for each scan the rows that can change the result: those where some columns have given values.
  *
- * Take `todos join users on users.id = todos.author where todos.org = $1`. The first round narrows `todos` by `org`. The
- * second narrows `users` by the authors of those todos, which a probe reads. A scan that no round narrows counts as a whole.
+ * Take `todos join users on users.id = todos.author where todos.org = $1 and users.status = 'active'`. The scan with the
+ * most selective condition comes first, so `todos` is narrowed by `org`. Then `users` is narrowed by its status and by
+ * the authors of those todos, which a probe reads. A scan that nothing narrows counts as a whole.
  */
 import * as Conditions from "./Conditions.ts"
-import * as Joins from "./Joins.ts"
+import * as Estimates from "./Estimates.ts"
 import type { Column, Node, Scan } from "./Nodes.ts"
 import * as Pages from "./Pages.ts"
-
-export type Value =
-  | Conditions.Given
-  /** The values of a column of the result. */
-  | { readonly _tag: "Output"; readonly at: number }
-  /** The values of a column in the narrowed rows of its scan. */
-  | { readonly _tag: "Probed"; readonly column: Column }
-
-export interface Term {
-  readonly column: Column
-  readonly values: ReadonlyArray<Value>
-}
+import { type Equality, isProbed, type Term, type Value } from "./Terms.ts"
 
 /** The narrowed scans, each after those that it probes. A scan's rows are those that match one of its terms. */
 export type Narrowing = ReadonlyMap<Scan, ReadonlyArray<Term>>
 
 export interface Options {
-  readonly scans: ReadonlyArray<Scan>
+  /** For each scan, the condition without which a row has no effect. */
+  readonly conditions: ReadonlyMap<Scan, Conditions.Condition>
   readonly scope: Conditions.Scope
-  readonly hasUnion: boolean
   /** The expressions of the result's columns. It is empty if their values are not at hand. */
   readonly output: ReadonlyArray<string>
   /** Whether the triggers note a column's values. */
   readonly isNoted: (column: Column) => boolean
   /** Whether a policy may hide rows of a scan from a probe. */
   readonly isSecured: (scan: Scan) => boolean
+  /** Whether each load pays for its probes. A scan is then probed only if nothing else narrows it. */
+  readonly avoidsProbes: boolean
 }
 
-/** A guess at how many values each kind gives. Many rows tend to be null. */
-const counts: Readonly<Record<Value["_tag"], number>> = {
-  Constant: 1,
-  Parameter: 1,
-  Setting: 1,
-  Output: 20,
-  Probed: 100
+/** Several `OR`s multiply a scan's terms. Beyond so many, the less selective ones are left out. */
+const maxTerms = 16
+
+/** The terms of the rows that match one of each list. */
+const combined = (lists: ReadonlyArray<ReadonlyArray<Term>>): ReadonlyArray<Term> | undefined => {
+  const [first, ...others] = lists.toSorted((one, other) => Estimates.shareOf(one) - Estimates.shareOf(other))
+  if (first === undefined) return undefined
+  let terms = first
+  for (const list of others)
+    if (list.length === 1 || terms.length * list.length <= maxTerms)
+      terms = terms.flatMap((term) => list.map((other) => [...term, ...other]))
+  return terms.map((term) => term.toSorted((one, other) => Estimates.shareOf([[one]]) - Estimates.shareOf([[other]])))
 }
 
-/** A guess at the share of a table that some terms name. An index counts, since only that lets a probe go on from there. */
-const costOf = (terms: ReadonlyArray<Term>) => {
-  let cost = 0
-  for (const { column, values } of terms) {
-    const distinct = column.isUnique ? Math.max(column.distinct, 100_000) : Math.max(column.distinct, 1)
-    const share = (column.isIndexed ? 1 : 4) / distinct
-    for (const value of values)
-      cost += Conditions.isNull(value) && !("ifNull" in value) ? 1 : counts[value._tag] * share
-  }
-  return cost
-}
-
-export const of = ({ hasUnion, isNoted, isSecured, output, scans, scope }: Options): Narrowing => {
+export const of = ({ avoidsProbes, conditions, isNoted, isSecured, output, scope }: Options): Narrowing => {
   const narrowed = new Map<Scan, ReadonlyArray<Term>>()
   const decorations = new Map<Scan, ReadonlyArray<Node>>()
   const decorates = (target: Scan, source: Scan) =>
     decorations
       .getOrInsertComputed(source, () => Pages.decorationsOf(source, scope))
       .some((branch) => target.path.includes(branch))
+  const canProbe = (term: Term) =>
+    avoidsProbes ? term[0]?.column.isIndexed === true : Estimates.lookupsOf(term).length > 0
 
-  const valuesOf = (operand: Conditions.Operand, target: Column): ReadonlyArray<Value> | undefined => {
+  const valuesOf = (
+    operand: Conditions.Operand,
+    { column: target, countsNulls }: Conditions.Equals
+  ): ReadonlyArray<Value> | undefined => {
     if (operand._tag !== "Column") return [operand]
     const { column } = operand
     if (column.kind !== target.kind) return undefined
@@ -74,34 +64,51 @@ export const of = ({ hasUnion, isNoted, isSecured, output, scans, scope }: Optio
     const terms = narrowed.get(column.scan)
     // If the result has chosen those rows, the target only adds columns too, or else their branch would decide.
     if (terms === undefined) return undefined
-    if (terms.every((term) => term.column.name === column.name))
-      return terms.flatMap(({ values }) => values).filter((value) => !Conditions.isNull(value))
-    const isProbed = terms.every((term) => term.column.isIndexed) && !isSecured(column.scan)
-    return isProbed ? [{ _tag: "Probed", column }] : undefined
+    const same = terms.map((term) => term.find((one) => one.column.name === column.name))
+    if (same.every((one) => one !== undefined)) {
+      const values = same.flatMap((one) => one.values)
+      if (!countsNulls) return values.filter((value) => !Conditions.isNull(value))
+      if (!same.some((one) => one.countsNulls)) return values
+    }
+    if (!terms.every(canProbe) || isSecured(column.scan)) return undefined
+    return [{ _tag: "Probed", column, count: Estimates.rowsOf(terms) }]
   }
 
-  const choose = (condition: Conditions.Condition): ReadonlyArray<Term> | undefined => {
+  const termsOf = (condition: Conditions.Condition, mayProbe: boolean): ReadonlyArray<Term> | undefined => {
     if (condition._tag === "Equals") {
-      const { column, operands } = condition
-      const values = operands.map((operand) => valuesOf(operand, column))
-      return isNoted(column) && values.every((some) => some !== undefined)
-        ? [{ column, values: values.flat() }]
-        : undefined
+      const { column, countsNulls = false, operands } = condition
+      const values = operands.map((operand) => valuesOf(operand, condition))
+      if (!isNoted(column) || !values.every((some) => some !== undefined)) return undefined
+      const equality: Equality = { column, values: values.flat(), countsNulls }
+      return mayProbe || !isProbed(equality) ? [[equality]] : undefined
     }
-    const choices = condition.parts.map(choose)
-    if (condition._tag === "Or") return choices.every((terms) => terms !== undefined) ? choices.flat() : undefined
-    return choices.filter((terms) => terms !== undefined).sort((one, other) => costOf(one) - costOf(other))[0]
+    const parts = condition.parts.map((part) => termsOf(part, mayProbe))
+    if (condition._tag === "And") return combined(parts.filter((terms) => terms !== undefined))
+    return parts.every((terms) => terms !== undefined) ? parts.flat() : undefined
   }
 
-  const open = new Map(scans.map((scan) => [scan, Joins.conditionOf(scan, scope, hasUnion)]))
-  for (let before = Infinity; open.size < before;) {
-    before = open.size
-    const round = Array.from(open, ([scan, condition]) => [scan, choose(condition)] as const)
-    for (const [scan, terms] of round) {
-      if (terms === undefined) continue
-      narrowed.set(scan, terms)
-      open.delete(scan)
-    }
+  /** A probe is a query, so it must at least halve the rows. */
+  const choose = (condition: Conditions.Condition) => {
+    const [direct, joined] = [termsOf(condition, false), termsOf(condition, true)]
+    if (direct === undefined || joined === undefined) return joined
+    return !avoidsProbes && 2 * Estimates.shareOf(joined) < Estimates.shareOf(direct) ? joined : direct
   }
-  return narrowed
+  const rankOf = (terms: ReadonlyArray<Term> | undefined) =>
+    terms === undefined ? Infinity : Estimates.shareOf(terms) + (avoidsProbes && terms.flat().some(isProbed) ? 1e6 : 0)
+
+  // Among equals, a scan that a join finds by its key comes last, since it gains the most from the others.
+  const isFoundByKey = (condition: Conditions.Condition) =>
+    Conditions.certainOf(condition).some(({ column, operands }) => column.isUnique && operands[0]?._tag === "Column")
+  let open = [...conditions].sort(([, one], [, other]) => Number(isFoundByKey(one)) - Number(isFoundByKey(other)))
+  for (;;) {
+    const ranks = open.map(([, condition]) => rankOf(choose(condition)))
+    const best = Math.min(...ranks)
+    if (best === Infinity) return narrowed
+    // Scans of about the same rank share a round, or a thousand partitions would take a thousand.
+    for (const [scan, condition] of open.filter((_, at) => (ranks[at] ?? Infinity) <= 2 * best)) {
+      const terms = choose(condition)
+      if (terms !== undefined) narrowed.set(scan, terms)
+    }
+    open = open.filter(([scan]) => !narrowed.has(scan))
+  }
 }

@@ -10,6 +10,7 @@ export interface Node {
   readonly "Relation Name"?: string
   readonly Alias?: string
   readonly Filter?: string
+  readonly "One-Time Filter"?: string
   readonly "Index Cond"?: string
   readonly "Join Type"?: string
   readonly "Join Filter"?: string
@@ -17,6 +18,7 @@ export interface Node {
   readonly "Merge Cond"?: string
   readonly "Inner Unique"?: boolean
   readonly Strategy?: string
+  readonly "Sort Key"?: ReadonlyArray<string>
   readonly "Group Key"?: ReadonlyArray<string>
   readonly "Grouping Sets"?: unknown
   readonly "Subplan Name"?: string

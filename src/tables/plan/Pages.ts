@@ -4,7 +4,8 @@
  * and the result itself names them.
  */
 import * as Conditions from "./Conditions.ts"
-import { childOf, isUnion, type Node, patternOf, type Scan, sideOf, textsOf, treeOf } from "./Nodes.ts"
+import { type Column, childOf, isUnion, type Node, patternOf, type Scan, sideOf, textsOf, treeOf } from "./Nodes.ts"
+import type { Equality } from "./Terms.ts"
 
 /** Whether each row that comes out of the scan reaches the result as it is, or is dropped. */
 const isPlain = ({ node: leaf, path }: Scan) =>
@@ -15,6 +16,35 @@ const isPlain = ({ node: leaf, path }: Scan) =>
     if (type === "Limit") return path.slice(0, at + 1).every((above) => sideOf(above) !== "Inner")
     return node === leaf || /^(?:Sort|Result|Nested Loop|Materialize)$/.test(type)
   })
+
+/** Whether the result is a page of such rows. */
+export const isPaged = (scan: Scan): boolean => isPlain(scan) && scan.path.some((node) => node["Node Type"] === "Limit")
+
+/** Whether the result is a page of a scan's rows in the order of one of its columns. */
+export const isOrderedBy = (scan: Scan, column: string): boolean => {
+  const key = new RegExp(`^${patternOf(scan.node.Alias ?? "")}\\.${patternOf(column)}(?: |$)`)
+  return isPaged(scan) && scan.path.some((node) => key.test(node["Sort Key"]?.[0] ?? ""))
+}
+
+/** The plan without the outputs on the way from a paged scan to the result. What it still uses decides on the page's rows. */
+export const withoutOutputs = (node: Node, scan: Scan): Node =>
+  scan.path.includes(node)
+    ? { ...node, Output: [], Plans: (node.Plans ?? []).map((child) => withoutOutputs(child, scan)) }
+    : node
+
+/** The equality for the rows of a scan that are on the page, if the result has the column by which they are joined. */
+export const shownOf = (
+  condition: Conditions.Condition,
+  output: ReadonlyArray<string>,
+  isNoted: (column: Column) => boolean
+): Equality | undefined =>
+  Conditions.certainOf(condition)
+    .flatMap(({ column, operands: [operand, ...others] }): ReadonlyArray<Equality> => {
+      if (operand?._tag !== "Column" || others.length > 0 || operand.column.kind !== column.kind) return []
+      const at = Math.max(output.indexOf(column.text), output.indexOf(operand.column.text))
+      return at < 0 || !isNoted(column) ? [] : [{ column, values: [{ _tag: "Output", at }], countsNulls: false }]
+    })
+    .sort((one, other) => other.column.distinct - one.column.distinct)[0]
 
 const givesOneRowAtMost = (node: Node | undefined, scope: Conditions.Scope): boolean => {
   switch (node?.["Node Type"]) {

@@ -159,17 +159,6 @@ suite("derived rows", (test) => {
     assert.strictEqual(t.calls.length, before + 1, "a plan, and no probe")
   })
 
-  test("follow an EXISTS that PostgreSQL would hash, unless its table is small", function* () {
-    const t = yield* open("analyze")
-    const text = "select exists (select from users where id = author and name = 'Ann') from todos where org = $1"
-    const flip = "update users set name = case name when 'Ann' then 'Abe' else 'Ann' end where id = 1"
-    yield* t.check(text, [3], undefined, flip)
-    yield* t.sql("insert into users select n, 'Ann' from generate_series(10, 3000) as n; analyze")
-    const filtered =
-      "select id from todos where org = $1 and (views = 1 or exists (select from users where id = author and name = 'Ann'))"
-    for (const other of [`${text} order by id`, filtered]) yield* t.check(other, [3], rename(2), flip)
-  })
-
   test("take no values from the result for a join that has a say in its rows", function* () {
     const t = yield* open("alter table todos drop constraint todos_author_fkey; create index on users (name)")
     const from = "select author, u.name from todos left join users u on u.id = author"

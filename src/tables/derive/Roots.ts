@@ -1,0 +1,44 @@
+/** Gets the plans of a statement. That is usually one, and a second only if the first hides the test of a subquery. */
+import * as Effect from "effect/Effect"
+import type { Node } from "../plan/Nodes.ts"
+import * as Subqueries from "../plan/Subqueries.ts"
+import * as Rewritten from "../text/Rewritten.ts"
+
+export interface Root {
+  readonly root: Node
+  /** The expressions of the result's columns. */
+  readonly output: ReadonlyArray<string>
+}
+
+/** The text of a plan, and of all that was asked beside it. */
+export interface Answer {
+  readonly plan: string
+  readonly facts: string
+}
+
+const rootOf = ({ plan }: Answer): Root => {
+  const top: Node = JSON.parse(plan)[0].Plan
+  const [only, ...others] = top.Plans ?? []
+  if (top.Alias !== Rewritten.alias || only === undefined || others.length > 0)
+    return { root: top, output: top.Output ?? [] }
+  const { "Parent Relationship": _, ...root } = only
+  return { root, output: root.Output?.slice(0, top.Output?.length ?? 0) ?? [] }
+}
+
+/** `explain` asks for the plan of a text. Each of the `roots` tells all that the statement reads. */
+export const of = Effect.fnUntracedEager(function* <A extends Answer, E>(
+  text: string,
+  readsTests: boolean,
+  explain: (text: string) => Effect.Effect<A, E>
+): Effect.fn.Return<A & { readonly roots: readonly [Root, ...Array<Root>] }, E> {
+  const ask = (some: string) => explain(/\border\b/i.test(text) ? Rewritten.asSubquery(some) : some)
+  const answer = yield* ask(text)
+  const first = rootOf(answer)
+  if (!readsTests) return { ...answer, roots: [first] }
+  const root = Subqueries.withoutAlternatives(first.root)
+  const printed = Rewritten.withPrintedTests(text)
+  const isHidden = printed.text !== text && Subqueries.hidesTest(root, printed.hasIn)
+  // PostgreSQL refuses a few of those texts, as for an `IN` of several columns.
+  const other = isHidden ? yield* Effect.orElseSucceed(ask(printed.text), () => undefined) : undefined
+  return { ...answer, roots: [{ ...first, root }, ...(other?.facts === answer.facts ? [rootOf(other)] : [])] }
+})

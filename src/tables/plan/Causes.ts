@@ -1,0 +1,41 @@
+/** Says why a scan counts as a whole, in words that complete "all rows, because". */
+import type { Condition, Equals } from "./Conditions.ts"
+import type { Narrowing, Options } from "./Narrowing.ts"
+import type { Scan } from "./Nodes.ts"
+import * as Subqueries from "./Subqueries.ts"
+
+export const ofFunction = "a function reads it"
+export const ofValues = "a value has an unusual spelling, or a list has over 1,000"
+export const ofNull = "a null is compared with its subquery"
+export const ofOverflow = "its join has too many rows"
+export const ofRefusal = "the role may not read a table that its probe needs"
+export const ofFailure = "its probe has failed"
+
+const equalitiesOf = (condition: Condition): ReadonlyArray<Equals> =>
+  condition._tag === "Equals" ? [condition] : condition.parts.flatMap(equalitiesOf)
+
+export const of = (scan: Scan, { conditions, isNoted, isSecured }: Options, narrowing: Narrowing): string => {
+  const condition = conditions.get(scan)
+  if (condition === undefined) return "the database has an operator = of its own"
+  const ofJoin = (source: Scan) => {
+    const { name } = source.relation
+    if (!narrowing.has(source)) return `it is joined to all rows of ${name}`
+    return isSecured(source)
+      ? `a policy keeps a probe from reading ${name}`
+      : `no index of ${name} begins with a column that narrows it`
+  }
+  const all = equalitiesOf(condition)
+  const sources = all.flatMap(({ operands }) =>
+    operands.flatMap((one) => (one._tag === "Column" ? one.column.scan : []))
+  )
+  const unnoted = all.find(({ column }) => !isNoted(column))
+  if (unnoted !== undefined) return `its column ${unnoted.column.name} is neither indexed nor declared`
+  const source = sources.find((one) => narrowing.has(one)) ?? sources[0]
+  const hasOr = (some: Condition): boolean =>
+    some._tag === "Or" ? equalitiesOf(some).length > 0 : some._tag === "And" && some.parts.some(hasOr)
+  if (hasOr(condition)) return "a branch of an OR does not narrow it"
+  if (source !== undefined && narrowing.has(source)) return ofJoin(source)
+  if (scan.path.some((node) => Subqueries.hidesTest({ ...node, Plans: [] }, false)))
+    return "PostgreSQL before 17 hides the test of an EXISTS or IN, as in a view or a policy"
+  return source === undefined ? "no equality compares a bare integer, UUID or text column" : ofJoin(source)
+}

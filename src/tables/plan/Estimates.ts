@@ -1,0 +1,80 @@
+/** Guesses how many rows some terms name, from the catalog's statistics. A wrong guess only costs hits or probes. */
+import { isNull } from "./Conditions.ts"
+import type { Column } from "./Nodes.ts"
+import type { Equality, Term, Value } from "./Terms.ts"
+
+/** A column with at most so many values, or without statistics, may be a flag or a status. */
+const fewValues = 100
+
+/** A table may grow, so a key counts as having at least so many values. */
+const manyValues = 100_000
+
+const sum = (numbers: ReadonlyArray<number>) => numbers.reduce((all, one) => all + one, 0)
+
+const countOf = (value: Value) => (value._tag === "Probed" ? value.count : value._tag === "Output" ? 20 : 1)
+
+const valuesIn = ({ values }: Equality) => sum(values.map(countOf))
+
+/** A table has at least as many rows as a column has values. */
+const sizeOf = ({ scan }: Column) =>
+  Math.max(1, ...Object.values(scan.relation.columns ?? {}).map(({ distinct }) => distinct))
+
+/** Many rows tend to be null, or to have the status that a statement asks for. */
+const isCommon = (value: Value, { distinct, isUnique }: Column) =>
+  value._tag === "Constant" && value.ifNull === undefined && (isNull(value) || (!isUnique && distinct <= fewValues))
+
+/** A column that no index begins with is likely to be less selective than it seems. */
+const shareOfEquality = ({ column, values }: Equality) => {
+  const share = (column.isIndexed ? 1 : 4) / Math.max(column.distinct, column.isUnique ? manyValues : 1)
+  return sum(values.map((value) => (isCommon(value, column) ? 1 : countOf(value) * share)))
+}
+
+const indexesOf = ([first]: Term) =>
+  Object.entries(first?.column.scan.relation.columns ?? {}).flatMap(([name, { isIndexed, isUnique }]) =>
+    isIndexed ? { columns: [name], isUnique } : []
+  )
+
+/** How many rows a term names at most, if it has each column of a unique index. */
+const keysOf = (term: Term): number =>
+  Math.min(
+    ...indexesOf(term).map(({ columns, isUnique }) => {
+      const equalities = columns.map((name) => term.find(({ column }) => column.name === name))
+      const counts = equalities.map((one) => (one && isUnique && !one.values.some(isNull) ? valuesIn(one) : Infinity))
+      return counts.includes(Infinity) ? Infinity : counts.reduce((all, one) => all * one, 1)
+    })
+  )
+
+/** The share of their table. */
+export const shareOf = (terms: ReadonlyArray<Term>): number =>
+  sum(
+    terms.map((term) =>
+      Math.min(...term.map(shareOfEquality), term[0] ? keysOf(term) / Math.max(sizeOf(term[0].column), manyValues) : 1)
+    )
+  )
+
+export const rowsOf = (terms: ReadonlyArray<Term>): number => {
+  const rowsOfEquality = (one: Equality) => valuesIn(one) * (sizeOf(one.column) / Math.max(one.column.distinct, 1))
+  return sum(terms.map((term) => Math.min(...term.map(rowsOfEquality), keysOf(term))))
+}
+
+/** How an index finds the rows of a term. */
+export interface Lookup {
+  /** Those for the first columns of the index, in its order. */
+  readonly equalities: Term
+  /** The index's next column, by which it gives these rows in order. */
+  readonly order: string | null | undefined
+}
+
+/** The lookups of a term, with the one that reads the fewest rows first. */
+export const lookupsOf = (term: Term): ReadonlyArray<Lookup> => {
+  const costOf = ({ equalities }: Lookup) =>
+    equalities.reduce((all, one) => all * Math.min(valuesIn(one) / Math.max(one.column.distinct, 1), 0.9), 1)
+  return indexesOf(term)
+    .map(({ columns }): Lookup => {
+      const found = columns.map((name) => term.find(({ column }) => column.name === name))
+      const length = [...found, undefined].indexOf(undefined)
+      return { equalities: found.slice(0, length).filter((one) => one !== undefined), order: columns[length] }
+    })
+    .filter(({ equalities }) => equalities.length > 0)
+    .sort((one, other) => keysOf(one.equalities) - keysOf(other.equalities) || costOf(one) - costOf(other))
+}

@@ -1,0 +1,120 @@
+/**
+ * Reads how a plan tests its subqueries, as in `org in (select org from members)`. The test is an equality between the
+ * two scans, which the plan prints with a reference in place of the subquery's column:
+ *
+ * | the statement has         | from PostgreSQL 17 on                          | before                            |
+ * | ------------------------- | ---------------------------------------------- | --------------------------------- |
+ * | `in`, a hashed `exists`   | `(ANY (todos.org = (hashed SubPlan 1).col1))`  | `(hashed SubPlan 1)`, and no test |
+ * | `= any (array(select …))` | `(todos.org = ANY ((InitPlan 1).col1))`        | `(todos.org = ANY ($0))`          |
+ * | any other `exists`        | `EXISTS(SubPlan 1)`, with a filter of its scan | `(SubPlan 1)`, with that filter   |
+ */
+import { atomsOf } from "./Conditions.ts"
+import { childOf, type Node, patternOf, sideOf, textsOf, treeOf } from "./Nodes.ts"
+
+export interface Test {
+  /** The condition without which a row of the subquery has no effect, apart from nulls. */
+  readonly text: string
+  /** Whether null differs from false there, as under `NOT`. A null on either side then makes any other row count. */
+  readonly countsNulls: boolean
+}
+
+export interface Subqueries {
+  /** The test of each subquery that has one, by its topmost node. */
+  readonly tests: ReadonlyMap<Node, Test>
+  /** For the text of a test, a condition that holds for some row of its subquery if the test is true. */
+  readonly implied: ReadonlyMap<string, string>
+}
+
+export const none: Subqueries = { tests: new Map(), implied: new Map() }
+
+const allTextsOf = ({ "Subplan Name": _, ...node }: Node) => [...textsOf(node), ...(node.Output ?? [])]
+
+/** Each part of a text that stands in parentheses, with these. */
+const groupsOf = (text: string): ReadonlyArray<string> => {
+  const open: Array<number> = []
+  return [...text.matchAll(/'[^']*'|"[^"]*"|[()]/g)].flatMap(({ 0: token, index }) => {
+    if (token === "(") open.push(index)
+    return token === ")" ? text.slice(open.pop(), index + 1) : []
+  })
+}
+
+/** PostgreSQL 12 and 13 keep two plans of an `EXISTS`, which give the same answer. The hashed one lacks the condition. */
+export const withoutAlternatives = (node: Node): Node => {
+  if (node.Plans === undefined) return node
+  const text = allTextsOf(node)
+    .join()
+    .replaceAll(/'[^']*'|"[^"]*"/g, "")
+  const needed = node.Plans.filter((child) => !text.includes(` or hashed ${child["Subplan Name"]})`))
+  return { ...node, Plans: needed.map(withoutAlternatives) }
+}
+
+/** Whether a plan has a subquery whose test it does not print. Before PostgreSQL 17, an `IN` looks like a scalar one. */
+export const hidesTest = (root: Node, hasIn: boolean): boolean => {
+  const hidden = hasIn ? /\((?:hashed )?SubPlan \d+\)(?!\.)/ : /\(hashed SubPlan \d+\)(?!\.)/
+  return treeOf(root).some((node) => allTextsOf(node).some((text) => hidden.test(text)))
+}
+
+/** The conditions that have held for some rows if a node gives any. */
+const filtersOf = (node: Node | undefined): ReadonlyArray<string> => {
+  if (!node || !/^(?:Seq Scan|Subquery Scan|Limit|Sort|Materialize|Result|Nested Loop)$/.test(node["Node Type"]))
+    return []
+  const inner = /^(?:Inner|Semi)$/.test(node["Join Type"] ?? "") && childOf(node, "Inner")
+  return [
+    node.Filter ?? [],
+    filtersOf(childOf(node, "Outer") ?? childOf(node, "Subquery")),
+    inner ? [node["Join Filter"] ?? [], filtersOf(inner)] : []
+  ].flat(2)
+}
+
+/** A column of a subquery's result, if it is a column of one of its own scans. */
+const outputOf = (subquery: Node, at: number): string => {
+  const output = subquery.Output?.[at] ?? ""
+  const isOwn = ({ Alias }: Node) => Alias !== undefined && new RegExp(`^\\(?${patternOf(Alias)}\\.`).test(output)
+  return treeOf(subquery).some(isOwn) && !output.endsWith("[]") ? output : "NULL"
+}
+
+/** `words` are those that the statement reaches. */
+export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
+  const nodes = treeOf(root)
+  const subqueries = nodes.filter((node) => sideOf(node) === "SubPlan" || sideOf(node) === "InitPlan")
+  if (subqueries.length === 0) return none
+  const texts = nodes.flatMap(allTextsOf).filter((text) => /Plan \d|\$\d{1,3}\b/.test(text))
+  const groups = texts.flatMap(groupsOf).filter((group) => /ANY \(|ALL \(/.test(group))
+  const filters = nodes.flatMap((node) => [node.Filter, node["Join Filter"], node["One-Time Filter"]].flatMap(atomsOf))
+  // Without these words, each test is that of an `EXISTS`, which is never null.
+  const mayBeNull = ["in", "any", "some", "all"].some((word) => words.has(word))
+  // An array of `varchar` is cast like a single text that the statement itself casts to an array.
+  const mayCast = !words.has("text") && !words.has("_text")
+
+  const [tests, implied] = [new Map<Node, Test>(), new Map<string, string>()]
+  for (const subquery of subqueries) {
+    const [, name, returned] = /^(\w+Plan \d+)(?: \(returns \$(\d+)\))?$/.exec(subquery["Subplan Name"] ?? "") ?? []
+    if (name === undefined) continue
+    if (subquery.Output === undefined) {
+      const found = texts.flatMap((text) => text.match(`\\(alternatives: ${name} or hashed SubPlan \\d+\\)`) ?? [])
+      for (const exists of [`EXISTS(${name})`, `(${name})`, ...found])
+        implied.set(exists, `(${["true", "true", ...filtersOf(subquery)].join(" AND ")})`)
+      continue
+    }
+    const array = returned === undefined ? `(?:ARRAY)?\\(${name}\\)(?:\\.col1)?` : `\\$${returned}`
+    const ofArray = new RegExp(`^\\((.*) (= ANY|<> ALL) \\((?:${array}|\\(${array}\\)(::text\\[\\]))\\)\\)$`, "s")
+    const column = new RegExp(`\\((?:hashed )?${name}\\)\\.col(\\d+)`, "g")
+    const found = groups.flatMap((group) => {
+      const [, left, operator, cast] = ofArray.exec(group) ?? []
+      if (left !== undefined)
+        return cast === undefined || mayCast ? { group, text: `(${left} = ${outputOf(subquery, 0)})`, operator } : []
+      const test = sideOf(subquery) === "SubPlan" ? (/^\(ANY (\(.*\))\)$/s.exec(group)?.[1] ?? "") : ""
+      const text = test.replaceAll(column, (_, at) => outputOf(subquery, at - 1))
+      return text === test ? [] : { group, text, operator: "= ANY" }
+    })
+    // Nothing else may use the subquery, as the test of another partition or a function of the array would.
+    const mention = new RegExp(returned === undefined ? `${name}\\)` : `\\$${returned}\\b`)
+    const [first] = found
+    if (first !== undefined && !texts.some((text) => mention.test(text.replaceAll(first.group, "")))) {
+      const isFilter = filters.filter((atom) => atom === first.group).length === found.length
+      tests.set(subquery, { text: first.text, countsNulls: mayBeNull && !(isFilter && first.operator === "= ANY") })
+    }
+    for (const { group, operator, text } of found) if (operator === "= ANY") implied.set(group, text)
+  }
+  return { tests, implied }
+}

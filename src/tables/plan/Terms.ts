@@ -1,0 +1,23 @@
+/** The form in which a scan is narrowed: its rows match one of some terms, and a term is a list of equalities. */
+import type { Given } from "./Conditions.ts"
+import type { Column } from "./Nodes.ts"
+
+export type Value =
+  | Given
+  /** The values of a column of the result. */
+  | { readonly _tag: "Output"; readonly at: number }
+  /** The values of a column in the narrowed rows of its scan, with a guess at their number. */
+  | { readonly _tag: "Probed"; readonly column: Column; readonly count: number }
+
+/** The rows in which a column has one of some values. */
+export interface Equality {
+  readonly column: Column
+  readonly values: ReadonlyArray<Value>
+  /** Whether the rows with a null belong to them too, and all rows if one of the values is null. */
+  readonly countsNulls: boolean
+}
+
+/** The rows that match all of these. The most selective one comes first. */
+export type Term = ReadonlyArray<Equality>
+
+export const isProbed = ({ values }: Equality): boolean => values.some(({ _tag }) => _tag === "Probed")

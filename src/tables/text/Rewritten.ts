@@ -1,0 +1,53 @@
+/** Other texts for a statement, which give the same result and a plan that shows more. They are planned, and never run. */
+import * as Tokens from "./Tokens.ts"
+
+/** The alias of the subqueries that these texts add. */
+export const alias = "ghostdb_subquery"
+
+/**
+ * A plan's output has the columns by which the statement sorts, even if it does not select them. Around such a statement,
+ * the plan of this text has one more node, whose output has just the selected ones.
+ */
+export const asSubquery = (text: string): string => `select * from (${text}\n) as ${alias}`
+
+/** A text of the same length, with blanks for its comments and a filler for its strings and quoted names. */
+const masked = (text: string): string => {
+  let code = ""
+  Tokens.scan(text, (open, start, end) => {
+    code += text.slice(code.length, start) + (open === "--" || open === "/*" ? " " : "_").repeat(end - start)
+  })
+  return code + text.slice(code.length)
+}
+
+const beforeQuery = String.raw`\s*\((?=\s*(?:select|with)\b)`
+
+const bracket = new RegExp(
+  String.raw`(?<![\w$.\x80-\uffff])(?:(exists)\s*\(|(not\s+)?(in)${beforeQuery}|(any|some)${beforeQuery})|[()]`,
+  "gi"
+)
+
+/**
+ * Before PostgreSQL 17, a plan does not print the test of an `IN`, or of an `EXISTS` that it hashes, and no setting
+ * forbids that. It does print a comparison with an array, and never hashes an `EXISTS` with an offset.
+ */
+export const withPrintedTests = (text: string): { readonly text: string; readonly hasIn: boolean } => {
+  const closers: Array<string> = []
+  let [result, at, hasIn] = ["", 0, false]
+  for (const { 0: token, 1: exists, 2: not, 3: isIn, 4: any, index } of masked(text).matchAll(bracket)) {
+    result += text.slice(at, index)
+    at = index + token.length
+    if (token === ")") result += closers.pop() ?? token
+    else if (exists !== undefined) {
+      result += "exists (select from ("
+      closers.push(`) as ${alias} offset 0)`)
+    } else if (isIn !== undefined || any !== undefined) {
+      hasIn = true
+      result += ` ${any ?? (not === undefined ? "= any" : "<> all")} (array(`
+      closers.push("))")
+    } else {
+      result += token
+      closers.push(")")
+    }
+  }
+  return { text: result + text.slice(at), hasIn }
+}

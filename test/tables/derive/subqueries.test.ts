@@ -1,0 +1,101 @@
+/** `EXISTS` and `IN` narrow their tables also where PostgreSQL hashes them, as it does for these small tables. */
+import { assert } from "@effect/vitest"
+import * as Rewritten from "../../../src/tables/text/Rewritten.ts"
+import { open, suite } from "./support.ts"
+
+/** The todo 1 is shared with the user 1, and the todo 2 with the user 2. */
+const schema = `create table shares (todo int, who int, code varchar(9), state text); create index on shares (todo);
+  create index on shares (who); create index on shares (code); create index on todos (author);
+  insert into shares values (1, 1, 'Tea', 'open'), (2, 2, 'Jam', 'open');
+  insert into shares select n, n, n, 'closed' from generate_series(100, 300) as n;
+  insert into todos select n, n, 3 from generate_series(100, 300) as n; analyze;`
+
+const tables = ["users", "todos", "shares"]
+
+const flip = (todo: number) =>
+  `update shares set state = case state when 'open' then 'closed' else 'open' end where todo = ${todo}`
+
+const ofOpen = "from shares where state = 'open'"
+
+suite("a subquery that PostgreSQL would hash", (test) => {
+  test("depends only on the rows that its test can match", function* () {
+    const t = yield* open(schema, tables)
+    for (const test of [
+      `exists (select 1 ${ofOpen} and todo = todos.id)`,
+      `not exists (select ${ofOpen} and todo = todos.id and who = author)`,
+      `exists /* ) */ (select ')' ${ofOpen} and todo = todos.id limit 1)`,
+      `id in (select todo ${ofOpen})`,
+      `id not in (select distinct todo ${ofOpen})`,
+      `id = any (select todo ${ofOpen})`,
+      `id = any (array(select todo ${ofOpen}))`,
+      `title in (select code ${ofOpen})`
+    ]) {
+      for (const text of [
+        `select id, title, author, ${test} from todos where id = $1`,
+        `select ${test} from todos where org = $1 + 2 and author = $1`,
+        `select id from todos where author = $1 and (views = 9 or ${test})`
+      ])
+        assert.isEmpty((yield* t.check(text, [1], flip(2), flip(1))).whole, text)
+    }
+  })
+
+  test("narrows the table around it under an OR", function* () {
+    const t = yield* open(schema, tables)
+    const retitle = (id: number) => `update todos set title = title || '!' where id = ${id}`
+    for (const test of [
+      "exists (select from shares where todo = todos.id and who = $1)",
+      "id in (select todo from shares where who = $1)",
+      "id = any (array(select todo from shares where who = $1))"
+    ]) {
+      const text = `select id, title from todos where org = 9 or ${test}`
+      assert.isEmpty((yield* t.check(text, [1], `${retitle(2)}; ${flip(2)}`, retitle(1))).whole, text)
+      yield* t.check(text, [1], undefined, "update shares set who = 1 where todo = 2", { defers: true })
+      yield* t.sql("update shares set who = 2 where todo = 2")
+    }
+  })
+
+  test("depends on nulls where they change the answer of IN", function* () {
+    const t = yield* open(`${schema} insert into todos values (5, 7, null)`, tables)
+    for (const hasOutput of [true, false]) {
+      const text = `select author, author in (select who ${ofOpen} and code like 'N%') from todos where org = $1`
+      yield* t.check(text, [3], flip(2), "insert into shares values (9, null, 'N', 'open')", { hasOutput })
+      yield* t.sql("delete from shares where todo = 9")
+      // Null is in no empty list, and may be in any other.
+      yield* t.check(text, [7], undefined, "insert into shares values (9, 9, 'N', 'open')", { hasOutput })
+      yield* t.sql("delete from shares where todo = 9")
+    }
+  })
+
+  test("is narrowed in a view and in a policy, where the plan prints its test", function* () {
+    const t = yield* open(
+      `${schema} create view flagged as select id, exists (select ${ofOpen} and todo = todos.id) from todos;
+      alter table todos enable row level security; grant select on todos, shares to public;
+      create policy shared on todos using (exists (select ${ofOpen} and todo = todos.id))`,
+      tables
+    )
+    const other = t.version < 14 || t.version >= 17 ? flip(2) : undefined
+    yield* t.check("select * from flagged where id = $1", [1], other, flip(1))
+    const settings = [["role", yield* t.role("reader")]] as const
+    yield* t.check("select title from todos where id = $1", [1], other, flip(1), { settings })
+  })
+
+  test("costs a second plan only where the first hides its test, and keeps the first if that fails", function* () {
+    const t = yield* open(schema, tables)
+    const plansOf = function* (text: string) {
+      const before = t.calls.length
+      yield* t.check(`select id, author, ${text} from todos where id = $1`, [1], undefined, flip(1), { defers: true })
+      return t.calls.slice(before).filter(([, statement]) => statement !== "{}").length
+    }
+    assert.strictEqual(yield* plansOf(`(select count(*) ${ofOpen} and todo = todos.id)`), 1)
+    const hides = t.version >= 14 && t.version < 17
+    assert.strictEqual(yield* plansOf(`exists (select ${ofOpen} and todo = todos.id)`), hides ? 2 : 1)
+    assert.strictEqual(yield* plansOf(`(id, author) in (select todo, who ${ofOpen})`), t.version < 17 ? 2 : 1)
+  })
+
+  test("is not rewritten inside a string, a name or a comment, nor is a list or a union", function* () {
+    const t = yield* open()
+    const text = `select 'in (select' as "exists (" /* in (select */ from users where id in (1, 2) union all (select 'a')`
+    assert.deepStrictEqual(Rewritten.withPrintedTests(text), { text, hasIn: false })
+    assert.isUndefined((yield* t.read(`${text} order by 1 -- exists (`)).refusal)
+  })
+})
