@@ -127,9 +127,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
           ["null, null", `array['users'::regclass]::oid[], array['${users.name}']`],
           (tables) =>
             Effect.map(value(`ghostdb_log.ghostdb_log_confirm('${seen}', ${tables})`), (text) => {
-              // They read "unused" only beside stamps. It and the snapshot move with each transaction.
-              const { snapshot, unused, ...rest } = JSON.parse(text)
-              return { ...rest, kinds: [typeof snapshot, rest.stamps && typeof unused] }
+              // They read "unused" only beside stamps. It and the snapshot move with each transaction, and the stamps
+              // with the trigger function.
+              const { snapshot, stamps, unused, ...rest } = JSON.parse(text)
+              return { ...rest, kinds: [typeof snapshot, stamps && [stamps[0].length, typeof unused]] }
             })
         )
         const before = yield* answers

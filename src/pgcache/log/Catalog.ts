@@ -8,7 +8,6 @@ import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
 import * as NamedTable from "../../tables/declare/NamedTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
-import * as Format from "../sql/Format.ts"
 import * as KeptColumns from "../sql/KeptColumns.ts"
 import { type Declarations, tagOf } from "./Declarations.ts"
 import type { Answer, Inspected, Stamped } from "./Queries.ts"
@@ -22,11 +21,6 @@ export class Catalog {
   readonly tokens = new Lru<string, true>(1000)
   /** The declarations for which a write may leave no note. */
   readonly broken: ReadonlyArray<Rule>
-  /**
-   * The declarations whose function is of an earlier format, or compares other columns than the table has. Their notes
-   * are right, but end more entries than they would after a migration.
-   */
-  readonly outdated: ReadonlyArray<Rule>
   /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
   readonly inexact: Array<{ readonly rule: Rule; readonly column: string }> = []
   readonly #rules: ReadonlyArray<Rule>
@@ -39,15 +33,10 @@ export class Catalog {
 
   constructor(declarations: Declarations, { notes: _, ...inspected }: Inspected) {
     this.inspected = inspected
-    const [{ rules }, { epoch, functions, stamps, working }] = [declarations, inspected]
+    const [{ rules }, { epoch, lists, stamps, working }] = [declarations, inspected]
     this.#rules = rules
     this.broken = rules.filter(({ name }) => !Object.hasOwn(working, name))
-    this.outdated = rules.filter(({ name }) => {
-      const { format = Format.current, list } = functions[name] ?? {}
-      const differs = list ? JSON.stringify(list.listed) !== JSON.stringify(list.actual) : false
-      return format < Format.current || (format === Format.current && differs)
-    })
-    for (const [name, { list }] of Object.entries(functions)) if (list) this.#kept.set(name, KeptColumns.reader(list))
+    for (const [name, list] of Object.entries(lists)) if (list) this.#kept.set(name, KeptColumns.reader(list))
     for (const rule of rules) {
       if (this.broken.some((other) => tagOf(other) === tagOf(rule))) continue
       const columns = this.#columns.get(RuleNames.table(rule)) ?? new Set()

@@ -11,9 +11,6 @@ const prefix = "-- GhostDB format "
 /** The first line of a function's source. */
 export const comment = `  ${prefix}${current}`
 
-/** An expression for the format of a function's source. A source without the comment has the first. */
-export const of = (source: string): string =>
-  `coalesce(substring(left(${source}, 40) from '${prefix}([0-9]+)')::int, 1)`
-
-/** The condition that a later release has installed this source. */
-export const isLater = (source: string): string => `${of(source)} > ${current}`
+/** The condition that a later release has installed this source. One without the comment has the first format. */
+export const isLater = (source: string): string =>
+  `coalesce(substring(left(${source}, 40) from '${prefix}([0-9]+)')::int, 1) > ${current}`

@@ -6,65 +6,93 @@
  * agree in that column, pair by pair. Any pairing will do: if they agree in all that a query reads, it cannot tell the
  * table from what it was.
  *
- * Columns go by their names, which are the same in all partitions. A column that the list lacks counts as changed, and
- * so do all of them while the table lacks a listed one. The comparison is of bytes, so it needs no equality operator,
- * depends on no setting, and tells `1.0` from `1.00`.
+ * Columns go by their names, which are the same in all partitions. A column that the list lacks counts as changed. The
+ * comparison is of bytes, so it needs no equality operator, depends on no setting, and tells `1.0` from `1.00`. Each
+ * value is wrapped in a record, its **image**, so that one array holds those of all types.
  */
 import type { Json } from "../../core/model/Json.ts"
 import { isRecord } from "../../core/model/JsonCodec.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import { literal } from "../../tables/declare/Quote.ts"
 import { keptKey } from "../../tables/declare/TableTags.ts"
 import { membersOf } from "../../tables/triggers/Triggers.ts"
+import * as Format from "./Format.ts"
+import type { Routine } from "./LogSql.ts"
+import type { Names } from "./Names.ts"
 
 /** An update of more rows is not compared. */
 export const maxRows = 100
 
 /**
- * An old value of more stored bytes counts as changed. PostgreSQL knows that size without reading the value, which an
+ * A value of more stored bytes counts as changed. PostgreSQL knows that size without reading the value, which an
  * update of another column does not read either.
  */
 export const maxBytes = 8192
 
-const comment = "-- The compared columns of the list "
+const commentStart = "-- The compared columns of the list "
 
 /** A trigger sees a virtual column as null. */
 const isCompared = "attnum > 0 and not attisdropped and attgenerated <> 'v'"
 
-/** An aggregate over `pg_attribute`, for the source of an expression that has the digits of two rows. */
-const digitsOf = (old: string, next: string) => {
-  const isSame = `record_image_eq(row(${old}.%1$I), row(${next}.%1$I))`
-  return `'translate(array_to_string(array[' || string_agg(format(case attlen
-          when -1 then 'case when pg_column_size(${old}.%1$I) > ${maxBytes} then false else ${isSame} end'
-          else '${isSame}' end, attname), ', ' order by attnum) || '], ''''), ''tf'', ''10'')'`
-}
+/** An aggregate over `pg_attribute`, for the source of an array of images. `ifLarge` stands in for a large value's. */
+const imagesOf = (prefix: string, ifLarge: string) => `'array[' || string_agg(format(case attlen
+        when -1 then 'case when pg_column_size(${prefix}%1$s)>${maxBytes} then ${ifLarge} else row(${prefix}%1$s) end'
+        else 'row(${prefix}%1$s)' end, quoted), ',' order by attnum) || ']'`
 
-/** No column can be called `ctid`. The full join shows a row without a partner, as when a trigger has swallowed a moved row. */
-const numbered = (rows: string) => `(select row_number() over () as ctid, * from ${rows})`
+/** A relation with the pieces of source that the functions below put into a template, for the table `root`. */
+export const pieces = (
+  root: string
+): string => `(select coalesce(to_json(array_agg(attname order by attnum))::text, '[]') as compared,
+      string_agg('null ' || quoted, ',' order by attnum) as nulls,
+      ${imagesOf("", "null")} as of_old_rows,
+      ${imagesOf("", "row()")} as of_new_rows,
+      ${imagesOf("old.", "null")} as of_old,
+      ${imagesOf("new.", "row()")} as of_new
+    from pg_attribute, concat('"', replace(attname, '"', '""'), '"') as quoted
+    where attrelid = ${root} and ${isCompared} offset 0) as pieces`
 
-const code = `
-      ${comment}%1$s are %2$s
-      if tg_op = 'UPDATE' and tg_level = 'STATEMENT' and cardinality(changes) between 2 and ${2 * maxRows} then
-        select '%1$s ' || bit_and(%3$s::varbit)::text into kept
-        from ${numbered("old_rows")} as o full join ${numbered("new_rows")} as n on o.ctid = n.ctid
-        having count(o.ctid) = count(n.ctid);
-      elsif tg_op = 'UPDATE' and tg_level = 'ROW' then
-        kept := '%1$s ' || %4$s;
-      end if;`
+/** Puts the value of an expression over {@link pieces} into a template. */
+type Hole = (expression: string) => string
+
+const id = "left(encode(sha256(convert_to(compared, 'UTF8')), 'hex'), 8)"
+
+export const comment = (hole: Hole): string => `${commentStart}${hole(id)} are ${hole("compared")}`
+
+/** Sets `kept` in a statement's trigger. A column that the table has lost is taken from the outer query. */
+export const ofStatement = (names: Names, hole: Hole): string =>
+  `if cardinality(changes) between 2 and ${2 * maxRows} then
+          select ${names.compare}('${hole(id)}', row(array(select ${hole("of_old_rows")} from old_rows),
+            array(select ${hole("of_new_rows")} from new_rows))) into kept from (select ${hole("nulls")}) as lost;
+        end if;`
+
+/** Sets `kept` in a row's trigger. While the table lacks a listed column, that fails, and none counts as kept. */
+export const ofRow = (names: Names, hole: Hole): string => `        if tg_op = 'UPDATE' then
+          kept := ${names.compare}('${hole(id)}', row(array[${hole("of_old")}], array[${hole("of_new")}]));
+        end if;`
+
+/** The condition that a table is partitioned or in a family. The row trigger of any other serves only replication. */
+export const mayFireForRows = (root: string): string =>
+  `(select relkind = 'p' or exists (select from pg_inherits where inhrelid = oid) or exists (select from pg_inherits where inhparent = oid)
+        from pg_class where oid = ${root})`
 
 /**
- * An expression for the PL/pgSQL that sets `kept`, once `changes` has the changed rows. `root` is an expression for the
- * table.
+ * The shared function that gives the text for a note, from a list's id and a record of two matrices: the images of the
+ * old rows, and of the new ones. PL/pgSQL takes no array of records by itself. If a trigger has swallowed a moved row, the
+ * matrices differ in height, and so in each column.
  */
-export const comparison = (root: string): string => `(select case when names is null then '' else
-      format(${literal(code)}, left(encode(sha256(convert_to(names, 'UTF8')), 'hex'), 8), names, of_pairs, of_row) end
-    from (select to_json(array_agg(attname order by attnum))::text as names,
-        ${digitsOf("o", "n")} as of_pairs,
-        ${digitsOf("old", "new")} as of_row
-      from pg_attribute where attrelid = ${root} and ${isCompared} offset 0) as compared)`
-
-/** An expression for a row of a note, with the text of `kept`. */
-export const added = (row: string, kept: string): string => `${row} || jsonb_build_object(${literal(keptKey)}, ${kept})`
+export const compare = (names: Names): Routine => ({
+  signature: `${names.compare}(text, record)`,
+  header: "returns text language plpgsql",
+  source: `${Format.comment}
+  declare
+    images alias for $2;
+    kept text := $1 || ' ';
+  begin
+    for at in 1..array_length(images.f1, 2) loop
+      kept := kept || record_image_eq(row((images.f1)[:][at:at]), row((images.f2)[:][at:at]))::int::text;
+    end loop;
+    return kept;
+  end`
+})
 
 /** What an inspection finds of a function's comparison. */
 export interface List {
@@ -88,7 +116,7 @@ export const listIn = (
       'keys', array(select distinct attname from (${membersOf(root)}) as members, lateral (
         select (select attname from pg_attribute where attrelid = member and attnum = objsubid) from pg_depend
         where classid = 'pg_class'::regclass and objid = member and objsubid > 0 and deptype = 'i' offset 0) as keys))
-    from regexp_match(${source}, '(?n)^ *${comment}([0-9a-f]+) are (.*)$') as parts where parts is not null)`
+    from regexp_match(${source}, '(?n)^ *${commentStart}([0-9a-f]+) are (.*)$') as parts where parts is not null)`
 
 /**
  * Makes the function that gives the columns which the update of a note's row has kept. A process may meet the id of

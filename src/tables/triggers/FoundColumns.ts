@@ -1,6 +1,6 @@
 /**
- * The SQL for a table that is given by its name alone. Its migration finds the columns, and repeats for each the marked
- * sections of the trigger function. A comment in the function lists them, which is how a layer learns them.
+ * The SQL for a table that is given by its name alone. Its migration finds the columns, and writes them into the trigger
+ * function. A comment in the function lists them, which is how a layer learns them.
  */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import { literal } from "../declare/Quote.ts"
@@ -13,7 +13,7 @@ const maxColumns = 32
  * An expression for the names of a table's columns that are in a key or an index, and can narrow it. A name with a quote
  * or a backslash is left out, since it would need escapes in the function. `root` is an expression for the table.
  */
-const of = (root: string) => `array(select attname::text from (
+export const of = (root: string) => `array(select attname::text from (
         select name, bool_or(is_primary) as is_primary from (${membersOf(root)}) as members, lateral (
           select number, bool_or(is_primary) as is_primary from (
             select unnest((indkey::int2[])[0:indnkeyatts - 1]), indisprimary from pg_index where indrelid = member
@@ -26,27 +26,8 @@ const of = (root: string) => `array(select attname::text from (
         and attname !~ ${literal(`["'\\\\]`)} and ${ColumnKinds.ofAttribute} is not null
       order by is_primary desc, attnum limit ${maxColumns})`
 
-/** No name has the character that marks the parts of a section. */
-const [mark, placeholder] = ["\0", "@column@"]
-
-/** A section that is repeated for each column. */
-export const section = (separator: string, ofColumn: (column: string) => string): string =>
-  ["", separator, ofColumn(placeholder), ""].join(mark)
-
-const comment = "-- The noted columns are "
-
-/** An expression for a `template` with its sections filled in. A table without such columns gets the code `plain`. */
-export const filledIn = (root: string, template: string, plain: string): string => {
-  const parts = template.split(mark).map(literal)
-  const pieces = parts.flatMap((part, at) => {
-    if (at % 3 !== 2) return at % 3 === 0 ? part : []
-    return `(select string_agg(replace(${part}, '${placeholder}', name), ${parts[at - 1]} order by at)
-        from unnest(names) with ordinality as noted (name, at))`
-  })
-  return `(select '      ${comment}' || to_json(names)::text || E'\\n' || coalesce(${pieces.join("\n      || ")},
-      ${literal(plain)})
-    from (select ${of(root)} as names offset 0) as found_columns)`
-}
+/** The comment begins with this, and goes on with the names as JSON. */
+export const comment = "-- The noted columns are "
 
 /** An expression for the columns that a function's source lists. It is empty for a declared table. */
 export const listedIn = (source: string): string =>

@@ -128,7 +128,8 @@ suite("the log's triggers", (test) => {
       `alter table ${log} add more int not null`,
       `alter table ${log} add check (false)`,
       `drop sequence ${log}_last_prune`,
-      "alter table items rename grp to other"
+      `drop function ${log}_write`,
+      `alter function ${log}_write rename to aside`
     ]) {
       const before = yield* lastLoss(w)
       yield* writer(`begin; ${damage}; update items set n = 1; update items set n = n + 1`)

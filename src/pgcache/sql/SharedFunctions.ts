@@ -1,0 +1,155 @@
+/**
+ * The functions that the trigger functions of all declarations call. They have the rights and the settings of their
+ * caller, so anybody may call them. They wait only briefly for a lock, and leave `lastval()` alone.
+ *
+ * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
+ * a transaction's first note is written there. That proves that the log works, and its lock keeps it so. The flag says
+ * how far the transaction is:
+ *
+ * | flag      | meaning                                                                                       |
+ * | --------- | --------------------------------------------------------------------------------------------- |
+ * | empty     | It has no note.                                                                               |
+ * | `written` | It has one, so further notes are written outside the block.                                   |
+ * | `lost`    | It has recorded a loss. Each reader drops all entries when it ends, so it needs no more notes. |
+ */
+import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
+import * as NamedTable from "../../tables/declare/NamedTable.ts"
+import { literal } from "../../tables/declare/Quote.ts"
+import { keptKey, unknownRows } from "../../tables/declare/TableTags.ts"
+import * as ChangedRows from "../../tables/triggers/ChangedRows.ts"
+import * as Format from "./Format.ts"
+import * as KeptColumns from "./KeptColumns.ts"
+import { limits, microseconds, type Routine, writeSignature } from "./LogSql.ts"
+import type { Names } from "./Names.ts"
+
+/**
+ * How long a first note waits for its lock on the log, and how long for any other lock. The other lock is usually the
+ * one under which PostgreSQL adds a page to the table, and a stalled backend may hold it.
+ */
+export const [tableTimeout, stallTimeout] = ["250ms", "5s"]
+
+/** The SQLSTATE by which a first attempt asks for a summary. */
+export const tooManyRows = "P0003"
+
+/** The statement that writes a note begins with this, which the inspection looks for. */
+export const insertInto = ({ log }: Names): string => `insert into ${log} (rule, data)`
+
+const setFlag = ({ flag }: Names, state: string) => `set_config('${flag}', '${state}', true)`
+
+const waitFor = (timeout: string) => `ignored := set_config('lock_timeout', '${timeout}', true);`
+
+/** Records a loss. A sequence keeps its value even if the log is gone, and makes no writer wait for another. */
+export const recordLoss = (names: Names): string =>
+  `${waitFor(stallTimeout)} perform setval(${literal(names.lastLoss)}, ${microseconds()}), ${setFlag(names, "lost")};`
+
+/** The name of a column in a note, as an expression of its own name. */
+const notedName = (column: string) => `'${NamedTable.nameOf(`' || ${column} || '`)}'`
+
+/**
+ * Sets `note` for `changes`. A row of a declared table is the object that the note has. That of a table by name is an
+ * array with the values of `columns`. An error of class 22 or 54 is one of the values, or of their size. The
+ * subquery around `changes` hides its length, which would make PostgreSQL plan each call anew.
+ */
+const makeNote = () => {
+  const isReadable = "(step ~ '^(22|54)') is not true"
+  const start = `case when kept is null then '{}' else jsonb_build_object(${literal(keptKey)}, kept) end`
+  return `if (cardinality(changes) = 1 or cardinality(changes) = 2 and changes[1] = changes[2]) and ${isReadable} then
+      note := case when jsonb_typeof(changes[1]) = 'array' then ${start} else changes[1] end;
+      for at in 1..cardinality(columns) loop
+        note := note || jsonb_build_object(${notedName("columns[at]")}, ${NamedTable.digestIn("changes[1] ->> at - 1")});
+      end loop;
+    elsif cardinality(changes) = 0 then
+      -- An upsert fires two triggers, and usually one of them has no rows.
+      return nothing;
+    elsif step = 'further' then
+      -- Nothing would catch a timeout here.
+      ${waitFor("0")}
+      exit first_note;
+    elsif cardinality(changes) <= ${ChangedRows.maxRowsPerNote} and ${isReadable} then
+      select jsonb_agg(distinct change) into note from unnest((select changes)) as change;
+      if jsonb_typeof(changes[1]) = 'array' then
+        select jsonb_agg(${start} || jsonb_object(array(select ${notedName("unnest(columns)")}),
+          array(select ${NamedTable.digestIn("jsonb_array_elements_text(change)")})))
+        into note from (select jsonb_array_elements(note)) as changed (change);
+      end if;
+    elsif step is null and changes is not null then
+      raise sqlstate '${tooManyRows}';
+    elsif note is null or not ${isReadable} then
+      note := '${unknownRows}';
+    end if;`
+}
+
+/**
+ * Makes a note, and writes it if it is the transaction's first. Otherwise it returns the note, and its caller gives that
+ * back outside the exception block, with the step `further`. In a second attempt, the step is the SQLSTATE of the first.
+ * A `note` beside too many `changes` is their summary.
+ */
+const write = (names: Names): Routine => {
+  const { log } = names
+  const state = `coalesce(current_setting('${names.flag}', true), '')`
+  const isReplica = "current_setting('session_replication_role') = 'replica'"
+  const isPruned = `abs(txid_current() - coalesce(pg_sequence_last_value(${literal(names.lastPrune)}), 0)) <= ${limits.unpruned}`
+  return {
+    signature: writeSignature(names),
+    header: "returns jsonb language plpgsql",
+    source: `${Format.comment}
+  declare
+    declaration alias for $1;
+    step alias for $2;
+    note alias for $3;
+    columns alias for $4;
+    changes alias for $5;
+    kept alias for $6;
+    nothing jsonb;
+    has_note boolean;
+    ignored text;
+  begin
+    <<first_note>> begin
+    ${makeNote()}
+    if (case when ${state} = '' and step is null and not ${isReplica} then not ${isPruned} else true end) then
+      if ${state} = 'written' then return note; end if;
+      -- Any writer can set the flag, so it counts only if there has been a loss during this transaction.
+      if ${state} = 'lost' then
+        if pg_sequence_last_value(${literal(names.lastLoss)}) >= ${microseconds("now()")} then return nothing; end if;
+      end if;
+      -- No process has pruned for a long time, so the log must not grow.
+      if not ${isPruned} then
+        ${recordLoss(names)}
+        return nothing;
+      end if;
+      -- After a timeout, the note may wait longer, unless the log itself is locked.
+      if step = '55P03' then lock table ${log} in row exclusive mode nowait;
+      else lock table ${log} in row exclusive mode;
+      end if;
+      ${waitFor(stallTimeout)}
+      -- A subscriber may undo the flag after each row, so there the log tells of an earlier note.
+      if ${isReplica} and current_setting('transaction_isolation') <> 'serializable' then
+        execute ${literal(`select exists (select from ${log} where xid = $1)`)} into has_note using txid_current();
+        if has_note then return note; end if;
+      end if;
+    end if;
+    -- If the insertion fails, the end of the caller's block takes this back.
+    ignored := ${setFlag(names, "written")};
+    end;
+    ${insertInto(names)} values (declaration, note);
+    return nothing;
+  end`
+  }
+}
+
+/** Gives the query that sums up the rows of a large statement on a table by name, from its noted columns and `tg_op`. */
+const summary = (names: Names): Routine => {
+  const ofColumn = ChangedRows.entriesOf("%1$L", NamedTable.digestIn(ColumnKinds.textIn("r.%2$I", undefined)))
+  const entries = `(select coalesce(string_agg(format(${literal(ofColumn)}, ${notedName("name")}, name), ' union all '),
+      ${literal(ChangedRows.withoutColumns)}) from unnest($1) as name)`
+  return {
+    signature: `${names.summary}(text[], text)`,
+    header: "returns text language plpgsql",
+    source: `${Format.comment}
+  begin
+    return ${ChangedRows.summaryOf("$2", (before, after) => `${literal(before)} || ${entries} || ${literal(after)}`)};
+  end`
+  }
+}
+
+export const all = (names: Names): ReadonlyArray<Routine> => [write(names), summary(names), KeptColumns.compare(names)]
