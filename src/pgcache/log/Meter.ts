@@ -12,7 +12,7 @@ import type { Rule } from "../../tables/declare/Rule.ts"
 /** The causes for which all entries of one table go. */
 const ofTable = ["ddl", "unknown_rows", "open_transaction"] as const
 
-/** The causes for which entries of any table go. For each but `definition`, all do. */
+/** The causes for which entries of any table go, and usually all. */
 const ofAny = ["restart", "lost_note", "missed_notes", "open_transaction", "connection", "definition"] as const
 
 export type Cause = (typeof ofTable | typeof ofAny)[number]
