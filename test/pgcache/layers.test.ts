@@ -23,7 +23,15 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.deepStrictEqual(counts, { hits: 1, misses: 3, missReasons, loads: 3, confirmations: 4 })
         assert.isAbove(bytes, 0)
         assert.deepStrictEqual(queries, [
-          { query: "name", hits: 1, loads: 3, notStored: {}, wholeTables: [], endedBy: "users" }
+          {
+            query: "name",
+            hits: 1,
+            loads: 3,
+            notStored: {},
+            wholeTables: [],
+            dependsOn: { users: "by id" },
+            endedBy: "users"
+          }
         ])
       }).pipe(isolated)
     )

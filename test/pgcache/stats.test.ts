@@ -71,6 +71,51 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       }).pipe(isolated)
     )
 
+    it.effect("say by which columns each table is narrowed, or why it counts as a whole", () =>
+      Effect.gen(function* () {
+        yield* run(
+          "create table people (id int primary key, org int, login text, city text, unique (org, login))",
+          "create table notes (id int primary key, author int, room int)",
+          "create index on notes (room)",
+          "insert into notes select n, 1, n / 2000 from generate_series(1, 2000) as n",
+          "create function total() returns bigint language plpgsql stable as 'begin return (select count(*) from people); end'",
+          PgCache.migration(["people", "notes"])
+        )
+        const inProcess = yield* start(PgCache.layer(["people", "notes"]))
+        const joined = "select city from notes join people on people.id = author where"
+        const cases: ReadonlyArray<readonly [text: string, people: string, notes?: string]> = [
+          ["select id from people where org = 1 and login = 'a'", "by org and login"],
+          [
+            "select id from people where city = 'a'",
+            "all rows, because its column city is neither indexed nor declared"
+          ],
+          [
+            "select id from people where lower(login) = 'a'",
+            "all rows, because no equality compares a bare integer, UUID or text column"
+          ],
+          ["select id from people where org = 1 or id > 5", "all rows, because a branch of an OR does not narrow it"],
+          ["select total()", "all rows, because a function reads it"],
+          [`${joined} room = 1`, "by id", "by room"],
+          [`${joined} room = 0`, "all rows, because its join has too many rows", "by room"],
+          [
+            `${joined} room = 0 and login = 'a'`,
+            "by id and login, but not always, because its join has too many rows",
+            "by room"
+          ],
+          [
+            "select city from notes left join people on people.id = author",
+            "all rows, because it is joined to all rows of notes",
+            "all rows, because no equality compares a bare integer, UUID or text column"
+          ]
+        ]
+        for (const [at, [text, people, notes]] of cases.entries()) {
+          const read = inProcess(PgCache.query(`cause ${at}`, () => withSql((sql) => sql.unsafe(text)))())
+          yield* Effect.all([read, run(`insert into people values (${10 + at}, ${10 + at}, 'a')`), read])
+          assert.deepStrictEqual((yield* inProcess(lastStats)).dependsOn, { people, ...(notes && { notes }) }, text)
+        }
+      }).pipe(isolated)
+    )
+
     it.effect("have 500 names, and one row for thousands of others", () =>
       inLayer(() =>
         Effect.gen(function* () {

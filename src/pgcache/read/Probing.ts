@@ -1,6 +1,6 @@
 /**
- * Narrows the tables that an entry has joined, once one of them has changed. Until then, the entry depends on them as a
- * whole. Most entries end before that, or join tables that are seldom written, and so never cost a probe.
+ * Narrows the tables that an entry has joined, once one of them has changed. Until then, only their other equalities
+ * narrow them, if they have any. Most entries end before that, or join tables that are seldom written, and so never cost a probe.
  *
  * **A late probe finds the rows that the load has read, if none of the entry's rows has changed in between.** Only a
  * confirmation that follows the probe can show that:
@@ -33,8 +33,12 @@ const probe = Effect.fnUntraced(function* (
   { asOf, joins }: Unprobed
 ): Effect.fn.Return<Tags | undefined> {
   const [deadline, found] = [RealTime.now() + limits.wait, new Set<string>()]
-  for (const join of joins)
-    for (const rows of yield* join.probe.run(deadline)) for (const tag of tagsOf(log, rows) ?? join.tags) found.add(tag)
+  for (const join of joins) {
+    for (const rows of yield* join.probe.run(deadline)) {
+      tally.narrowed.addCause(rows)
+      for (const tag of tagsOf(log, rows) ?? join.tags) found.add(tag)
+    }
+  }
   const [probed, tags] = [[...found], [...found.union(new Set(entry.tags.keys))]]
   tally.onProbed(tagsOfJoins(joins), tags)
   const isUnchanged = () => {

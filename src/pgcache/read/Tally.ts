@@ -8,6 +8,7 @@ import { warnOnce } from "../../core/backend/WarningLog.ts"
 import { shown } from "../../core/model/shown.ts"
 import type * as Refusal from "../../tables/Refusal.ts"
 import { plainOf } from "../memory/Conditions.ts"
+import { Narrowed } from "./Narrowed.ts"
 
 /**
  * The numbers of one query.
@@ -25,6 +26,13 @@ export interface QueryStats {
   readonly notStored: { readonly [Name in NotStoredReason | Refusal.Reason]?: number }
   /** The tables on which a result has depended as a whole, so that any write to them has ended it. */
   readonly wholeTables: ReadonlyArray<string>
+  /**
+   * For each table, the columns that narrow it, as `"by org and login"`, or why it counts as a whole, as
+   * `"all rows, because a function reads it"`. The texts are for people, and may change.
+   *
+   * @since 0.14.0
+   */
+  readonly dependsOn: Readonly<Record<string, string>>
   /** The table whose writes have caused the most loads, if any has. */
   readonly endedBy: string | undefined
 }
@@ -44,6 +52,7 @@ export class Tally {
   readonly #whole = new Set<string>()
   readonly #ends = new Map<string, number>()
   readonly #warned = new Set<Refusal.Reason>()
+  readonly narrowed = new Narrowed()
   hasShownStatement = false
 
   constructor(recorder: StoreStats.Recorder) {
@@ -62,6 +71,9 @@ export class Tally {
       loads: numbers.loads,
       notStored: { ...this.#notStored },
       wholeTables: Array.from(this.#whole, nameOf).sort(),
+      dependsOn: Object.fromEntries(
+        Array.from(this.narrowed.describe(this.#whole), ([table, text]) => [nameOf(table), text]).sort()
+      ),
       endedBy: most && nameOf(most[0])
     }
   }

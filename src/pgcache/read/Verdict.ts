@@ -70,6 +70,7 @@ const adopt = <A, E, R>(
   const [{ cache, query }, { definitions, ignored, probes, readsSettings, refusal }] = [call, derived]
   const time = derived.time ?? (ignored && `the ignored column ${ignored}`)
   cache.auditor?.onDerived(load, derived)
+  if (refusal === undefined) call.tally.narrowed.add(derived)
   // Declared rows have no condition, so a tag with one would only repeat theirs.
   const rows = query.hasReads
     ? derived.rows.map((some) => ({ ...some, also: undefined, reads: undefined }))
