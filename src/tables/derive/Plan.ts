@@ -16,6 +16,7 @@ import * as Refusal from "../Refusal.ts"
 import { keyOf } from "../text/Words.ts"
 import * as Collations from "./Collations.ts"
 import type { Listed } from "./Listed.ts"
+import * as Merged from "./Merged.ts"
 import * as NamedTimes from "./NamedTimes.ts"
 import * as Omitted from "./Omitted.ts"
 import * as ReadColumns from "./ReadColumns.ts"
@@ -157,7 +158,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   const isNoted = (column: Column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined
   const isSecured = ({ relation }: Scan) => secured.includes(relation.oid)
   const narrow = (output: ReadonlyArray<string>) =>
-    Scans.of(scans, { avoidsProbes, conditions, isNoted, isSecured, output, scope }, listed, reads)
+    Merged.of(Scans.of(scans, { avoidsProbes, conditions, isNoted, isSecured, output, scope }, listed, reads))
 
   const textColumns = [...scans.keys()].flatMap(({ relation }) =>
     Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))
