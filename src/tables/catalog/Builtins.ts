@@ -18,8 +18,8 @@ export const harmless = oneOf(
   "current_(?:setting|user|database|schemas?) session_user pg_has_role"
 )
 
-/** The same for the functions in C of `unaccent` and `pg_trgm`. */
-export const harmlessInC = oneOf("unaccent (?:strict_)?(?:word_)?similarity(?:_commutator)?_op")
+/** The same for the functions in C of `unaccent`, PostGIS and `pg_trgm`. */
+export const harmlessInC = oneOf("unaccent st_asgeojson (?:strict_)?(?:word_)?similarity(?:_commutator)?_op")
 
 /** The system columns that change without a write. */
 export const physicalColumn = oneOf("ctid xmax cmin cmax")

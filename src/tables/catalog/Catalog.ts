@@ -7,6 +7,7 @@
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { keyOf } from "../text/Words.ts"
+import type { Origin } from "./Overloads.ts"
 import type { Answer, Relation, Routine } from "./Relations.ts"
 import type { Carrier } from "./Types.ts"
 
@@ -22,7 +23,7 @@ const constraintsMark = "\0"
 export const constraintsOf = (word: string): string => constraintsMark + word
 
 export class Catalog {
-  readonly answer: Omit<Answer, "relations" | "routines" | "types">
+  readonly answer: Omit<Answer, "relations" | "routines" | "types" | "origins">
   /** The oids of the listed tables that have row-level security enabled. */
   readonly secured: ReadonlyArray<number>
   /** The operators that take or give a type with a trait. */
@@ -32,13 +33,14 @@ export class Catalog {
   readonly #relations: ReadonlyMap<string, ReadonlyArray<Relation>>
   readonly #routines: ReadonlyMap<string, ReadonlyArray<Routine>>
   readonly #byOid: ReadonlyMap<number, Relation>
+  readonly #origins: ReadonlyMap<number, Origin>
   readonly #heirs: ReadonlySet<number>
   /** What each tag includes: the unnamed definitions, and the functions that may hide one of PostgreSQL's. */
   readonly #common: string
   readonly #tags = new Map<string, string | undefined>()
   #allTags: ReadonlySet<string> | undefined
 
-  constructor({ relations, routines, types, ...answer }: Answer) {
+  constructor({ origins, relations, routines, types, ...answer }: Answer) {
     this.answer = answer
     this.secured = relations
       .filter(({ listed, policies }) => listed !== null && policies !== null)
@@ -49,6 +51,7 @@ export class Catalog {
     this.#relations = Map.groupBy(relations, ({ name }) => keyOf(name))
     this.#routines = Map.groupBy(routines, ({ name }) => keyOf(name))
     this.#byOid = new Map(relations.map((relation) => [relation.oid, relation]))
+    this.#origins = new Map(origins?.map((origin) => [origin.oid, origin]))
     this.#heirs = new Set(relations.flatMap(({ children }) => children ?? []))
     const overloads = routines.filter(({ isOverload }) => isOverload).map(({ version }) => version)
     this.#common = Sha256.hex([answer.unnamed, ...overloads.sort()].join())
@@ -66,6 +69,10 @@ export class Catalog {
   /** The types of a name that have a trait, and the functions of that name that use such a type. */
   carriersOf(word: string): ReadonlyArray<Carrier> {
     return this.#carriers.get(word) ?? []
+  }
+
+  originOf(type: number): Origin | undefined {
+    return this.#origins.get(type)
   }
 
   /** The columns of a table that have a collation under which different texts are equal. */

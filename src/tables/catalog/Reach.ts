@@ -8,6 +8,7 @@ import * as Settings from "../text/Settings.ts"
 import * as Words from "../text/Words.ts"
 import * as Builtins from "./Builtins.ts"
 import type { Catalog } from "./Catalog.ts"
+import * as Overloads from "./Overloads.ts"
 import type { Relation, Routine } from "./Relations.ts"
 import type { Trait } from "./Types.ts"
 
@@ -20,6 +21,8 @@ export interface Reach {
   readonly definitions: Set<string>
   /** The tables and views that its words may name. */
   readonly relations: Set<Relation>
+  /** The users' functions and procedures that it may call. */
+  readonly routines: Set<Routine>
   /** The traits of the types that it names, or that its functions and operators use. */
   readonly traits: Set<Trait>
   /** The tables that it may read although the plan does not show how. */
@@ -29,6 +32,8 @@ export interface Reach {
   /** Whether it may use a column without naming it, and whether a limit or a window's frame may use one. */
   hasWholeRows: boolean
   hasBounds: boolean
+  /** Whether its plan may hold a value that depends on the server's settings, such as its time zone. */
+  mayFoldSettings: boolean
   time: string | undefined
   refusal: Refusal.Refusal | undefined
   /** What the routines that it calls may change in its session. */
@@ -53,18 +58,25 @@ const anyBound = /\b(?:limit|offset|fetch|preceding|following)\b/i
 /** A bound that may be more than a number or a placeholder. */
 const computedBound = new RegExp(String.raw`${anyBound.source}(?!\s+\$?\d+\s*(?:[);]|$|(?:limit|offset)\b))`, "i")
 
-/** `isSearched` says whether a name without a schema may be found in one. */
-const follow = (catalog: Catalog, statement: string, isSearched: (schema: string) => boolean): Reach => {
+/** `isSearched` says whether a name without a schema may be found in one. `types` are those of its parameters. */
+const follow = (
+  catalog: Catalog,
+  statement: string,
+  types: ReadonlyArray<number>,
+  isSearched: (schema: string) => boolean
+): Reach => {
   const reach: Reach = {
     words: new Set(),
     calls: new Set(),
     definitions: new Set(),
     relations: new Set(),
+    routines: new Set(),
     traits: new Set(),
     hidden: new Set(),
     paths: new Set(),
     hasWholeRows: false,
     hasBounds: false,
+    mayFoldSettings: false,
     time: undefined,
     refusal: undefined,
     changes: []
@@ -73,16 +85,25 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
   const [visited, sources] = [new Set<string>(), new Set<string | null>()]
   // True if the plan may hold a value that was right only when it was made, and may lack scans because of that.
   let hasFoldedValue = false
+  const seen = { words: reach.words, operators: new Set<string>(), types: new Set(types) }
+  const originOf = (type: number) => catalog.originOf(type)
+  // The routines that run only if a test holds. It may do so only after further texts were visited.
+  const undecided = new Map<() => boolean, readonly [Routine, Caller | undefined]>()
   const refuse = (reason: Refusal.Reason, subject: string) => {
     reach.refusal ??= Refusal.make(reason, subject)
   }
 
-  const visitRoutine = ({ isOwn, name, path, source, takesRow, volatility }: Routine, caller: Caller | undefined) => {
+  const visitRoutine = (routine: Routine, caller: Caller | undefined) => {
+    const { isOwn, name, path, source, takesRow, volatility } = routine
     reach.hasWholeRows ||= takesRow
-    hasFoldedValue ||= caller?.isFolded === true && volatility !== "i"
     reach.paths.add(path)
     if (isOwn) reach.definitions.add(Words.keyOf(name))
+    if (isOwn) reach.routines.add(routine)
+    reach.mayFoldSettings ||= caller?.isFolded === true && volatility !== "i" && (!isOwn || source !== null)
     if (isOwn ? source === null && Builtins.harmlessInC.test(name) : Builtins.harmless.test(name)) return
+    // Code that can be read is judged by what it reaches.
+    hasFoldedValue ||= caller?.isFolded === true && source === null
+    for (const type of routine.types) seen.types.add(type)
     if (!isOwn && Builtins.timeFunction.test(name)) reach.time ??= `${name}()`
     else if (volatility === "v") refuse(source === null ? "effect" : "volatile", name)
     else if (source === null) refuse("opaque", name)
@@ -90,6 +111,23 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     if (source !== null && !sources.has(source)) reach.changes.push(...Setters.changesOf(source))
     sources.add(source)
     if (source !== null) visit(source, { name, isFolded: volatility === "i" || caller?.isFolded === true })
+  }
+
+  /** `words` are those of the text in which the word stands. */
+  const mayResolve = (
+    { signature }: Routine,
+    word: Words.Word,
+    words: ReadonlyArray<Words.Word>,
+    isInFunction: boolean
+  ) => {
+    if (signature === null) return true
+    const given = word.args.map((one) => (one === "placeholder" && isInFunction ? "typed" : one))
+    if (word.isCall) return Overloads.mayResolve(signature, given, originOf, seen)
+    // In `t.geometry`, the row of a subquery would fit any type. But a column of that name comes first.
+    const isColumn =
+      words.some(({ isCall, qualifier, text }) => text === word.text && !isCall && qualifier === undefined) ||
+      reach.relations.values().some(({ names }) => names?.some((name) => Words.keyOf(name) === word.text))
+    return Overloads.mayResolve(signature, [isColumn ? "typed" : "untyped"], originOf, seen)
   }
 
   const visitRelation = (relation: Relation, caller: Caller | undefined) => {
@@ -116,7 +154,7 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     hasFoldedValue ||= namesTime
     const hasCall = words.some((word) => word.text === "call")
     for (const word of words) {
-      const { hasList, isCall, isQuoted, mayBeType, qualifier, text } = word
+      const { args, isCall, isQuoted, mayBeTable, mayBeType, qualifier, text } = word
       reach.words.add(text)
       if (isCall) reach.calls.add(text)
       if (Builtins.timeKeyword.test(text) && !isQuoted && (qualifier ?? ")") === ")") reach.time ??= text
@@ -124,10 +162,16 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
       if (text === "information_schema") refuse("untracked", "the information schema")
       if (text === "tablesample") refuse("untracked", "a random sample")
       if (text === "execute" && caller !== undefined) refuse("opaque", caller.name)
-      hasFoldedValue ||= caller?.isFolded === true && /^(?:current_\w+|session_user|localtime\w*)$/.test(text)
+      hasFoldedValue ||=
+        caller?.isFolded === true && /^(?:current_\w+|session_user|pg_has_role|localtime\w*)$/.test(text)
       // With two arguments, PostgreSQL's `age` is immutable.
-      const routines = catalog.routinesOf(text).filter(({ isOwn }) => isOwn || text !== "age" || !hasList)
-      for (const routine of routines) if (mayBe(word, routine, hasCall)) visitRoutine(routine, caller)
+      const routines = catalog.routinesOf(text).filter(({ isOwn }) => isOwn || text !== "age" || args.length < 2)
+      for (const routine of routines) {
+        if (!mayBe(word, routine, hasCall)) continue
+        // An overload that is ruled out may be replaced by one that is not.
+        if (routine.isOwn) reach.definitions.add(text)
+        undecided.set(() => mayResolve(routine, word, words, caller !== undefined), [routine, caller])
+      }
       for (const { kind, trait } of catalog.carriersOf(text)) {
         // A function of a row can be called like a column.
         if (!isCall && !(kind === "type" ? mayBeType : qualifier !== undefined)) continue
@@ -135,7 +179,9 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
         reach.definitions.add(text)
       }
       for (const relation of catalog.relationsOf(text)) {
-        const { schema } = relation
+        const { isOfExtension, schema } = relation
+        // PostGIS puts tables on the `search_path` that are called like columns, such as `state` and `place`.
+        if (isOfExtension && !mayBeTable) continue
         if (qualifier === undefined ? isSearched(schema) : qualifier === Words.keyOf(schema))
           visitRelation(relation, caller)
       }
@@ -143,25 +189,49 @@ const follow = (catalog: Catalog, statement: string, isSearched: (schema: string
     const spelled = [...operators, ...words.flatMap(({ text }) => operatorsOfKeyword.get(text) ?? []), ""]
     for (const { name, trait } of catalog.carryingOperators)
       if (spelled.some((run) => run.includes(name))) reach.traits.add(trait)
-    for (const [operator, name] of catalog.answer.operators ?? []) {
-      if (!spelled.some((run) => run.includes(operator))) continue
-      for (const routine of catalog.routinesOf(Words.keyOf(name))) visitRoutine(routine, caller)
+    for (const run of spelled) seen.operators.add(run)
+    for (const { from, routine: name, spelling, to } of catalog.answer.operators ?? []) {
+      if (!spelled.some((run) => run.includes(spelling))) continue
+      for (const routine of catalog.routinesOf(Words.keyOf(name)))
+        undecided.set(
+          () => Overloads.mayHave(originOf(from), seen) && Overloads.mayNeed(originOf(to), seen),
+          [routine, caller]
+        )
     }
   }
 
   visit(statement, undefined)
+  for (let hasGrown = true; hasGrown;) {
+    hasGrown = false
+    for (const [mayRun, [routine, caller]] of undecided) {
+      if (!mayRun()) continue
+      hasGrown = undecided.delete(mayRun)
+      visitRoutine(routine, caller)
+    }
+  }
   if (hasFoldedValue) for (const relation of named) reach.hidden.add(relation)
   return reach
 }
 
 /** What a statement may reach under any `search_path`. */
-export const of = (catalog: Catalog, statement: string): Reach => follow(catalog, statement, () => true)
+export const of = (catalog: Catalog, statement: string, types: ReadonlyArray<number> = []): Reach =>
+  follow(catalog, statement, types, () => true)
 
 /** What it reaches if its session searches these schemas, and its functions their own. */
-export const within = (catalog: Catalog, statement: string, schemas: ReadonlyArray<string>): Reach => {
-  const searched = [...schemas, ...catalog.answer.schemas, ...of(catalog, statement).paths].join(" ")
+export const within = (
+  catalog: Catalog,
+  statement: string,
+  schemas: ReadonlyArray<string>,
+  types: ReadonlyArray<number> = []
+): Reach => {
+  const searched = [...schemas, ...catalog.answer.schemas, ...of(catalog, statement, types).paths].join(" ")
   // A name may have quotes and escapes in a setting, so only a plain one is looked for.
-  return follow(catalog, statement, (schema) => /\W/.test(schema) || new RegExp(`\\b${schema}\\b`, "i").test(searched))
+  return follow(
+    catalog,
+    statement,
+    types,
+    (schema) => /\W/.test(schema) || new RegExp(`\\b${schema}\\b`, "i").test(searched)
+  )
 }
 
 /** The operators for which a keyword may stand. */

@@ -1,5 +1,6 @@
 /** The query that reads relations and functions from PostgreSQL's catalog, and its answer. */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
+import * as Overloads from "./Overloads.ts"
 import * as SideEffects from "./SideEffects.ts"
 import {
   constraintsOf,
@@ -33,6 +34,8 @@ export interface Relation {
   readonly kind: string
   /** The positions in the layer's list of the tables that it is, or inherits from. Its own come first. */
   readonly listed: ReadonlyArray<number> | null
+  /** Whether it is an unlisted table that an extension has brought. */
+  readonly isOfExtension: boolean
   /** The query of a user's view. */
   readonly view: string | null
   /** The conditions of its policies for reading. It is null unless row-level security is enabled. */
@@ -65,7 +68,20 @@ export interface Routine {
   readonly takesRow: boolean
   /** Whether one of PostgreSQL's own functions has its name. */
   readonly isOverload: boolean
+  readonly signature: Overloads.Signature | null
+  /** The types of its parameters and its result. */
+  readonly types: ReadonlyArray<number>
   readonly version: string
+}
+
+/** A user's operator or cast whose function is a {@link Routine}. */
+export interface Operator {
+  /** That of a cast is `::`, or the empty text if it is implicit. */
+  readonly spelling: string
+  readonly routine: string
+  /** The type without whose values it never runs, and the type that a cast gives. 0 stands for none. */
+  readonly from: number
+  readonly to: number
 }
 
 export interface Answer {
@@ -86,8 +102,8 @@ export interface Answer {
   readonly sideEffects: SideEffects.SideEffects
   readonly relations: ReadonlyArray<Relation>
   readonly routines: ReadonlyArray<Routine>
-  /** The users' operators and casts with their functions. A cast is `::`, or the empty text if it is implicit. */
-  readonly operators: ReadonlyArray<readonly [operator: string, routine: string]> | null
+  readonly operators: ReadonlyArray<Operator> | null
+  readonly origins: ReadonlyArray<Overloads.Origin> | null
 }
 
 const hasIndex = (condition: string) =>
@@ -107,6 +123,8 @@ const namesOf = (condition: string) =>
 
 const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'schema', nspname, 'name', relname, 'kind', relkind,
     'listed', listed, 'children', children,
+    'isOfExtension', listed is null and relkind = 'r'
+      and exists (select from pg_depend where classid = c.tableoid and objid = c.oid and deptype = 'e'),
     'view', case when relkind = 'v' and ${isOwn("c.oid")} then pg_get_viewdef(c.oid) end,
     'policies', case when relrowsecurity then (select coalesce(string_agg(pg_get_expr(polqual, polrelid), ' '), '')
       from pg_policy where polrelid = c.oid and polcmd in ('r', '*')) end,
@@ -136,16 +154,29 @@ const source = `case when prokind = 'a' then (select concat_ws(' ', ${["aggtrans
 
 const routines = `select json_agg(routine) from (
     select distinct on (proname, provolatile) json_build_object('name', proname, 'isOwn', false, 'isProcedure', false, 'volatility', provolatile,
-      'source', null, 'path', '', 'takesRow', false, 'isOverload', false, 'version', '') as routine
+      'source', null, 'path', '', 'takesRow', false, 'isOverload', false, 'signature', null, 'types', '[]'::json, 'version', '') as routine
     from pg_proc where not ${isOwn()} and provolatile <> 'i'
     union all
     select json_build_object('name', proname, 'isOwn', true, 'isProcedure', prokind = 'p', 'volatility', provolatile, 'source', ${source},
       'path', concat_ws(' ', proconfig, case when prosecdef then proowner::regrole end),
       'takesRow', exists (select from pg_type where oid = proargtypes[0] and typtype in ('c', 'p', 'd')),
       'isOverload', exists (select from pg_proc as other where other.proname = p.proname and not ${isOwn("other.oid")}),
+      'signature', ${Overloads.signature}, 'types', ${Overloads.typesOfRoutine}::bigint[],
       'version', concat_ws(' ', p.oid, p.xmin, pronamespace::regnamespace))
     from pg_proc as p join pg_language as l on l.oid = prolang where ${isOwn("p.oid")} and ${isCallable} and ${isDoubtful}
   ) as routines`
+
+/**
+ * Two operands without types are compared as texts, and two rows as rows. So a comparison within a user's type needs a
+ * value of that type. Any other operator may give its operands their types.
+ */
+const operators = `select json_agg(json_build_object('spelling', spelling, 'routine', proname, 'from', source::bigint, 'to', target::bigint)) from (
+    select oprname::text, oprcode::oid, case when oprleft = oprright and oprname in ('=', '<>', '<', '<=', '>', '>=')
+      and not exists (select from pg_cast where casttarget = oprleft and castcontext = 'i') then oprleft else 0 end, 0::oid
+    from pg_operator where ${isOwn()}
+    union select case castcontext when 'i' then '' else '::' end, castfunc, castsource, casttarget from pg_cast where ${isOwn()}
+  ) as operators (spelling, routine, source, target) join pg_proc as p on p.oid = routine join pg_language as l on l.oid = prolang
+  where ${isDoubtful}`
 
 const structure = [
   hashOf("pg_extension"),
@@ -170,8 +201,5 @@ export const query = `with recursive family (root, member, at) as (
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),
     'relations', (${relations}), 'routines', (${routines}),
-    'operators', (select json_agg(json_build_array(name, proname)) from (
-      select oprname::text, oprcode::oid from pg_operator where ${isOwn()}
-      union select case castcontext when 'i' then '' else '::' end, castfunc from pg_cast where ${isOwn()}
-    ) as operators (name, routine) join pg_proc as p on p.oid = routine join pg_language as l on l.oid = prolang where ${isDoubtful})
+    'operators', (${operators}), 'origins', ${Overloads.query(isDoubtful)}
   )::text end as answer`

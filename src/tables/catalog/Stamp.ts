@@ -47,40 +47,40 @@ export const unnamed = [
   hashOf("pg_roles where rolsuper or rolbypassrls or not rolinherit", "concat(oid, rolsuper, rolbypassrls, rolinherit)")
 ].join(", ")
 
-const temporary = "(select oid from pg_class where relpersistence = 't')"
-
 /** The tables that have triggers of this package, and the views. All their columns and indexes matter. */
-const watched = `any (array(select tgrelid from pg_trigger where tgname ^@ 'ghostdb_'
-  union select ev_class from pg_rewrite where ${isOwn()} and ev_class not in ${temporary}))`
+const watched = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union select ev_class from pg_rewrite where ${isOwn()}`
 
 /**
  * An expression that changes with the row `c` of `pg_class`. `TRUNCATE`, `REFRESH` and `VACUUM FULL` write that row too.
  * So only what a stored result can read counts by its `xmin`, and any other relation by the fields that matter.
  */
-export const versionOfRelation = `case when c.relkind = 'c' or c.relkind <> 'm' and c.oid = ${watched} then c.xmin::text
-  else row(c.oid, relname, relnamespace, relkind, relnatts, relowner, relacl, relrowsecurity)::text end`
+export const versionOfRelation = `case when c.relkind = 'c' or c.relkind <> 'm' and c.oid in (${watched}) then c.xmin::text
+  else concat_ws(' ', c.oid, relname, relnamespace, relnatts, relowner, relacl, relrowsecurity) end`
 
-/** The condition that a schema is neither temporary nor PostgreSQL's. */
-const isLasting = (schema: string) => `${schema} in (select oid from pg_namespace where nspname !~ '^pg_')`
+/** Lists of oids that the stamp uses several times. Temporary relations come and go, and no stored result reads one. */
+const lists = `select temporary, array(${watched} except select unnest(temporary)) as watched
+  from (select array(select oid from pg_class where relpersistence = 't') as temporary offset 0) as lists offset 0`
 
 /** An expression for the stamp. */
-export const stamp = `concat_ws(' ', ${[
+export const stamp = `(select concat_ws(' ', ${[
   unnamed,
-  hashOf(`pg_rewrite where ${isOwn()} and ev_class not in ${temporary}`),
+  hashOf(`pg_rewrite where ${isOwn()} and ev_class <> all (temporary)`),
   ...["pg_policy", "pg_proc"].map((name) => hashOf(`${name} where ${isOwn()}`)),
   hashOf(`pg_namespace where nspname !~ '^pg_'`),
   hashOf(`pg_class as c where ${isOwn()} and (${isRelation} or relkind = 'c')`, versionOfRelation),
   // A table's type is renamed and moved with it, so it shows such a change that was undone.
-  hashOf(`pg_type where ${isOwn()} and typtype in ('c', 'd') and ${isLasting("typnamespace")}`),
-  `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isOwn("attrelid")} and attrelid not in ${temporary} and attcollation in (${looseCollations})`)} end`,
+  hashOf(`pg_type where ${isOwn()} and typelem = 0 and typrelid <> all (temporary) and not typname ^@ 'pg_toast'`),
+  `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isOwn("attrelid")} and attrelid <> all (temporary) and attcollation in (${looseCollations})`)} end`,
   constraintsOf(`in (select oid from pg_class where ${isOwn()} and ${isRelation})`),
   hashOf("pg_inherits"),
   // These two also cover `SideEffects.ts`: a foreign key has triggers, and a default depends on its functions.
   hashOf("pg_trigger"),
-  hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isOwn("refobjid")}
-    and (classid, objid) not in (select tableoid, oid from pg_attrdef where adrelid in ${temporary}
-      union all select tableoid, oid from pg_constraint where conrelid in ${temporary}
-      union all select tableoid, oid from pg_class where relpersistence = 't')`),
-  hashOf(`pg_attribute where attrelid = ${watched}`),
-  hashOf(`pg_index where indrelid = ${watched}`)
-].join(",\n  ")})`
+  hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isOwn("refobjid")} and objid <> all (temporary
+    || array(select oid from pg_attrdef where adrelid = any (temporary)) || array(select oid from pg_constraint where conrelid = any (temporary)))`),
+  // The columns of the users' types, for `Overloads.ts`.
+  hashOf(
+    `pg_depend where refclassid = 'pg_type'::regclass and ${isOwn("refobjid")} and objsubid > 0 and objid <> all (temporary)`
+  ),
+  hashOf("pg_attribute where attrelid = any (watched)"),
+  hashOf("pg_index where indrelid = any (watched)")
+].join(",\n  ")}) from (${lists}) as lists)`

@@ -2,6 +2,7 @@
  * Follows a statement to the tables that it may write: through functions, triggers, foreign keys and inheritance. It
  * gives up at what it cannot follow, such as dynamic SQL, a rule, a view, or a table that the catalog lacks.
  */
+import { identifier } from "../declare/Quote.ts"
 import * as Targets from "../text/Targets.ts"
 import { keyOf } from "../text/Words.ts"
 import { firstWordOf } from "../text/WriteDetection.ts"
@@ -34,20 +35,21 @@ export const by = (catalog: Catalog, statement: string): ReadonlySet<Relation> |
         if (other === undefined || !write(other, undefined)) return false
       }
     }
-    return sources.every(({ source }) => source !== null && visit(source))
+    // A trigger gets values of the types in its table without naming it.
+    return sources.every(({ source }) => source !== null && visit(source, family))
   }
 
-  const visit = (text: string): boolean => {
-    if (visited.has(text)) return true
-    visited.add(text)
-    const [targets, { changes, definitions }] = [Targets.of(text), Reach.of(catalog, text)]
+  const visit = (text: string, tables: ReadonlyArray<Relation> = []): boolean => {
+    const withTables = [text, ...tables.map(({ name }) => identifier(name))].join("\n;")
+    if (visited.has(withTables)) return true
+    visited.add(withTables)
+    const [targets, { changes, routines }] = [Targets.of(text), Reach.of(catalog, withTables)]
     if (targets === undefined || changes.length > 0) return false
     for (const { assigned, name } of targets) {
       const relations = catalog.relationsOf(name)
       if (relations.length === 0 || !relations.every((relation) => write(relation, assigned))) return false
     }
-    const routines = [...definitions].flatMap((word) => catalog.routinesOf(word)).filter(({ isOwn }) => isOwn)
-    return routines.every(({ source, volatility }) => (source === null ? volatility !== "v" : visit(source)))
+    return routines.values().every(({ source, volatility }) => (source === null ? volatility !== "v" : visit(source)))
   }
 
   return followed.test(firstWordOf(statement)) && visit(statement) ? written : undefined

@@ -29,6 +29,8 @@ export const limits = {
   /** How long a statement is not planned again after a failure that passes, such as a lock, and after any other. */
   shortPause: 1000,
   longPause: 10_000,
+  /** How long a plan is kept whose constants may depend on the server's settings, which no stamp covers. */
+  foldedLife: 60_000,
   /** The estimated memory for plans, in bytes. */
   bytes: 16_000_000,
   /** The longest shape that is planned, in characters. */
@@ -81,6 +83,13 @@ const factsOf = ({ secured }: Catalog) => `select json_build_object('server', ${
  */
 const extensions = `select json_agg(lower(prefix)) from (select split_part(name, '.', 1) from pg_settings where name like '%.%'
   union select extname::text from pg_extension union select amname::text from pg_am where ${Stamp.isOwn()}) as found (prefix)`
+
+const [notNullViolation, checkViolation] = ["23502", "23514"]
+
+/** A query for a null of each parameter's type. A domain may forbid null, but does not check an element of a missing array. */
+const uncheckedNulls = `select string_agg(case typtype when 'd' then format('(null::%s)[1]', typarray::regtype) else 'null' end, ',' order by at)
+  from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at) join pg_type on oid = type
+  where name = '${PlanFunction.prepared}'`
 
 /** The types of a shape's placeholders. A list's two placeholders get different ones if its members have. */
 const typesOf = ({ slots }: Shape.Shape, { parameters, source }: Statement) =>
@@ -160,7 +169,9 @@ export class Planner {
     const key = `${this.#requests.idOf(statement.source)} ${types} ${own.length > 0 ? JSON.stringify(own) : ""} ${shape.text}`
     const known = this.#plans.use(key)
     const outcome =
-      known !== undefined && this.#holds(known, shape) ? known.outcome : this.#start(key, statement, shape, types)
+      known !== undefined && this.#holds(known, shape, types)
+        ? known.outcome
+        : this.#start(key, statement, shape, types)
     if (!isFiber(outcome)) return Effect.succeed(outcome)
     return Effect.map(
       this.#requests.join(statement.source, outcome, deadline),
@@ -168,10 +179,10 @@ export class Planner {
     )
   }
 
-  #holds(entry: Entry, shape: Shape.Shape): boolean {
+  #holds(entry: Entry, shape: Shape.Shape, types: ReadonlyArray<number>): boolean {
     const { basis, planner, until } = entry
     if (planner !== this.#id && basis !== undefined) {
-      const reach = Reach.within(this.catalog, shape.text, basis.schemas)
+      const reach = Reach.within(this.catalog, shape.text, basis.schemas, types)
       if (basis.hash === this.#basisOf(reach)) entry.planner = this.#id
     }
     return entry.planner === this.#id && until > RealTime.now()
@@ -209,11 +220,12 @@ export class Planner {
           return keep(Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
         // The statement may call a function that this catalog lacks.
         if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0)
-        const reach = Reach.within(this.catalog, shape.text, schemas)
+        const reach = Reach.within(this.catalog, shape.text, schemas, types)
         const made = roots
           .map((root) => Plan.make(this.catalog, this.#listed, reach, { ...rest, ...root, text, avoidsProbes }))
           .reduce(Plan.better)
-        return keep(made, Infinity, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)
+        const life = reach.mayFoldSettings ? limits.foldedLife : Infinity
+        return keep(made, life, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)
       }
     })
     const guarded = Effect.catchDefect(planned, (defect) =>
@@ -228,10 +240,17 @@ export class Planner {
 
   #explain({ settings: own, source }: Statement, text: string, given: ReadonlyArray<number>) {
     const types = [...Array<number>(Shape.firstPlaceholder - 1).fill(int4), ...given.map((type) => type || unknownType)]
-    const explain = `explain (verbose, costs off, format json) execute ${PlanFunction.prepared} (${types.map(() => "null")})`
-    const prepare = (text: string, queries: ReadonlyArray<string> = []) =>
+    const call = (...queries: ReadonlyArray<string>) =>
       PlanFunction.call(this.#requests.planFunction, source, { settings: own, statement: { text, types }, queries })
-    return prepare(text, [factsOf(this.catalog), settings, explain, extensions]).pipe(
+    const explain = (values: string) => {
+      const plan = `explain (verbose, costs off, format json) execute ${PlanFunction.prepared} (${values})`
+      return call(factsOf(this.catalog), settings, plan, extensions)
+    }
+    return explain(types.map(() => "null").join()).pipe(
+      Effect.catchIf(
+        ({ code }) => code === notNullViolation || code === checkViolation,
+        () => Effect.flatMap(call(uncheckedNulls), ([values = ""]) => explain(values))
+      ),
       Effect.map(([facts = "", , plan = "", prefixes]) => ({ facts, plan, prefixes }))
     )
   }

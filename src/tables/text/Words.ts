@@ -1,6 +1,12 @@
 /** The names and operators in a text of SQL or PL/pgSQL. They tell what it may reach, without any grammar. */
 import * as Tokens from "./Tokens.ts"
 
+/**
+ * An argument is `typed` if it has a type of its own. A string, a null, a row and an argument by name are `untyped`,
+ * since they may fit a parameter of any type. So may a `placeholder`, unless it stands in a function.
+ */
+export type Argument = "typed" | "untyped" | "placeholder"
+
 /** A name or a keyword, in the spelling of {@link keyOf}. */
 export interface Word {
   readonly text: string
@@ -8,8 +14,8 @@ export interface Word {
   readonly qualifier: string | undefined
   /** Whether a parenthesis follows, as after a function, or after an alias that renames columns. */
   readonly isCall: boolean
-  /** Whether that parenthesis holds several items. */
-  readonly hasList: boolean
+  /** The items in that parenthesis. */
+  readonly args: ReadonlyArray<Argument>
   /** Whether it stands in quotes, and so is no keyword. */
   readonly isQuoted: boolean
   /** Whether it stands where a table of a `FROM` clause does. */
@@ -56,20 +62,21 @@ const ofWholeRows = /\btable\b|\bnatural\b|\bdistinct\s+from\b|\.\s*"?(?:row_)?t
 
 export const of = (text: string): Words => {
   const words: Array<{ -readonly [Field in keyof Word]: Word[Field] }> = []
+  type Token = string | (typeof words)[number] | undefined
   const operators = new Set<string>()
   let [hasTime, hasEscapes, codeFrom] = [false, false, 0]
   // The names and aliases of tables, and the words that may be values by themselves.
   const [tables, values] = [new Set<Word>(), new Set<Word>()]
   let [hasStar, isBeforeAlias] = [false, false]
   // The last two tokens. `last` is a word's own record.
-  let [before, last]: Array<string | (typeof words)[number] | undefined> = []
-  const push = (next: typeof last) => {
+  let [before, last]: Array<Token> = []
+  const push = (next: Token) => {
     before = last
     last = next
     isBeforeAlias = false
   }
   // What precedes each bracket that is open.
-  const openers: Array<string | (typeof words)[number] | undefined> = []
+  const openers: Array<Token> = []
   // Whether the text is in a `FROM` clause, outside all brackets and in each that is open.
   const inFrom = [false]
   const follows = (keyword: RegExp) =>
@@ -82,17 +89,30 @@ export const of = (text: string): Words => {
       follows(/^(?:as|returning)$/) || ((before === "(" || before === ",") && !follows(/^(?:select|distinct|not)$/))
     )
   }
+  // The last token of each argument, the calls that name one, and the words that a `FROM` clause may give to a row.
+  const [ends, withNames, rows] = [new Map<Token, Array<Word | Argument>>(), new Set<Token>(), new Set<string>()]
+  // What precedes the bracket that was closed last.
+  let closed: Token
+  const endOfArgument = (): Word | Argument => {
+    if (typeof last === "object") {
+      if (follows(/^null$/) || (typeof before === "object" && before.text === "collate")) return "untyped"
+      return last.qualifier === undefined && before !== "::" ? last : "typed"
+    }
+    if (last === ")") return typeof closed === "object" && closed.text !== "row" ? "typed" : "untyped"
+    return /^[\d\]]/.test(last ?? "") ? "typed" : /^\$\d+$/.test(last ?? "") ? "placeholder" : "untyped"
+  }
   const addName = (name: string, isQuoted = false) => {
     const first = last === "." && typeof before === "object" ? before : undefined
     const qualifier = last !== "." ? undefined : (first?.text ?? ")")
     const [mayBeTable, mayBeType] = [first?.mayBeTable ?? expectsTable(), first?.mayBeType ?? expectsType()]
     // Before a dot, a name is a schema's or an alias.
     if (first !== undefined) first.mayBeTable = first.mayBeType = false
-    const word = { text: keyOf(name), qualifier, isCall: false, hasList: false, isQuoted, mayBeTable, mayBeType }
+    const word = { text: keyOf(name), qualifier, isCall: false, args: [], isQuoted, mayBeTable, mayBeType }
     const mayBeAlias = isBeforeAlias
     if (first !== undefined) for (const some of [tables, values]) some.delete(first)
     if (mayBeTable || (mayBeAlias && word.text !== "as")) tables.add(word)
     else if (qualifier === undefined && last !== ")" && !follows(/^as$/)) values.add(word)
+    if (inFrom.at(-1)) rows.add(word.text)
     words.push(word)
     push(word)
     isBeforeAlias = mayBeTable || (mayBeAlias && word.text === "as")
@@ -104,13 +124,13 @@ export const of = (text: string): Words => {
       // After any other word, it multiplies.
       if (whole[0] === "*") hasStar ||= typeof last === "object" ? follows(/^(?:select|distinct|all)$/) : last !== "("
       if (whole === "(" && typeof last === "object") last.isCall = true
-      const opener = whole === "," ? openers.at(-1) : undefined
-      if (typeof opener === "object") opener.hasList = true
+      if (whole === ":" || whole.startsWith("=>")) withNames.add(openers.at(-1))
+      if (whole === "," || (whole === ")" && last !== "(")) ends.getOrInsert(openers.at(-1), []).push(endOfArgument())
       if (whole === "(" || whole === "[") {
         inFrom.push(expectsTable())
         openers.push(last)
       } else if (whole === ")" || whole === "]") {
-        openers.pop()
+        closed = openers.pop()
         inFrom.length = openers.length + 1
       }
       if (name === undefined) push(whole)
@@ -134,6 +154,12 @@ export const of = (text: string): Words => {
     nameEnd = end
   })
   addCode(text.length)
+  for (const [call, all] of ends) {
+    if (typeof call !== "object") continue
+    const argumentOf = (end: Word | Argument) =>
+      typeof end === "string" ? end : rows.has(end.text) ? "untyped" : "typed"
+    call.args = all.map((end) => (withNames.has(call) ? "untyped" : argumentOf(end)))
+  }
   const names = new Set(tables.values().map((word) => word.text))
   const isRow = (word: Word) => names.has(word.text) && !word.isCall && (word.isQuoted || !keyword.test(word.text))
   const hasWholeRows = hasStar || ofWholeRows.test(text) || values.values().some(isRow)

@@ -12,6 +12,7 @@ import type * as Derive from "../../../src/tables/derive/Derive.ts"
 import { bare, pool } from "../../pgcache/log/world.ts"
 import { processOn, type Read } from "../../tables/derive/support.ts"
 import * as Dice from "./dice.ts"
+import * as Functions from "./functions.ts"
 import * as Queries from "./queries.ts"
 import * as Schemas from "./schemas.ts"
 
@@ -155,6 +156,16 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
       yield* judge("in another world", one, read, twin.fresh)
     }
     if (at % 20 === 19) yield* twin.fresh(`vacuum ${Schemas.tables}`)
+  }
+
+  // Plans outlast a change of the catalog, but not those that read the view which it replaces.
+  yield* Effect.andThen(twin.fresh(Functions.viewBy("y")), w.sql(Functions.viewBy("y")))
+  yield* process.deriver.refresh
+  for (const one of cases.filter(({ text }) => text.includes("some_rows"))) {
+    const read = yield* load(one)
+    reads.set(one, read)
+    yield* replace(read.conditional, true)
+    yield* judge("after a view was replaced", one, read, twin.fresh)
   }
 
   // The outbox heeds no definitions, and takes the omitted tables instead. Its pages do rely on unique indexes.

@@ -1,6 +1,7 @@
 /** Random queries on the schemas of `schemas.ts`. A third of them are pages in the style of an ORM. */
 import * as Columns from "./columns.ts"
 import type { Dice } from "./dice.ts"
+import * as Functions from "./functions.ts"
 import { columns, keys, range, tables } from "./schemas.ts"
 
 export interface Query {
@@ -137,6 +138,7 @@ export const make = (dice: Dice): Query => {
       () => `${pick(["left", ""])} join ${own} needless on needless.id = t0.id`
     )} where t0.${key()} = ${parameter()}`
 
+  if (chance(0.08)) return { text: Functions.make(dice, range), parameters, page: undefined }
   if (chance(0.12)) return { text: Columns.make(dice), parameters, page: undefined }
   if (chance(0.12)) return { text: chance(0.6) ? unprinted() : needless(), parameters, page: undefined }
 

@@ -1,6 +1,7 @@
 /** Random schemas, rows and writes. Each table and view has the same six columns, so any of them fits anywhere. */
 import * as PgCache from "effect-ghostdb/PgCache"
 import type { Dice } from "./dice.ts"
+import * as Functions from "./functions.ts"
 
 export const tables = ["a", "b", "c", "d"] as const
 export const keys = ["id", "r", "x", "y"] as const
@@ -73,6 +74,7 @@ export const make = (dice: Dice, hasIcu: boolean): Schema => {
     "create function some_of(bigint) returns setof int language sql stable as 'select generate_series(1, 9) limit $1'",
     `alter table c enable row level security; create policy own on c using (${policy})`,
     ...unprinted(hasIcu),
+    ...Functions.sql,
     `grant select on ${tables}, w, names, named to public`
   ]
   return { sql: statements.join(";\n"), declarations: [...tables.map((name) => declarationOf(dice, name)), "names"] }

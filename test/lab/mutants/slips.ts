@@ -36,6 +36,15 @@ export const slips = {
   "a plan prints a limit": ["plan/UsedColumns.ts", "hasBounds || ", "", /few.*(?:limit|offset|some_of)/],
   "a plan prints the rows of VALUES": ["plan/UsedColumns.ts", '"Values Scan"', '""', /few.*values/],
   "a statement names each column that it reads": ["derive/ReadColumns.ts", "&& hasWholeRows", "&& false", /few/],
+  "a function gives no value of its type": ["catalog/Overloads.ts", " || isSpelled(origin.givers, seen)", "", /called/],
+  "a row has a type of its own": ["catalog/Overloads.ts", 'given[at] !== "typed" || ', "", /called/],
+  "an immutable function reads no setting": [
+    "catalog/Reach.ts",
+    "current_\\w+|session_user",
+    "session_user",
+    /first_key/
+  ],
+  "a plan outlasts any change": ["derive/Planner.ts", "basis.hash === this.#basisOf(reach)", "reach", /some_rows/],
   "functions read nothing": ["derive/Derive.ts", "of plan.hidden)", "of [])"],
   "the result gives values for any join": [
     "plan/Narrowing.ts",
@@ -62,10 +71,10 @@ export const withSlip = Effect.fnUntraced(function* ([file, from, to]: Slip) {
     }),
     (folder) => Effect.sync(() => rmSync(folder, { recursive: true }))
   )
-  for (const folder of ["plan", "derive"]) {
+  for (const folder of ["catalog", "plan", "derive"]) {
     mkdirSync(join(copy, folder))
     for (const own of readdirSync(join(tables, folder)).map((name) => `${folder}/${name}`)) {
-      const source = sourceOf(own).replaceAll(/"\.\.\/(?!plan\/)/g, `"${tables}/`)
+      const source = sourceOf(own).replaceAll(/"\.\.\/(?!plan\/|catalog\/)/g, `"${tables}/`)
       writeFileSync(join(copy, own), own === file ? source.replace(from, to) : source)
     }
   }

@@ -107,6 +107,48 @@ suite("a plan", (test) => {
     assert.lengthOf(t.calls, 20)
   })
 
+  for (const [kind, create] of Object.entries({
+    partitions: (at: number) => `create table part_${at} partition of events for values in (${at})`,
+    children: (at: number) => `create table part_${at} (like events including indexes) inherits (events)`
+  })) {
+    test(`has one scan for all ${kind} of a table`, function* () {
+      yield* withPlanning({ bytes: 30_000 })
+      const t = yield* open(
+        `create table events (day int, who int, v int) ${kind === "partitions" ? "partition by list (day)" : ""};
+        create index on events (who); ${range(40).map(create).join(";")};
+        insert into part_0 values (0, 1, 0), (0, 2, 0); insert into part_39 values (39, 1, 0), (39, 2, 0)`,
+        ["users", "todos", "events"]
+      )
+      const bump = (table: string, who: number) => `update ${table} set v = v + 1 where who = ${who}`
+      for (const [text, rows] of [
+        ["select sum(v) from events where who = $1", 1],
+        ["select sum(v) from events where who = $1 or who = 7", 2],
+        ["select sum(v) from users join events on who = id where id = $1", 2]
+      ] as const) {
+        const before = t.calls.length
+        for (const table of ["part_0", "part_39"]) {
+          const isJoin = text.includes("join")
+          const read = yield* t.check(text, [1], isJoin ? undefined : bump(table, 2), bump(table, 1))
+          assert.lengthOf(read.rows, rows, text)
+        }
+        assert.lengthOf(t.calls, before + 1, text)
+      }
+    })
+  }
+
+  test("is found for a parameter of a domain that forbids null", function* () {
+    const t =
+      yield* open(`create domain required as text not null; create domain checked as int check (value is not null);
+      create domain list as int[] not null; create function echo(required) returns text language sql immutable as 'select $1'`)
+    for (const [output, value] of [
+      ["$2::required", "a"],
+      ["$2::checked", 7],
+      ["$2::list", [7]],
+      ["echo($2)", "a"]
+    ] as const)
+      yield* t.check(`select name, ${output} from users where id = $1`, [1, value], rename(2), rename(1))
+  })
+
   test("serves the statements that differ only in their comments", function* () {
     const t = yield* open()
     yield* Effect.forEach(range(3), (at) =>

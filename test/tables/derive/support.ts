@@ -141,7 +141,7 @@ export const processOn = (
           isKept: Effect.andThen(confirm, holds)
         } satisfies Read
       })
-    return { log, source, calls, confirm, fresh, read }
+    return { log, deriver, source, calls, confirm, fresh, read }
   })
 
 export const base = `create table users (id int primary key, name text);
