@@ -2,7 +2,7 @@ do $ghostdb___$
 declare
   usual text := current_setting('lock_timeout');
   usual_messages text := current_setting('client_min_messages');
-  deadlock_timeout int := (select setting from pg_settings where name = 'deadlock_timeout');
+  deadlock_timeout int := extract(epoch from current_setting('deadlock_timeout')::interval) * 1000;
   home text;
   locks text[];
   works text[];
@@ -418,10 +418,10 @@ $ghostdb$;
   -- A table that was attached with a row trigger of its own cannot get the copy of its parent's.
   for step in select member, tgname from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
     from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
-  ) select member from tree) as members, lateral (select relispartition from pg_class where oid = member offset 0) as class, lateral (
-      select tgname from pg_trigger where relispartition and member <> root and tgrelid = member and tgname = any (array['ghostdb_on_row_names', 'ghostdb_on_leave_names', 'ghostdb_on_enter_names']::name[])
-        and not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P' offset 0)
-      offset 0) as own
+  ) select member from tree) as members
+    join pg_class on pg_class.oid = member and relispartition and member <> root
+    join pg_trigger on tgrelid = member and tgname = any (array['ghostdb_on_row_names', 'ghostdb_on_leave_names', 'ghostdb_on_enter_names']::name[])
+    where not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P')
   loop
     execute format('drop trigger if exists %I on %s', step.tgname, step.member);
   end loop;
@@ -522,10 +522,12 @@ $ghostdb__$;
           if wanted.is_exclusive then exclusive := exclusive || wanted.member; end if;
         end loop;
       end loop;
-      tables := array(
-        select member from unnest(tables) with ordinality as listed (member, at) join pg_class on oid = member
-        where relkind in ('r', 'p') and has_table_privilege(member, 'update, delete, truncate')
-        group by member, relname order by relname = 'ghostdb_outbox', array_position(contested, member), min(at));
+      if tables <> '{}' then
+        tables := array(
+          select member from unnest(tables) with ordinality as listed (member, at) join pg_class on oid = member
+          where relkind in ('r', 'p') and has_table_privilege(member, 'update, delete, truncate')
+          group by member, relname order by relname = 'ghostdb_outbox', array_position(contested, member), min(at));
+      end if;
       if tables <> '{}' then
         perform pg_stat_clear_snapshot();
         vacuumed := array(select relation from pg_locks where granted and database = (select oid from pg_database where datname = current_database())

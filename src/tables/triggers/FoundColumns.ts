@@ -31,4 +31,4 @@ export const comment = "-- The noted columns are "
 
 /** An expression for the columns that a function's source lists. It is empty for a declared table. */
 export const listedIn = (source: string): string =>
-  `array(select json_array_elements_text(substring(${source} from '(?n)^ *${comment}(.*)$')::json)::name)`
+  `array(select json_array_elements_text(('[' || nullif(split_part(split_part(${source}, '${comment}[', 2), E'\\n', 1), ''))::json)::name)`

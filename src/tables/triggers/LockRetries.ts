@@ -74,10 +74,12 @@ const findTables = `
           if wanted.is_exclusive then exclusive := exclusive || wanted.member; end if;
         end loop;
       end loop;
-      tables := array(
-        select member from unnest(tables) with ordinality as listed (member, at) join pg_class on oid = member
-        where relkind in ('r', 'p') and has_table_privilege(member, 'update, delete, truncate')
-        group by member, relname order by relname = 'ghostdb_outbox', array_position(contested, member), min(at));`
+      if tables <> '{}' then
+        tables := array(
+          select member from unnest(tables) with ordinality as listed (member, at) join pg_class on oid = member
+          where relkind in ('r', 'p') and has_table_privilege(member, 'update, delete, truncate')
+          group by member, relname order by relname = 'ghostdb_outbox', array_position(contested, member), min(at));
+      end if;`
 
 /**
  * The SQL that gets autovacuums out of the way, by asking for a lock. This lock conflicts with vacuums and index
@@ -131,7 +133,7 @@ export const statement = ({ isAtomic, product, schema, steps }: Plan): string =>
   `do ${dollarQuoted(`declare
   usual text := current_setting('lock_timeout');
   usual_messages text := current_setting('client_min_messages');
-  deadlock_timeout int := (select setting from pg_settings where name = 'deadlock_timeout');
+  deadlock_timeout int := extract(epoch from current_setting('deadlock_timeout')::interval) * 1000;
   home text;
   locks text[];
   works text[];

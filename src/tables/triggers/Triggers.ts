@@ -92,36 +92,30 @@ export const locks = (table: string, subject: Subject, more = ""): string => `
     select member, state is null as is_exclusive from (${wantedOf(subject)}) as triggers where tgenabled is distinct from state${more}
   ) as changes order by member <> root`
 
-/** A query for the row triggers that a partition had before it was attached. With one, it cannot get the copy of its parent's. */
-const ofAttached = (subject: Subject) => {
-  const ofRows = (["row", "leave", "enter"] as const).map(subject.name)
-  return `select member, tgname from ${membersWith("root", "relispartition")}, lateral (
-      select tgname from pg_trigger where relispartition and member <> root and tgrelid = member and tgname = any (array[${ofRows.join(", ")}]::name[])
-        and not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P' offset 0)
-      offset 0) as own`
-}
-
 /**
- * The condition that {@link create} would change nothing. It uses the variables `root` and `packs`. Before PostgreSQL 15,
+ * The condition that {@link create} would change nothing. It needs `root` and `packs`. Before PostgreSQL 15,
  * only a superuser can switch a row trigger that has copies on partitions.
  */
-export const areCurrent = (subject: Subject): string => `not exists (${wantedOf(subject)}
+export const areCurrent = (subject: Subject): string => `not exists (${wantedOf({ ...subject, clause: () => "null" })}
     and tgenabled::text is distinct from state and (tgenabled = 'O' and state = 'A' and level = 'for each row'
       and current_setting('server_version_num')::int < 150000 and current_setting('is_superuser') = 'off'
       and case when member = root then relkind = 'p' and exists (select from pg_inherits where inhparent = root)
-        else relispartition end) is not true)
-    and not exists (${ofAttached(subject)})`
+        else relispartition end) is not true)`
 
 /**
  * Creates the rule's triggers. It changes only what is not as it should be, so that a second run locks no table. It
  * uses the variables `root`, `packs` and `step`.
  */
 export const create = (subject: Subject): string => {
+  const ofRows = (["row", "leave", "enter"] as const).map(subject.name)
   const wanted = wantedOf(subject)
   return `
   packs := ${canUseStatementTriggers("root")};
   -- A table that was attached with a row trigger of its own cannot get the copy of its parent's.
-  for step in ${ofAttached(subject)}
+  for step in select member, tgname from (${membersOf("root")}) as members
+    join pg_class on pg_class.oid = member and relispartition and member <> root
+    join pg_trigger on tgrelid = member and tgname = any (array[${ofRows.join(", ")}]::name[])
+    where not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P')
   loop
     execute format('drop trigger if exists %I on %s', step.tgname, step.member);
   end loop;
