@@ -6,7 +6,7 @@ import * as PgCache from "../caches/pgcache.ts"
 import { readsOn } from "./reads.ts"
 import { answer, place, roundsOn } from "./rounds.ts"
 
-const cache = PgCache.alone(place)
+const cache = PgCache.reading(place)
 const pool = new pg.Pool({ connectionString: urlOfDatabase(place), idleTimeoutMillis: 0 })
 const { hits, miss } = readsOn(cache, "replies", roundsOn(ManagedRuntime.make(cache.layer)), pool)
 
