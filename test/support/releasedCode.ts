@@ -3,21 +3,16 @@
  * built from git's history when it is first needed, so no test of the default stages may ask for it.
  */
 import { execFileSync } from "node:child_process"
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs"
 import { createRequire } from "node:module"
 import { join, resolve } from "node:path"
 import { pathToFileURL } from "node:url"
 import type { Plugin } from "esbuild"
 
 /** The previous release. */
-export const previous = "0.12.0"
+export const previous = "0.13.0"
 
-const commit = "1e843369"
-
-/** The release has its build for Effect 4 in `dist/v4`. This is the entry point for Node.js in it. */
-const entry = "./dist/node/needs-effect-4.1-or-later/with-effect-3-import/effect-ghostdb"
-
-const manifest = { name: "effect-ghostdb", type: "module", exports: { ".": `${entry}.js`, "./*": `${entry}/*.js` } }
+const commit = "57e61cf3"
 
 /** The folder gets its name only when it is whole. It has no `node_modules`, so it imports this project's Effect. */
 const buildRelease = (folder: string): void => {
@@ -30,11 +25,10 @@ const buildRelease = (folder: string): void => {
     run(".", "git", "archive", "--output", join(checkout, "release.tar"), commit)
     run(checkout, "tar", "-xf", "release.tar")
     run(checkout, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error")
-    run(checkout, "npx", "tsx", "--eval", 'import("./src/build/effect4/v4.ts").then(({ buildV4 }) => buildV4())')
+    run(checkout, process.execPath, "src/build/main.ts")
     const built = join(checkout, "package")
     mkdirSync(built)
-    renameSync(join(checkout, "dist", "v4"), join(built, "dist"))
-    writeFileSync(join(built, "package.json"), JSON.stringify(manifest))
+    for (const path of ["package.json", "dist"]) renameSync(join(checkout, path), join(built, path))
     renameSync(built, folder)
   } finally {
     rmSync(checkout, { recursive: true })

@@ -7,7 +7,7 @@
  *                   and `sentinel`
  *   --seed N        of what the processes do, default 1
  *   --pace N        the share of the usual reads and writes in a second, default 1
- *   --beside ROOT   every second process uses the checkout in this folder, or `0.12.0`, the previous release
+ *   --beside ROOT   every second process uses the checkout in this folder, or `0.13.0`, the previous release
  *   --instead ROOT  all of them do, to compare the loads
  *   --audit KIND    audits every hit: `correct` must raise no alarm, and `forgetful`, which leaves one write in a hundred
  *                   without its invalidation, must raise alarms for those keys alone

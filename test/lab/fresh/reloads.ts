@@ -11,7 +11,7 @@ import * as Redis from "effect-ghostdb/Redis"
 import * as Servers from "../../redis/servers.ts"
 import { cutReplicas } from "../../redis/troubles.ts"
 import { patient } from "../../support/patient.ts"
-import { importReleased } from "../../support/releasedCode.ts"
+import { importReleased, previous } from "../../support/releasedCode.ts"
 import type { Code } from "../model/Servers.ts"
 
 const { values: args } = parseArgs({ options: { keys: { type: "string", default: "2000" } } })
@@ -114,7 +114,7 @@ const program = Effect.gen(function* () {
     ...(await importReleased<typeof Package>("effect-ghostdb")),
     Redis: await importReleased<typeof Redis>("effect-ghostdb/Redis")
   }))
-  yield* Console.log("| fault | this release | 0.12.0 | a cold cache |\n| --- | --- | --- | --- |")
+  yield* Console.log(`| fault | this release | ${previous} | a cold cache |\n| --- | --- | --- | --- |`)
   for (const [name, servers] of Object.entries(faults)) {
     const cell = (code: Code, isCold = false) =>
       Effect.scoped(Effect.flatMap(servers, (fault) => measure(code, fault, isCold)))
