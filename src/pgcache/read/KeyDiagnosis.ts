@@ -17,6 +17,7 @@ import type { Call } from "./Call.ts"
 import type { Load } from "./Load.ts"
 import * as Prints from "./Prints.ts"
 import * as Services from "./Services.ts"
+import * as StoreReads from "./StoreReads.ts"
 
 /** Tests change these limits. */
 export const limits = {
@@ -38,7 +39,19 @@ interface Part {
   readonly words: string
   /** What the user should do if the function does not need it. */
   readonly omit: string
+  /** The same if the function may need some of it. */
+  readonly narrow: string
   readonly text: string
+}
+
+const onlyData = "give the function only the data that it needs"
+
+const ofService = (query: object, name: string): Omit<Part, "text"> => {
+  const place = StoreReads.placeOf(query, name)
+  const words = Services.wordsOf(name, place).replace(/, which .*/, "$&,")
+  if (place?.includes("node_modules") !== true) return { words, omit: "read that outside the query", narrow: onlyData }
+  const omit = "call that package outside the query, or switch off its instrumentation of the driver"
+  return { words, omit, narrow: omit }
 }
 
 const partsOf = <A, E, R>({ context, id, query }: Call<A, E, R>): ReadonlyArray<Part> => [
@@ -46,13 +59,10 @@ const partsOf = <A, E, R>({ context, id, query }: Call<A, E, R>): ReadonlyArray<
   ...(query.hasArgs && query.hasReads ? [] : query.listOf(id)).map((arg, at) => ({
     words: `its argument ${at + 1}`,
     omit: "leave that argument out",
+    narrow: onlyData,
     text: Prints.ofArgument(arg)
   })),
-  ...query.services.known.map(({ key }) => ({
-    words: key.key === Services.all ? "its context, which it copies," : `the service ${shown(key.key)}`,
-    omit: "read that outside the query",
-    text: Services.printOf(context, key)
-  }))
+  ...query.services.known.map(({ key }) => ({ ...ofService(query, key.key), text: Services.printOf(context, key) }))
 ]
 
 /** Whether a text has a time within a minute of the present, as milliseconds or in ISO 8601. */
@@ -62,8 +72,7 @@ const hasPresentTime = (text: string, now: number): boolean =>
   )
 
 /** What one part has been in the compared keys. */
-interface Values {
-  readonly omit: string
+interface Values extends Pick<Part, "omit" | "narrow"> {
   readonly hashes: Set<number>
   areObjects: boolean
   areTimes: boolean
@@ -87,8 +96,14 @@ class Comparison {
   addKey<A, E, R>(call: Call<A, E, R>): ReadonlyArray<Part> {
     const [parts, now] = [partsOf(call), call.clock.currentTimeMillisUnsafe()]
     this.size++
-    for (const { omit, text, words } of parts) {
-      const values = this.values.getOrInsert(words, { omit, hashes: new Set(), areObjects: true, areTimes: true })
+    for (const { narrow, omit, text, words } of parts) {
+      const values = this.values.getOrInsert(words, {
+        narrow,
+        omit,
+        hashes: new Set(),
+        areObjects: true,
+        areTimes: true
+      })
       values.hashes.add(Hash.string(text))
       values.areObjects &&= Prints.isOfIdentity(text)
       values.areTimes &&= hasPresentTime(text, now)
@@ -125,8 +140,8 @@ class Comparison {
     for (const [words, { areTimes, hashes }] of this.values)
       if (areTimes && hashes.size >= this.size / 4)
         return `${words} has the present time; round that, or compare times after the read`
-    for (const [words, { areObjects, omit }] of this.alwaysNew) {
-      if (areObjects) return `${words} is another object in each call; give the function only the data that it needs`
+    for (const [words, { areObjects, narrow, omit }] of this.alwaysNew) {
+      if (areObjects) return `${words} is another object in each call; ${narrow}`
       if (this.makesNoDifference(words))
         return `${words} differs from call to call, although the statements and the result stay the same; ${omit}`
     }
@@ -196,7 +211,7 @@ export class KeyDiagnosis {
     if (comparison?.size !== limits.compared) return undefined
     const names = comparison.alwaysNew.map(([words]) => words)
     const differ = `${names.join(" and ")} ${names.length > 1 ? "differ" : "differs"} from call to call`
-    const cause = `${differ}; give the function only the data that it needs, or call it without PgCache.query`
+    const cause = `${differ}; ${comparison.alwaysNew[0]?.[1].narrow}, or call the function without PgCache.query`
     this.#conclude(call, comparison.cause ?? (names.length > 0 ? cause : undefined))
     this.#comparison = undefined
     return this.#refusal

@@ -4,10 +4,13 @@
  * first called, since two processes may call them in different orders.
  */
 import { perProcess } from "../../core/model/perProcess.ts"
+import * as Readers from "../../tables/observe/Readers.ts"
 
 /** The definitions of one name. */
 export interface Namesakes {
   count: number
+  /** The file and the line of the first, for messages. */
+  place?: string | undefined
 }
 
 /** A name is never forgotten, or its next definition would pass for the only one. So only this many are remembered. */
@@ -22,7 +25,10 @@ export const registry = perProcess("PgCache/1/namesakes", () => ({
 /** Counts a new definition. */
 export const add = (name: string): Namesakes => {
   const { byName, others } = registry
-  const namesakes = byName.size < mostNames ? byName.getOrInsert(name, { count: 0 }) : (byName.get(name) ?? others)
-  namesakes.count++
+  const namesakes: Namesakes =
+    byName.size < mostNames ? byName.getOrInsert(name, { count: 0 }) : (byName.get(name) ?? others)
+  if (++namesakes.count === 1) namesakes.place = Readers.place()
   return namesakes
 }
+
+export const placeOf = (name: string): string | undefined => registry.byName.get(name)?.place

@@ -5,6 +5,7 @@
  */
 import * as Context from "effect/Context"
 import * as Statement from "effect/sql/Statement"
+import { shown } from "../../core/model/shown.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as EffectSql from "../../tables/observe/EffectSql.ts"
 import type { Storage } from "../../tables/observe/Stores.ts"
@@ -44,6 +45,14 @@ export const nameOfStorage = (storage: Storage): string =>
   })
 
 export const storageOf = (name: string): Storage | undefined => storages.get(name)
+
+/** A service in the words of a message. A storage has no name that a user knows, so the `place` of its reader says which. */
+export const wordsOf = (name: string, place: string | undefined): string => {
+  if (name === all) return "its context, which it copies"
+  if (!storages.has(name)) return `the service ${shown(name)}`
+  const what = name === ofOpenTelemetry ? name : "the store of an AsyncLocalStorage"
+  return place === undefined ? what : `${what}, which ${place} reads`
+}
 
 export const allStorages = (): IteratorObject<Storage> => storages.values()
 

@@ -6,6 +6,7 @@
  */
 import type * as Context from "effect/Context"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
+import * as Readers from "../../tables/observe/Readers.ts"
 import * as Services from "./Services.ts"
 
 /** The last store that a load has read from one storage. Times are ticks. */
@@ -14,6 +15,8 @@ interface Last {
   readonly at: number
   /** When a load last read any other store. */
   readonly otherAt: number
+  /** The file and the line of the query's first read, for messages. */
+  readonly place: string | undefined
 }
 
 const byQuery = new WeakMap<object, Map<string, Last>>()
@@ -23,8 +26,10 @@ export const note = (query: object, name: string, print: string): void => {
   const all = byQuery.getOrInsertComputed(query, () => new Map())
   const last = all.get(name)
   const otherAt = last?.print === print ? last.otherAt : (last?.at ?? -Infinity)
-  all.set(name, { print, at: ReadGroups.tick(), otherAt })
+  all.set(name, { print, at: ReadGroups.tick(), otherAt, place: last === undefined ? Readers.place() : last.place })
 }
+
+export const placeOf = (query: object, name: string): string | undefined => byQuery.get(query)?.get(name)?.place
 
 /** Whether another store than the caller's has been read `since` a tick, from a storage that the load has not `read`. */
 export const hasForeign = (

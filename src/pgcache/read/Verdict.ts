@@ -17,9 +17,11 @@ import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Derived } from "../../tables/derive/Derive.ts"
 import * as Callers from "../../tables/observe/Callers.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
-import { foreignBatch, Recording } from "../../tables/observe/Recording.ts"
+import { Recording, type Unseen } from "../../tables/observe/Recording.ts"
 import * as Waits from "../../tables/observe/Waits.ts"
+import * as TimeCasts from "../../tables/plan/TimeCasts.ts"
 import * as Refusal from "../../tables/Refusal.ts"
+import { withoutComments } from "../../tables/text/Tokens.ts"
 import * as WriteDetection from "../../tables/text/WriteDetection.ts"
 import { tagsOf } from "../log/Log.ts"
 import type { Call } from "./Call.ts"
@@ -35,7 +37,7 @@ const ownTick = Effect.callback<void>((resume) => EventLoop.afterInput(() => res
 const noFunctions: ReadonlySet<string> = new Set()
 
 const unwrapped =
-  "GhostDB PgCache: a query has shown no statement, so only its reads say when it ends; wrap the application's pool in PgCache.driver, which protects you from a wrong reads, a load from a replica, and a transaction's uncommitted rows"
+  "GhostDB PgCache: a query has shown no statement, so only its reads say when it ends; if it asks pg, postgres.js or PGlite, wrap the pool in PgCache.driver, which protects you from a wrong reads, a load from a replica, and a transaction's uncommitted rows"
 
 const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording: Recording): void => {
   load.isPartial = recording.statements.length > 0 || recording.readsClock
@@ -44,19 +46,38 @@ const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording:
     for (const sent of recording.statements) other.recording.statements.push(sent)
     for (const table of load.tables) other.tables.add(table)
     other.recording.clockReads += recording.clockReads
-    other.recording.hasUnseenWait ||= recording.hasUnseenWait && !query.hasReads
+    if (!query.hasReads) other.recording.unseen ??= recording.unseen
     if (other.spy !== undefined) other.spy.readsRandom ||= load.spy?.readsRandom === true
   }
 }
 
+/** A statement's strings and numbers may be personal data, so a message has only what precedes them. */
+const ofUnseen = ({ after, kind }: Unseen, hasShownStatement: boolean): Refusal.Refusal => {
+  if (kind === "unseen/promise" && !hasShownStatement) return Refusal.make("unseen/pool")
+  const start =
+    after &&
+    withoutComments(after)
+      .split(/['$]|\b\d/, 1)[0]
+      ?.replace(/\s+/g, " ")
+      .trim()
+      .slice(0, 80)
+  return Refusal.make(kind, start === undefined ? "before its first statement" : `after its statement "${start} …"`)
+}
+
+const ofTime = ({ ignored, time }: Derived): Refusal.Refusal | undefined => {
+  if (time !== undefined) return Refusal.make(time === TimeCasts.stored ? "time/stored" : "time", time)
+  return ignored === undefined ? undefined : Refusal.make("time/ignored", ignored)
+}
+
 /** What speaks against a result unless its query's options say otherwise. */
 const doubtOf = <A, E, R>(
-  { query }: Call<A, E, R>,
+  { query, tally }: Call<A, E, R>,
   { spy }: Load,
   recording: Recording
 ): Refusal.Refusal | undefined => {
   if (recording.readsClock && !query.hasTtl) return Refusal.make("time", "Effect's clock")
-  if (recording.hasUnseenWait && !query.hasReads) return Refusal.make("unseen")
+  if (recording.unseen !== undefined && !query.hasReads)
+    return ofUnseen(recording.unseen, tally.hasShownStatement || recording.statements.length > 0)
   return spy?.readsRandom ? Refusal.make("random") : undefined
 }
 
@@ -67,8 +88,8 @@ const adopt = <A, E, R>(
   recording: Recording,
   derived: Derived
 ): Effect.Effect<void> => {
-  const [{ cache, query }, { definitions, ignored, probes, readsSettings, refusal }] = [call, derived]
-  const time = derived.time ?? (ignored && `the ignored column ${ignored}`)
+  const [{ cache, query }, { definitions, probes, readsSettings, refusal }] = [call, derived]
+  const time = ofTime(derived)
   cache.auditor?.onDerived(load, derived)
   if (refusal === undefined) call.tally.narrowed.add(derived)
   // Declared rows have no condition, so a tag with one would only repeat theirs.
@@ -92,7 +113,7 @@ const adopt = <A, E, R>(
   if (refusal !== undefined && !isExcused) load.refuse(refusal)
   load.isTimed ||= time !== undefined
   if (time !== undefined && !query.hasTtl) {
-    load.keepPrivate(Refusal.make("time", time))
+    load.keepPrivate(time)
     handOn(call, load, recording)
   } else if (load.tags.size === 0) load.keepPrivate(Refusal.make("no_statement"))
   if (!load.isPrivate) for (const { source } of recording.statements) cache.sources?.use(source, readsSettings)
@@ -117,7 +138,7 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
     load.spy &&
     StoreReads.hasForeign(query, recording.beganAt, load.spy.read, call.context)
   )
-    load.refuse(foreignBatch)
+    load.refuse(Refusal.make("unseen/loader"))
   const isDerived = !hasFailed && load.position !== undefined
   if (!isDerived && statements.some(({ text }) => WriteDetection.mayWrite(text, noFunctions)))
     load.refuse(Refusal.make("writes"))

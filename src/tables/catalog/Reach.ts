@@ -63,7 +63,8 @@ const follow = (
   catalog: Catalog,
   statement: string,
   types: ReadonlyArray<number>,
-  isSearched: (schema: string) => boolean
+  isSearched: (schema: string) => boolean,
+  areTexts = false
 ): Reach => {
   const reach: Reach = {
     words: new Set(),
@@ -89,8 +90,8 @@ const follow = (
   const originOf = (type: number) => catalog.originOf(type)
   // The routines that run only if a test holds. It may do so only after further texts were visited.
   const undecided = new Map<() => boolean, readonly [Routine, Caller | undefined]>()
-  const refuse = (reason: Refusal.Reason, subject: string) => {
-    reach.refusal ??= Refusal.make(reason, subject)
+  const refuse = (which: Refusal.Case, subject?: string) => {
+    reach.refusal ??= Refusal.make(which, subject)
   }
 
   const visitRoutine = (routine: Routine, caller: Caller | undefined) => {
@@ -148,10 +149,10 @@ const follow = (
     reach.hasWholeRows ||= hasWholeRows
     // In a function, a placeholder is an argument, which may be a caller's column.
     reach.hasBounds ||= (caller === undefined ? computedBound : anyBound).test(text)
-    if (hasEscapes) refuse("unplanned", "it has Unicode escapes")
-    if (namesTime) reach.time ??= "a text such as 'now'"
+    if (hasEscapes) refuse("unplanned/escapes")
+    if (namesTime && !areTexts) reach.time ??= "a text such as 'now'"
     // The parser turns `'today'::date` into a constant.
-    hasFoldedValue ||= namesTime
+    hasFoldedValue ||= namesTime && !areTexts
     const hasCall = words.some((word) => word.text === "call")
     for (const word of words) {
       const { args, isCall, isQuoted, mayBeTable, mayBeType, qualifier, text } = word
@@ -161,7 +162,7 @@ const follow = (
       if (Builtins.physicalColumn.test(text)) refuse("untracked", `the system column ${text}`)
       if (text === "information_schema") refuse("untracked", "the information schema")
       if (text === "tablesample") refuse("untracked", "a random sample")
-      if (text === "execute" && caller !== undefined) refuse("opaque", caller.name)
+      if (text === "execute" && caller !== undefined) refuse("opaque/dynamic", caller.name)
       hasFoldedValue ||=
         caller?.isFolded === true && /^(?:current_\w+|session_user|pg_has_role|localtime\w*)$/.test(text)
       // With two arguments, PostgreSQL's `age` is immutable.
@@ -217,12 +218,16 @@ const follow = (
 export const of = (catalog: Catalog, statement: string, types: ReadonlyArray<number> = []): Reach =>
   follow(catalog, statement, types, () => true)
 
-/** What it reaches if its session searches these schemas, and its functions their own. */
+/**
+ * What it reaches if its session searches these schemas, and its functions their own. `areTexts` says that the parser is
+ * known to read none of its strings as a time.
+ */
 export const within = (
   catalog: Catalog,
   statement: string,
   schemas: ReadonlyArray<string>,
-  types: ReadonlyArray<number> = []
+  types: ReadonlyArray<number> = [],
+  areTexts = false
 ): Reach => {
   const searched = [...schemas, ...catalog.answer.schemas, ...of(catalog, statement, types).paths].join(" ")
   // A name may have quotes and escapes in a setting, so only a plain one is looked for.
@@ -230,7 +235,8 @@ export const within = (
     catalog,
     statement,
     types,
-    (schema) => /\W/.test(schema) || new RegExp(`\\b${schema}\\b`, "i").test(searched)
+    (schema) => /\W/.test(schema) || new RegExp(`\\b${schema}\\b`, "i").test(searched),
+    areTexts
   )
 }
 

@@ -176,9 +176,7 @@ export const make = ({
       (error) => isRefusal(error) || hasCode(error, /^55P03$/),
       (error) =>
         Effect.sync(() => {
-          withoutCatalog = Plan.refused(
-            Refusal.make("unplanned", `the layer cannot read the catalog: ${driverErrorOf(error)}`)
-          )
+          withoutCatalog = Plan.refused(Refusal.make("unplanned/catalog", String(driverErrorOf(error))))
           use(undefined)
         })
     )

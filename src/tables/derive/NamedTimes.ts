@@ -7,12 +7,14 @@
  * - A placeholder has a type that holds times.
  * - The statement converts a text as it runs: by a cast that the plan shows, or by a function or a type that hides it.
  */
+import * as Effect from "effect/Effect"
 import type { Catalog } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"
 import type { Node } from "../plan/Nodes.ts"
 import * as TimeCasts from "../plan/TimeCasts.ts"
 import type { Shape } from "../text/Shape.ts"
 import * as TimeWords from "../text/TimeWords.ts"
+import type * as PlanFunction from "./PlanFunction.ts"
 
 /** How the parameters of a statement may become times. */
 export interface Parameters {
@@ -28,6 +30,19 @@ export const unknown: Parameters = { hasCast: false, areTexts: [] }
 export const isTextType = (oid: string): string =>
   `(select typcategory in ('S', 'E') or typname ~ '^(jsonb?|xml|bytea|hstore|tsquery|tsvector|ltree|lquery)$'
     from pg_type as text_type where text_type.oid = ${oid})`
+
+/** Whether the parser reads no literal of a statement as such a time. `prepare` lets it parse another text. */
+export const hasOnlyTexts = (
+  text: string,
+  prepare: (text: string) => Effect.Effect<unknown, PlanFunction.Failure>
+): Effect.Effect<boolean, PlanFunction.Failure> => {
+  const spoiled = TimeWords.spoiled(text)
+  if (spoiled === text) return Effect.succeed(true)
+  return Effect.matchEffect(prepare(spoiled), {
+    onFailure: (failure) => (/^(?:22|42)/.test(failure.code) ? Effect.succeed(false) : Effect.fail(failure)),
+    onSuccess: () => Effect.succeed(true)
+  })
+}
 
 /** Whether a statement calls code of the database's own, whose casts no plan shows. */
 export const callsCode = (catalog: Catalog, { definitions }: Reach): boolean =>

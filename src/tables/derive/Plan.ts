@@ -163,7 +163,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   const textColumns = [...scans.keys()].flatMap(({ relation }) =>
     Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))
   )
-  const storedTime = TimeCasts.hasOne(root, new Set(textColumns)) ? "a stored text as a time, such as 'now'" : undefined
+  const storedTime = TimeCasts.hasOne(root, new Set(textColumns)) ? TimeCasts.stored : undefined
   const { hasLiteral, ...namedTimes } = NamedTimes.of(catalog, reach, root, explained.areTexts)
 
   // Unique indexes let the planner remove an outer join, and let a page count on one partner for each row.

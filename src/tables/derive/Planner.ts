@@ -159,8 +159,7 @@ export class Planner {
 
   /** The plan of a statement. At the `deadline`, it is a refusal, and the planning goes on for later loads. */
   planOf(statement: Statement, shape: Shape.Shape, deadline: number): Effect.Effect<Outcome> {
-    if (shape.text.length > limits.length)
-      return Effect.succeed(Plan.refused(Refusal.make("unplanned", "it is too long")))
+    if (shape.text.length > limits.length) return Effect.succeed(Plan.refused(Refusal.make("unplanned/long")))
     const types = typesOf(shape, statement)
     // The application's own settings, such as the current user, do not change a generic plan.
     const own = PlanFunction.needed(statement.settings).filter(
@@ -194,7 +193,7 @@ export class Planner {
       this.#plans.set(key, { outcome, bytes, until: RealTime.now() + pause, planner: this.#id, basis })
       return outcome
     }
-    if (shape.text === "") return keep(Plan.refused(Refusal.make("unplanned", "the driver does not show its text")))
+    if (shape.text === "") return keep(Plan.refused(Refusal.make("unplanned/hidden")))
     const [text = "", ...further] = Tokens.split(shape.text)
     if (!isQuery(text) || further.some((part) => Tokens.codeOf(part).trim() !== ""))
       return keep(Plan.refused(Refusal.make("writes")))
@@ -205,14 +204,15 @@ export class Planner {
     }
     const avoidsProbes = this.#requests.probesEachLoad
     const explained = Roots.of(text, !avoidsProbes, (some) => this.#explain(statement, some, types))
-    const planned = Effect.match(explained, {
+    const prepare = (some: string) => this.#call(statement, some, types, [])
+    const planned = Effect.match(Effect.zip(explained, NamedTimes.hasOnlyTexts(text, prepare)), {
       onFailure: ({ code, message }) => {
         const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
         // These messages may quote a value.
         const error = /^(?:22|P0|42601)/.test(code) ? `error ${code}` : message
         return keep(Plan.refused(Refusal.make("unplanned", error), Reach.of(this.catalog, text)), pause)
       },
-      onSuccess: ({ facts, prefixes, roots }) => {
+      onSuccess: ([{ facts, prefixes, roots }, hasOnlyTexts]) => {
         for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
         const { schemas, server, stamp, ...rest } = JSON.parse(facts)
         // The source may lead to the layer's server again, as after a failover.
@@ -221,8 +221,10 @@ export class Planner {
         // The statement may call a function that this catalog lacks.
         if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0)
         const reach = Reach.within(this.catalog, shape.text, schemas, types)
+        const areTexts = reach.time !== undefined && hasOnlyTexts && !NamedTimes.callsCode(this.catalog, reach)
+        const read = areTexts ? Reach.within(this.catalog, shape.text, schemas, types, true) : reach
         const made = roots
-          .map((root) => Plan.make(this.catalog, this.#listed, reach, { ...rest, ...root, text, avoidsProbes }))
+          .map((root) => Plan.make(this.catalog, this.#listed, read, { ...rest, ...root, text, avoidsProbes }))
           .reduce(Plan.better)
         const life = reach.mayFoldSettings ? limits.foldedLife : Infinity
         return keep(made, life, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)
@@ -238,15 +240,32 @@ export class Planner {
     return fiber
   }
 
-  #explain({ settings: own, source }: Statement, text: string, given: ReadonlyArray<number>) {
+  /** Prepares a text, and runs some queries. */
+  #call(
+    { settings: own, source }: Statement,
+    text: string,
+    given: ReadonlyArray<number>,
+    queries: ReadonlyArray<string>
+  ) {
     const types = [...Array<number>(Shape.firstPlaceholder - 1).fill(int4), ...given.map((type) => type || unknownType)]
-    const call = (...queries: ReadonlyArray<string>) =>
-      PlanFunction.call(this.#requests.planFunction, source, { settings: own, statement: { text, types }, queries })
+    return PlanFunction.call(this.#requests.planFunction, source, {
+      settings: own,
+      statement: { text, types },
+      queries
+    })
+  }
+
+  #explain(statement: Statement, text: string, types: ReadonlyArray<number>) {
+    const call = (...queries: ReadonlyArray<string>) => this.#call(statement, text, types, queries)
     const explain = (values: string) => {
       const plan = `explain (verbose, costs off, format json) execute ${PlanFunction.prepared} (${values})`
       return call(factsOf(this.catalog), settings, plan, extensions)
     }
-    return explain(types.map(() => "null").join()).pipe(
+    return explain(
+      Array(Shape.firstPlaceholder - 1 + types.length)
+        .fill("null")
+        .join()
+    ).pipe(
       Effect.catchIf(
         ({ code }) => code === notNullViolation || code === checkViolation,
         () => Effect.flatMap(call(uncheckedNulls), ([values = ""]) => explain(values))

@@ -32,7 +32,7 @@ export const follow = (
   const all = record(recordings, source, line, steps, parameters)
   if (recordings.length === 0) return hook
   if (isStream === true) {
-    for (const recording of recordings) recording.onUnseen()
+    for (const recording of recordings) recording.onUnseen("unseen/stream")
     return hook
   }
   const endWait = Waits.onDriver(recordings)

@@ -55,7 +55,7 @@ const onUninstrumented = ([text, parameters]: Compiled, sql: SqlClient.SqlClient
   if (fiber === undefined || recordings.length === 0) return
   if (instruments.has(Object(fiber.getRef(Statement.CurrentTransformer)))) return
   record(recordings, source, { transaction: transactionOf(sql, fiber, recordings) }, Steps.of(text), parameters)
-  for (const recording of recordings) recording.onUnseen()
+  for (const recording of recordings) recording.onUnseen("unseen/runtime")
 }
 
 /**
@@ -150,7 +150,7 @@ const onCompiled = (
     const method = String(span.attributes.get("effect.sql.method"))
     for (const recording of recordings) {
       // The span of a stream also covers whatever its consumer waits for.
-      if (!/^execute(?!Stream)/.test(method)) recording.onUnseen()
+      if (!/^execute(?!Stream)/.test(method)) recording.onUnseen("unseen/stream")
       recording.onAnswer(Exit.isFailure(exit))
     }
     if (Exit.isSuccess(exit)) RowTimes.note(recordings, all, exit.value, all.length > 1)
@@ -167,12 +167,13 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
   const sql = constructor as SqlClient.SqlClient
   if (recordings.length === 0 || sql.transactionService === undefined) return Effect.succeed(statement)
   if (sql.onDialectOrElse({ pg: () => false, orElse: () => true })) {
-    for (const recording of recordings) recording.refuse("elsewhere")
+    for (const recording of recordings) recording.refuse("elsewhere/dialect")
     return Effect.succeed(statement)
   }
   const source = sourceOf(sql)
   // Not even `reads` makes up for the unknown state of the connections.
-  if (!watch(statement, sql, source)) for (const recording of recordings) recording.refuse("unseen")
+  if (!watch(statement, sql, source))
+    for (const recording of recordings) recording.refuse("unseen/hook", "the SQL client of Effect")
   const compile = (withoutTransform?: boolean) => {
     const compiled = statement.compile(withoutTransform)
     onCompiled(compiled, sql, source, fiber, span, recordings)

@@ -39,6 +39,8 @@ const bridges = filesOf("@effect/opentelemetry|@sentry/effect")
 /** These ask no tracer for anything, so they have called a function that it has patched. */
 const drivers = filesOf("pg|pg-pool|postgres|@effect/sql-pg|@electric-sql/pglite")
 
+const ofEffect = filesOf("effect")
+
 /** Matches the functions of a tracer that give nothing of the store to their caller. Sentry patches `toString`. */
 const recorders =
   /(?:^|\.)(?:start(?:Active|Inactive)?Span(?:Manual)?|addBreadcrumb|capture(?:Exception|Message)|toString)(?:\$\d+)?$/
@@ -110,11 +112,10 @@ export const isTracersOwn = (storage: object): boolean => {
   return false
 }
 
-/** The file and the line of the calling code, below the frames of this package, the runtime and tracers. */
+/** The file and the line of the calling code, below the frames of this package, Effect, the runtime and tracers. */
 export const place = (): string | undefined => {
   const frames = getCallSites?.(40, { sourceMap: true }) ?? []
-  const found = frames.find(
-    (frame) => !isOwn(frame, frames[0]) && !/^(?:node:|$)/.test(frame.scriptName) && !tracers.test(frame.scriptName)
-  )
+  const isBetween = ({ scriptName }: Frame) => [/^(?:node:|$)/, ofEffect, tracers].some((some) => some.test(scriptName))
+  const found = frames.find((frame) => !isOwn(frame, frames[0]) && !isBetween(frame))
   return found === undefined || found === frames[0] ? undefined : `${found.scriptName}:${found.lineNumber}`
 }

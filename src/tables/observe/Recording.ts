@@ -58,11 +58,10 @@ export interface Batch {
   beganAt: number | undefined
 }
 
-/** The refusal of an answer from another caller's batch, for which the option `reads` is no remedy. */
-export const foreignBatch: Refusal.Refusal = {
-  ...Refusal.make("unseen"),
-  message:
-    "a batch has answered it that may have run with another caller's services or stores; put the user into each request, and complete the requests in the resolver's own effect"
+/** The first wait of a load that nothing has explained, and the text of the last statement before it. */
+export interface Unseen {
+  readonly kind: Extract<Refusal.Case, `unseen${string}`>
+  readonly after: string | undefined
 }
 
 /** A parameter as it is now. A load may go on to change a list or a date. */
@@ -90,7 +89,7 @@ export class Recording {
   isOpen = true
   /** How many of its statements have no answer yet. */
   unanswered = 0
-  hasUnseenWait = false
+  unseen: Unseen | undefined
   /** Whether such a wait was for a promise or a callback, as that for a pool without a hook is. */
   hasUnseenPromise = false
   /** How often it has read Effect's clock, other than for a log. */
@@ -112,6 +111,10 @@ export class Recording {
     return this.clockReads > 0
   }
 
+  get hasUnseenWait(): boolean {
+    return this.unseen !== undefined
+  }
+
   /** Whether it has seen all that its load has done so far, and that holds for any caller. */
   get isFaultless(): boolean {
     return this.isOpen && this.refusal === undefined && !this.hasUnseenWait && !this.isInOuterTransaction
@@ -131,22 +134,23 @@ export class Recording {
     this.hasBatch = true
   }
 
-  refuse(reason: Refusal.Reason, subject?: string): void {
-    if (this.isOpen) this.refusal ??= Refusal.make(reason, subject)
+  refuse(which: Refusal.Case, subject?: string): void {
+    if (this.isOpen) this.refusal ??= Refusal.make(which, subject)
   }
 
+  /** Refuses an answer from another caller's batch, for which the option `reads` is no remedy. */
   refuseBatch(): void {
     if (!this.isOpen) return
     this.hasForeignAnswer = true
-    this.refusal ??= foreignBatch
+    this.refuse("unseen/resolver")
   }
 
   /** Records a statement that reads or writes. */
   add(sent: Sent, transaction: Transaction | undefined): void {
     this.statements.push(sent)
     if (transaction === undefined) return
-    if (!this.#isUnder(transaction.owners)) this.refuse("transaction")
-    if (transaction.doubt !== undefined) this.refuse("session", transaction.doubt)
+    if (!this.#isUnder(transaction.owners)) this.refuse(sent.source.isDriver ? "transaction" : "transaction/effect")
+    if (transaction.doubt !== undefined) this.refuse("session/doubt", transaction.doubt)
   }
 
   onAnswer(hasFailed: boolean): void {
@@ -154,14 +158,15 @@ export class Recording {
     if (hasFailed) this.refuse("failed_statement")
   }
 
-  onUnseen(isPromise = false): void {
-    this.hasUnseenWait ||= this.isOpen
-    this.hasUnseenPromise ||= this.isOpen && isPromise
+  onUnseen(kind: Unseen["kind"] = "unseen"): void {
+    if (!this.isOpen) return
+    this.unseen ??= { kind, after: this.statements.at(-1)?.text }
+    this.hasUnseenPromise ||= kind === "unseen/promise"
   }
 
   /** Says that its load has its result. */
   end(): void {
-    if (this.unanswered > 0) this.refuse("failed_statement")
+    if (this.unanswered > 0) this.refuse("failed_statement/open")
   }
 
   close(): void {
@@ -201,9 +206,11 @@ export const record = (
     if (recordings.length === 0) continue
     const [{ transaction }, { changes, isAll }] = [line, Settings.of(step.text, given)]
     for (const change of changes) {
-      if (transaction !== undefined) transaction.follow(change)
+      if (change._tag === "Temporary") for (const recording of recordings) recording.refuse("writes")
+      else if (transaction !== undefined) transaction.follow(change)
       // Even a local setting may last, since the statements of one text or batch are a transaction.
-      else if (change._tag !== "Savepoint") for (const recording of recordings) recording.refuse("session", change.name)
+      else if (change._tag !== "Savepoint")
+        for (const recording of recordings) recording.refuse("session", change.name ?? "all settings")
     }
     if (isAll) continue
     const [parameters, settings] = [given.map(copyOf), transaction?.settings ?? []]

@@ -100,9 +100,13 @@ export class Source {
    */
   refusalOf(names: ReadonlyArray<string>, since: number, readsSettings: boolean): Refusal.Refusal | undefined {
     const change = this.#changeFor(since, readsSettings)
+    if (change === openTransaction)
+      return Refusal.make(
+        this.#changes.get(this)?.has(change) === true || !this.isDriver ? "session/begin" : "session/transaction"
+      )
     if (change !== undefined) return Refusal.make("session", change)
     const hidden = this.#temporary.among(names, since)
-    return hidden === undefined ? undefined : Refusal.make("session", `the temporary table ${hidden}`)
+    return hidden === undefined ? undefined : Refusal.make("session/temporary", hidden)
   }
 
   #changeFor(since: number, readsSettings: boolean): string | undefined {

@@ -79,7 +79,7 @@ const onClose = (): void => {
 
 /** Tells a recording of each read by its load, apart from a tracer's own, until it closes. */
 export const watch = (recording: Recording, onStore: (storage: Storage) => void): void => {
-  if (!hook()) recording.refuse("unseen")
+  if (!hook()) recording.refuse("unseen/hook", "AsyncLocalStorage")
   recording.onStore = onStore
   recording.onClose = onClose
   if (watched++ === 0) shared.listeners.add(tell)

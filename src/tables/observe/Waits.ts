@@ -104,7 +104,7 @@ export class Waits {
     if (this.#promises === 0 || this.#pending > 0) return
     for (const fiber of this.fibers) {
       const runner = runners.get(fiber)
-      if (runner?.awaitsPromise === true && !isRequesting(runner, fiber)) this.recording.onUnseen(true)
+      if (runner?.awaitsPromise === true && !isRequesting(runner, fiber)) this.recording.onUnseen("unseen/promise")
     }
   }
 }
@@ -238,7 +238,7 @@ const supervisor: Supervisor.Supervisor = {
     // Nothing shows which batch a promise works for.
     else if (isRequest && !hasOwnBatch(waits)) waits.recording.refuseBatch()
     else if (isKnownRequest) waits.recording.onUnseen()
-    else if (events === waits.events || !waits.isActive) waits.recording.onUnseen(true)
+    else if (events === waits.events || !waits.isActive) waits.recording.onUnseen("unseen/promise")
   }
 }
 

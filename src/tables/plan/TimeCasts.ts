@@ -28,6 +28,9 @@ const hasCast = (root: Node, isSource: (part: string, index: number, text: strin
     return false
   })
 
+/** What a statement reads if it casts a stored text, in the words of a message. */
+export const stored = "a stored text as a time, such as 'now'"
+
 /** Whether it casts a stored text. `columns` are the names of the text columns of its tables. */
 export const hasOne = (root: Node, columns: ReadonlySet<string>): boolean =>
   hasCast(

@@ -1,4 +1,5 @@
 /** The words `now`, `today`, `tomorrow` and `yesterday`, which PostgreSQL reads as a time that follows the clock. */
+import * as Tokens from "./Tokens.ts"
 
 const word = "(?<![a-z])(?:now|today|tomorrow|yesterday)(?![a-z])"
 
@@ -12,3 +13,15 @@ export const hasOne = (text: string): boolean => text.search(anywhere) >= 0
 
 /** Whether a text may be such a time as it is, or be a range, a list or JSON with one. That is not so for `buy-now`. */
 export const mayBeOne = (text: string): boolean => hasOne(text) && apart.test(text)
+
+/** A statement whose strings have other words in the place of these, which no time accepts. */
+export const spoiled = (statement: string): string => {
+  let [result, at] = ["", 0]
+  Tokens.scan(statement, (open, start, end) => {
+    const [from, to] = [start + open.length, end - (open.endsWith("$") ? open.length : 1)]
+    if (!/['$]$/.test(open) || !mayBeOne(statement.slice(from, to))) return
+    result += statement.slice(at, from) + statement.slice(from, to).replace(anywhere, "x$&")
+    at = to
+  })
+  return result + statement.slice(at)
+}

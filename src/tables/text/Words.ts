@@ -1,4 +1,5 @@
 /** The names and operators in a text of SQL or PL/pgSQL. They tell what it may reach, without any grammar. */
+import * as TimeWords from "./TimeWords.ts"
 import * as Tokens from "./Tokens.ts"
 
 /**
@@ -28,7 +29,7 @@ export interface Words {
   readonly words: ReadonlyArray<Word>
   /** Each run of operators' characters. It may hold several operators, as `=-` does. */
   readonly operators: ReadonlyArray<string>
-  /** Whether a string has a word that PostgreSQL would read as the present time. */
+  /** Whether a string has a word that PostgreSQL may read as the present time. */
   readonly namesTime: boolean
   /** Whether a name or a string has Unicode escapes, which hide its spelling. */
   readonly hasEscapes: boolean
@@ -41,9 +42,6 @@ const [encoder, nameBytes] = [new TextEncoder(), new Uint8Array(63)]
 /** The spelling in which names are compared: cut as PostgreSQL cuts them, and in lower case. */
 export const keyOf = (name: string): string =>
   (name.length < 21 ? name : name.slice(0, encoder.encodeInto(name, nameBytes).read)).toLowerCase()
-
-/** Whether a text has a word that makes a date or a range depend on the present time. */
-export const namesTime = (text: string): boolean => /(?<![a-z])(?:now|today|tomorrow|yesterday)(?![a-z])/i.test(text)
 
 const token = /([a-z_\x80-\uffff][\w$\x80-\uffff]*)|([-+*/<>=~!@#%^&|`?]+|::)|\d+\.?|\S/gi
 
@@ -144,7 +142,7 @@ export const of = (text: string): Words => {
     if (open === "--" || open === "/*") return
     hasEscapes ||= /^u&['"]$/i.test(text.slice(Math.max(start - 2, 0), start + 1))
     if (open !== '"') {
-      hasTime ||= namesTime(text.slice(start + open.length, end))
+      hasTime ||= TimeWords.mayBeOne(text.slice(start + open.length, end))
       return push(open)
     }
     const name = text.slice(start + 1, end - 1)

@@ -21,7 +21,12 @@ const texts: Cases = [
   ["data @> $1", { when: ["today"] }],
   ["due = $1", "today"],
   ["slug ilike '%' || $1 || '%' and at::date > '2020-01-01'", "now"],
-  ["to_tsvector('english', slug) @@ plainto_tsquery('english', $1)", "buy now"]
+  ["to_tsvector('english', slug) @@ plainto_tsquery('english', $1)", "buy now"],
+  ["slug = page_of($1)", "deals-today"],
+  ["slug = 'buy-now'"],
+  ["slug in ('today', $t$now$t$) or slug like E'%now%'"],
+  [`data @> '{"when":"now"}' or tags && '{today}'`],
+  ["slug in (select slug from offers)"]
 ]
 
 const times: Cases = [
@@ -62,5 +67,12 @@ suite("a word such as now", (test) => {
           wrong.push(`${condition}: ${refusal?.message ?? time}`)
       }
     assert.deepStrictEqual(wrong, [])
+  })
+
+  test("narrows like any other text", function* () {
+    const t = yield* open()
+    const insert = "insert into users values (13, 'now')"
+    const { whole } = yield* t.check("select name from users where id = 13 and name = 'now'", [], undefined, insert)
+    assert.deepStrictEqual(whole, [])
   })
 })
