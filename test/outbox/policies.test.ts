@@ -22,7 +22,8 @@ interface User {
 /** The page's exports, and `execute`, which runs a statement on the service's pool. */
 interface Service {
   readonly Live: Layer.Layer<SqlClient.SqlClient, unknown, GhostDB>
-  readonly migrate: Effect.Effect<unknown, unknown>
+  /** The layer of `PgCache` migrates by itself. */
+  readonly migrate?: Effect.Effect<unknown, unknown>
   readonly listDrafts: (user: User) => Effect.Effect<ReadonlyArray<string>, unknown>
   readonly addDraft: (user: User, title: string) => Effect.Effect<unknown, unknown>
   readonly execute: (text: string) => Effect.Effect<ReadonlyArray<object>, unknown>
@@ -44,7 +45,7 @@ const example = edited(asPasted.replaceAll("PgCache", "Outbox"), [
   [/^/, 'import { Transactions } from "effect-ghostdb"\n'],
   [
     /^export const Live.*?^\)$/ms,
-    `const pool = (maxConnections) => PgClient.layer({ url, maxConnections, connectTimeout: "5 seconds" })
+    `const pool = (maxConnections) => PgClient.layer({ url, maxConnections, connectTimeout: "1 minute" })
     export const migrate = Effect.provide(PgClient.PgClient.use((sql) => sql.unsafe(Outbox.migration(tables))), pool(1))
     export const Live = Outbox.layer(tables).pipe(
       Layer.provide(pool(2)),
@@ -57,7 +58,7 @@ const withExecute: Edit = [
   /$/,
   "export const execute = (text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"
 ]
-const patient: Edit = [/connectTimeout: ".*?"/, 'connectTimeout: "1 minute"']
+const patient: Edit = [/\{ url \}/, '{ url, connectTimeout: "1 minute" }']
 
 /** The pool and `Db` of the outbox's set-up with a driver. */
 const wrappedPool = /^function discard.*?^const Database = .*?$/ms.exec(
@@ -66,7 +67,7 @@ const wrappedPool = /^function discard.*?^const Database = .*?$/ms.exec(
 
 /** Each service has one connection, so that a setting which outlives its transaction meets the next statement. */
 const services = {
-  "Effect SQL": edited(example, [patient, [/pool\(10\)/, "pool(1)"], withExecute]),
+  "Effect SQL": edited(example, [[/pool\(10\)/, "pool(1)"], withExecute]),
   Drizzle: edited(example, [
     [/const sql = yield.*/, "const db = yield* Db"],
     [/const query = .*/, 'const query = async (tx) => (await tx.execute("select title from drafts order by 1")).rows'],
@@ -151,7 +152,7 @@ const serving = (
     const env = JSON.stringify({ DATABASE_URL: url.replace("postgres@", "service@") })
     const [written] = write(`policies-${copies++}`, [{ source: page, code: edited(code, [[/process\.env/, env]]) }])
     const service: Service = yield* promised(() => import(written!.file))
-    yield* service.migrate
+    yield* service.migrate ?? Effect.void
     const hasOutbox = code.includes("Outbox")
     // A poll that applied the migration's notes late would cost a test its hits.
     if (hasOutbox) yield* outside("delete from ghostdb.ghostdb_outbox")
@@ -187,7 +188,7 @@ describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () =
 
     it.effect("passes the audit of PgCache, whether or not it names the membership", () =>
       Effect.gen(function* () {
-        const code = edited(asPasted, [patient, [/layer\(tables\)/, "layer(tables, { audit: true })"]])
+        const code = edited(asPasted, [patient, [/migrate: true/, "migrate: true, audit: true"]])
         yield* serving(code, ({ listDrafts }) => listDrafts(ann))
         yield* serving(edited(code, [withoutMembership]), ({ listDrafts }) => listDrafts(ann))
       })
