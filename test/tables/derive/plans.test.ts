@@ -3,9 +3,10 @@ import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Stamp from "../../../src/tables/catalog/Stamp.ts"
+import { pool } from "../../pgcache/log/world.ts"
 import { until } from "../../support/until.ts"
 import { withPlanning } from "../../support/withLimits.ts"
-import { open, rename, suite } from "./support.ts"
+import { open, processOn, rename, suite } from "./support.ts"
 
 const byId = "select name from users where id = $1"
 
@@ -35,6 +36,20 @@ suite("a plan", (test) => {
       yield* t.sql(job)
       assert.strictEqual(yield* t.sql.value(Stamp.stamp), before, job)
     }
+  })
+
+  test("is watched by a prepared statement, which still sees each change", function* () {
+    const t = yield* open("create view people as select name from users")
+    const driver = yield* pool(t.port, t.database, { max: 1 })
+    const { confirm, log, read } = yield* processOn(t, ["users", "todos"], t.app, { driver })
+    const { isKept } = yield* read("select name from people")
+    yield* Effect.replicateEffect(Effect.andThen(confirm, log.deriver.refresh), 8)
+    const prepared = yield* Effect.promise(() =>
+      driver.query("select from pg_prepared_statements where statement ~ 'pg_enum'")
+    )
+    assert.strictEqual(prepared.rowCount, 1)
+    yield* Effect.andThen(t.sql("create or replace view people as select '' as name"), log.deriver.refresh)
+    assert.isFalse(yield* isKept)
   })
 
   test("outlasts the changes of what its statement does not reach", function* () {
