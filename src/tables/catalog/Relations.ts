@@ -26,6 +26,13 @@ export interface Column {
   readonly isUnique: boolean
 }
 
+/** An index that finds rows by equalities, and covers them all. */
+export interface Index {
+  /** An expression has null in place of a name. */
+  readonly columns: ReadonlyArray<string | null>
+  readonly isUnique: boolean
+}
+
 export interface Relation {
   readonly oid: number
   readonly schema: string
@@ -45,6 +52,9 @@ export interface Relation {
   /** The names of all columns of a listed table, and of those that are generated as they are read. */
   readonly names: ReadonlyArray<string> | null
   readonly virtual: ReadonlyArray<string> | null
+  /** Its columns of any type of strings. */
+  readonly strings: ReadonlyArray<string> | null
+  readonly indexes: ReadonlyArray<Index> | null
   /** The relations that inherit from it directly. */
   readonly children: ReadonlyArray<number> | null
   /** Changes with the constraints on which a plan may rely. It is empty if there are none. */
@@ -106,17 +116,25 @@ export interface Answer {
   readonly origins: ReadonlyArray<Overloads.Origin> | null
 }
 
+const findsEquals =
+  "(select relam from pg_class where oid = indexrelid) in (select oid from pg_am where amname in ('btree', 'hash'))"
+
 const hasIndex = (condition: string) =>
   `exists (select from pg_index where indrelid = c.oid and indkey[0] = attnum and indisvalid and indpred is null and ${condition})`
 
 const columns = `select json_object_agg(attname, json_build_object('kind', kind,
-    'isIndexed', ${hasIndex("(select relam from pg_class where oid = indexrelid) in (select oid from pg_am where amname in ('btree', 'hash'))")},
+    'isIndexed', ${hasIndex(findsEquals)},
     'isUnique', ${hasIndex("indisunique and indimmediate and indnkeyatts = 1")},
     'distinct', coalesce((select max(case when n_distinct < 0 then -n_distinct * c.reltuples else n_distinct end) from pg_stats as s
       where (schemaname, tablename, s.attname) = (nspname, c.relname, a.attname) and n_distinct <> 0),
       nullif((select count(*) from pg_enum where enumtypid = atttypid), 0), 100)))
   from pg_attribute as a, lateral (select ${ColumnKinds.ofAttribute} as kind offset 0) as kinds
   where attrelid = c.oid and attnum > 0 and kind is not null`
+
+const indexes = `select json_agg(json_build_object('isUnique', indisunique, 'columns', array(
+      select (select attname from pg_attribute where attrelid = indrelid and attnum = indkey[at]) from generate_series(0, indnkeyatts - 1) as at))
+    order by indexrelid)
+  from pg_index where indrelid = c.oid and indisvalid and indpred is null and ${findsEquals}`
 
 const namesOf = (condition: string) =>
   `select json_agg(attname) from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and ${condition}`
@@ -129,6 +147,8 @@ const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'sche
     'policies', case when relrowsecurity then (select coalesce(string_agg(pg_get_expr(polqual, polrelid), ' '), '')
       from pg_policy where polrelid = c.oid and polcmd in ('r', '*')) end,
     'columns', case when listed is not null then (${columns}) end,
+    'indexes', case when listed is not null then (${indexes}) end,
+    'strings', case when listed is not null then (${namesOf("(select typcategory from pg_type where oid = atttypid) = 'S'")}) end,
     'names', case when listed is not null then (${namesOf("true")}) end,
     'virtual', case when listed is not null then (${namesOf("attgenerated = 'v'")}) end,
     'constraints', concat_ws(' ', ${constraintsOf("= c.oid")}),

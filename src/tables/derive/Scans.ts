@@ -136,7 +136,13 @@ export const rowsOf = (
       isEmpty ||= texts?.length === 0
       const rows = texts && texts.length <= maxWhereValues ? equality.where?.(texts) : undefined
       if (rows !== undefined) matched.push(rows)
-      else widened ??= equality.probed.length > 0 ? cause : equality.countsNulls ? Causes.ofNull : whole.cause
+      else
+        widened ??=
+          equality.probed.length > 0 && cause !== Causes.ofValues
+            ? cause
+            : equality.countsNulls
+              ? Causes.ofNull
+              : whole.cause
     }
     if (isEmpty) continue
     const [main, ...also] = matched

@@ -1,7 +1,7 @@
 /** Says why a scan counts as a whole, in words that complete "all rows, because". */
 import type { Condition, Equals } from "./Conditions.ts"
 import type { Narrowing, Options } from "./Narrowing.ts"
-import type { Scan } from "./Nodes.ts"
+import { isUnion, type Scan, treeOf } from "./Nodes.ts"
 import * as Subqueries from "./Subqueries.ts"
 
 export const ofFunction = "a function reads it"
@@ -37,5 +37,9 @@ export const of = (scan: Scan, { conditions, isNoted, isSecured }: Options, narr
   if (source !== undefined && narrowing.has(source)) return ofJoin(source)
   if (scan.path.some((node) => Subqueries.hidesTest({ ...node, Plans: [] }, false)))
     return "PostgreSQL before 17 hides the test of an EXISTS or IN, as in a view or a policy"
-  return source === undefined ? "no equality compares a bare integer, UUID or text column" : ofJoin(source)
+  if (source !== undefined) return ofJoin(source)
+  const isJoined = scan.path.some((node) => node["Join Type"] !== undefined || node["Subplan Name"] !== undefined)
+  return isJoined && scan.path.slice(0, 1).flatMap(treeOf).some(isUnion)
+    ? "it has no equality of its own, and a partitioned table or a union hides that of its join"
+    : "no equality compares a bare integer, UUID or text column"
 }

@@ -4,7 +4,7 @@
  */
 import type { Plain } from "../declare/ColumnKinds.ts"
 import { firstPlaceholder } from "../text/Shape.ts"
-import type { Column, Scan } from "./Nodes.ts"
+import { type Column, namesOf, type Scan } from "./Nodes.ts"
 
 /** A value that is known without the tables. Only `IS NULL` and `IS NOT DISTINCT FROM` give a constant that is null. */
 export type Given =
@@ -13,7 +13,10 @@ export type Given =
   | { readonly _tag: "Parameter"; readonly slot: number; readonly isArray: boolean }
   | { readonly _tag: "Setting"; readonly name: string }
 
-export type Operand = Given | { readonly _tag: "Column"; readonly column: Column }
+export type Operand =
+  | Given
+  /** If it `isOrigin`, the other operands have the same column in the other branches of its unions. */
+  | { readonly _tag: "Column"; readonly column: Column; readonly isOrigin?: boolean }
 
 export type Condition =
   /** The column equals one of the operands. If it `countsNulls`, it also holds if either side is null. */
@@ -36,6 +39,8 @@ export interface Scope {
   readonly hasHiddenCasts: boolean
   /** The conditions that follow from the tests of subqueries, by the texts of those. */
   readonly implied?: ReadonlyMap<string, string>
+  /** The expressions that may give the values of a column, as `Origins.ts` finds them. */
+  readonly originsOf?: (text: string) => ReadonlyArray<string>
 }
 
 const always: Condition = { _tag: "And", parts: [] }
@@ -74,15 +79,11 @@ const uncast = (text: string, { hasHiddenCasts }: Scope): readonly [inner: strin
   return inner === undefined ? [text, undefined] : [inner, casts[type]]
 }
 
-const qualifiedName = /^([a-z_][a-z\d_]*|"(?:[^"]|"")+")\.([a-z_][a-z\d_]*|"(?:[^"]|"")+")$/
-
-const unquoted = (name: string) => (name.startsWith('"') ? name.slice(1, -1).replaceAll('""', '"') : name)
-
 const columnOf = (expression: string, scope: Scope): Column | undefined => {
   const [text, cast] = uncast(expression, scope)
-  const [, alias, quoted] = qualifiedName.exec(text) ?? []
-  if (alias === undefined || quoted === undefined) return undefined
-  const [scan, name] = [scope.scanOf(unquoted(alias)), unquoted(quoted)]
+  const [alias, name] = namesOf(text)
+  if (alias === undefined || name === undefined) return undefined
+  const scan = scope.scanOf(alias)
   const columns = scan?.relation.columns ?? {}
   const traits = Object.hasOwn(columns, name) ? columns[name] : undefined
   if (scope.hasLooseTexts && (cast ?? traits?.kind) === "text") return undefined
@@ -125,11 +126,37 @@ const membersOf = (array: string, scope: Scope): ReadonlyArray<Operand | undefin
   return constants?.split(",").map((text) => ({ _tag: "Constant", text })) ?? [parameterOf(text, cast, true, scope)]
 }
 
+/** The operands for the other side of an equality. Without a cast, that cannot be a column of another kind. */
+const operandsOf = (
+  expression: string,
+  { kind }: Column,
+  isCast: boolean,
+  scope: Scope
+): ReadonlyArray<Operand | undefined> => {
+  const [text, cast] = uncast(expression, scope)
+  const origins = scope.originsOf?.(text) ?? [text]
+  if (origins.length === 1 && origins[0] === text) return [operandOf(expression, scope)]
+  const operands = origins.flatMap((origin): ReadonlyArray<Operand | undefined> => {
+    if (/^NULL::[\w ."]+$/.test(origin)) return []
+    const [alias = "", name = ""] = namesOf(origin)
+    const [relation, column] = [scope.scanOf(alias)?.relation, alias === "" ? undefined : columnOf(origin, scope)]
+    if (column?.kind === kind) return [{ _tag: "Column", column, isOrigin: true }]
+    const isText = relation?.strings?.includes(name) || relation?.columns?.[name]?.kind === "text"
+    const isOther =
+      relation === undefined
+        ? /^\d+$/.test(origin) && kind !== "integer"
+        : relation.names?.includes(name) && (kind !== "text" || !isText)
+    return isOther && !isCast && cast === undefined ? [] : [undefined]
+  })
+  return operands.length === 0 ? [undefined] : operands
+}
+
 const equality = (left: string, right: string, scope: Scope): Condition => {
   const column = columnOf(left, scope)
   if (column === undefined) return always
   const array = /^ANY \((.*)\)$/s.exec(right)?.[1]
-  const operands = array === undefined ? [operandOf(right, scope)] : membersOf(array, scope)
+  const operands =
+    array === undefined ? operandsOf(right, column, left !== column.text, scope) : membersOf(array, scope)
   return operands.every((operand) => operand !== undefined) ? { _tag: "Equals", column, operands } : always
 }
 

@@ -29,10 +29,7 @@ const shareOfEquality = ({ column, values }: Equality) => {
   return sum(values.map((value) => (isCommon(value, column) ? 1 : countOf(value) * share)))
 }
 
-const indexesOf = ([first]: Term) =>
-  Object.entries(first?.column.scan.relation.columns ?? {}).flatMap(([name, { isIndexed, isUnique }]) =>
-    isIndexed ? { columns: [name], isUnique } : []
-  )
+const indexesOf = ([first]: Term) => first?.column.scan.relation.indexes ?? []
 
 /** How many rows a term names at most, if it has each column of a unique index. */
 const keysOf = (term: Term): number =>

@@ -4,6 +4,7 @@
  */
 import * as Conditions from "./Conditions.ts"
 import { type Column, isUnion, type Node, type Scan, sideOf } from "./Nodes.ts"
+import * as Origins from "./Origins.ts"
 import type { Subqueries } from "./Subqueries.ts"
 
 /** Through these nodes, a row changes only the rows that it is a part of. That is not so for a limit or a window. */
@@ -29,7 +30,7 @@ const isReliable = (operand: Conditions.Operand, scan: Scan, hasUnion: boolean):
     return !hasUnion || !scan.path.some((node) => isUnion(node) && sharesSubquery(scan, node))
   if (operand._tag !== "Column") return true
   const source = operand.column.scan
-  const unions = source.path.filter(isUnion)
+  const unions = source.path.filter((node) => isUnion(node) && (!operand.isOrigin || scan.path.includes(node)))
   return source !== scan && unions.every((union) => scan.path.includes(union) && !sharesSubquery(scan, union))
 }
 
@@ -51,14 +52,16 @@ const mayBeNulled = ({ path }: Scan) =>
 export const conditionOf = (
   scan: Scan,
   scope: Conditions.Scope,
-  { implied, tests }: Subqueries,
+  { implied, paths, tests }: Subqueries,
   hasUnion: boolean
 ): Conditions.Condition => {
   const parts: Array<Conditions.Condition> = []
+  const originsOf = (text: string) => Origins.of(text, scan.path, paths)
   const add = (texts: ReadonlyArray<string | undefined>, test: (equals: Conditions.Equals) => boolean) => {
     const isUsable = (equals: Conditions.Equals) =>
       equals.column.scan === scan && equals.operands.every((one) => isReliable(one, scan, hasUnion)) && test(equals)
-    for (const text of texts) parts.push(Conditions.keep(Conditions.parse(text, { ...scope, implied }), isUsable))
+    for (const text of texts)
+      parts.push(Conditions.keep(Conditions.parse(text, { ...scope, implied, originsOf }), isUsable))
   }
   add([scan.node.Filter, scan.node["Index Cond"]], () => true)
 

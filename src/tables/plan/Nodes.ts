@@ -66,3 +66,11 @@ export const textsOf = ({ Output: _, Plans: __, ...fields }: Node): ReadonlyArra
 
 /** A pattern for a name as a plan spells it, with quotes or without. */
 export const patternOf = (name: string): string => `"?${RegExp.escape(name.replaceAll('"', '""'))}"?`
+
+const qualifiedName = /^([a-z_][a-z\d_]*|"(?:[^"]|"")+")\.([a-z_][a-z\d_]*|"(?:[^"]|"")+")$/
+
+/** The alias and the name of a column, if an expression is only that. */
+export const namesOf = (text: string): ReadonlyArray<string> =>
+  (qualifiedName.exec(text)?.slice(1) ?? []).map((name) =>
+    name.startsWith('"') ? name.slice(1, -1).replaceAll('""', '"') : name
+  )

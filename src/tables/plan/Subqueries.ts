@@ -9,7 +9,8 @@
  * | any other `exists`        | `EXISTS(SubPlan 1)`, with a filter of its scan | `(SubPlan 1)`, with that filter   |
  */
 import { atomsOf } from "./Conditions.ts"
-import { childOf, type Node, patternOf, sideOf, textsOf, treeOf } from "./Nodes.ts"
+import { childOf, type Node, pathsOf, patternOf, sideOf, textsOf, treeOf } from "./Nodes.ts"
+import type { Paths } from "./Origins.ts"
 
 export interface Test {
   /** The condition without which a row of the subquery has no effect, apart from nulls. */
@@ -23,9 +24,11 @@ export interface Subqueries {
   readonly tests: ReadonlyMap<Node, Test>
   /** For the text of a test, a condition that holds for some row of its subquery if the test is true. */
   readonly implied: ReadonlyMap<string, string>
+  /** Where each alias stands, so that a column can be followed into a subquery. */
+  readonly paths: Paths
 }
 
-export const none: Subqueries = { tests: new Map(), implied: new Map() }
+export const none: Subqueries = { tests: new Map(), implied: new Map(), paths: new Map() }
 
 const allTextsOf = ({ "Subplan Name": _, ...node }: Node) => [...textsOf(node), ...(node.Output ?? [])]
 
@@ -77,7 +80,6 @@ const outputOf = (subquery: Node, at: number): string => {
 export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
   const nodes = treeOf(root)
   const subqueries = nodes.filter((node) => sideOf(node) === "SubPlan" || sideOf(node) === "InitPlan")
-  if (subqueries.length === 0) return none
   const texts = nodes.flatMap(allTextsOf).filter((text) => /Plan \d|\$\d{1,3}\b/.test(text))
   const groups = texts.flatMap(groupsOf).filter((group) => /ANY \(|ALL \(/.test(group))
   const filters = nodes.flatMap((node) => [node.Filter, node["Join Filter"], node["One-Time Filter"]].flatMap(atomsOf))
@@ -116,5 +118,8 @@ export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
     }
     for (const { group, operator, text } of found) if (operator === "= ANY") implied.set(group, text)
   }
-  return { tests, implied }
+  const paths = new Map(
+    pathsOf(root).flatMap(({ node, path }) => (node.Alias === undefined ? [] : [[node.Alias, path]]))
+  )
+  return { tests, implied, paths }
 }

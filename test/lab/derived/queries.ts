@@ -3,6 +3,7 @@ import * as Columns from "./columns.ts"
 import type { Dice } from "./dice.ts"
 import * as Functions from "./functions.ts"
 import { columns, keys, range, tables } from "./schemas.ts"
+import * as Shapes from "./shapes.ts"
 
 export interface Query {
   readonly text: string
@@ -139,6 +140,7 @@ export const make = (dice: Dice): Query => {
     )} where t0.${key()} = ${parameter()}`
 
   if (chance(0.08)) return { text: Functions.make(dice, range), parameters, page: undefined }
+  if (chance(0.2)) return Shapes.make(dice)
   if (chance(0.12)) return { text: Columns.make(dice), parameters, page: undefined }
   if (chance(0.12)) return { text: chance(0.6) ? unprinted() : needless(), parameters, page: undefined }
 

@@ -45,6 +45,64 @@ export const slips = {
     /first_key/
   ],
   "a plan outlasts any change": ["derive/Planner.ts", "basis.hash === this.#basisOf(reach)", "reach", /some_rows/],
+  "a null in a subquery has no effect": ["derive/Values.ts", "countsNulls ? [null] : []", "[]", /not in.*tested/s],
+  "a null in the result has no effect on IN": [
+    "derive/Values.ts",
+    "one === null && countsNulls",
+    "false",
+    /t0.v, [^(]* in \(select.*tested/s
+  ],
+  "a probed null has no effect on IN": [
+    "derive/ProbeQuery.ts",
+    "equality.countsNulls &&",
+    "false &&",
+    /select t0.v, [^(]* in \(select.*tested/s
+  ],
+  "an outer join makes no null for IN": [
+    "plan/Joins.ts",
+    ".some(mayBeNulled)",
+    ".some(() => false)",
+    / in \(select.*tested.*left join/s
+  ],
+  "NOT IN narrows its outer side": [
+    "plan/Subqueries.ts",
+    'if (operator === "= ANY") implied',
+    "implied",
+    /or \S+ <> all \(array.*tested/s
+  ],
+  "an outer join in EXISTS has a partner": [
+    "plan/Subqueries.ts",
+    "(?:Inner|Semi)",
+    "(?:Inner|Semi|Left|Right)",
+    /or exists \(select from \w tested left/
+  ],
+  "only its test uses a subquery": ["plan/Subqueries.ts", "mention.test(", "!mention && String(", /as branches/],
+  "the branches of an OR hold together": ["plan/Narrowing.ts", "? parts.flat() :", "? [parts.flat(2)] :", /several/],
+  "a page only shows the columns that it filters or sorts by": [
+    "plan/Pages.ts",
+    "Output: [],",
+    'Output: [], Filter: "", "Sort Key": [],',
+    /paged/
+  ],
+  "a page reads no column that it only shows": ["derive/Scans.ts", ", ...pages]", "]", /paged/],
+  "a union's first branch gives all its values": [
+    "plan/Origins.ts",
+    "return members.flatMap(",
+    "return members.slice(0, 1).flatMap(",
+    /union.*origins/s
+  ],
+  "a subquery's first output gives all its values": [
+    "plan/Origins.ts",
+    "child, child.Output)",
+    "child, child.Output?.slice(0, 1))",
+    /limit.*origins/s
+  ],
+  "an expression gives no values": [
+    "plan/Conditions.ts",
+    "isOther && !isCast",
+    "!isCast",
+    /(?:\+ 1|3) as other.*= origins.other/s
+  ],
   "functions read nothing": ["derive/Derive.ts", "of plan.hidden)", "of [])"],
   "the result gives values for any join": [
     "plan/Narrowing.ts",

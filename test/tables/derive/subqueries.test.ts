@@ -1,7 +1,7 @@
 /** `EXISTS` and `IN` narrow their tables also where PostgreSQL hashes them, as it does for these small tables. */
 import { assert } from "@effect/vitest"
 import * as Rewritten from "../../../src/tables/text/Rewritten.ts"
-import { open, suite } from "./support.ts"
+import { open, rename, suite } from "./support.ts"
 
 /** The todo 1 is shared with the user 1, and the todo 2 with the user 2. */
 const schema = `create table shares (todo int, who int, code varchar(9), state text); create index on shares (todo);
@@ -16,6 +16,39 @@ const flip = (todo: number) =>
   `update shares set state = case state when 'open' then 'closed' else 'open' end where todo = ${todo}`
 
 const ofOpen = "from shares where state = 'open'"
+
+suite("a join with the column of a subquery", (test) => {
+  test("follows it into a page, and into each branch of a union", function* () {
+    const t = yield* open(`${schema} alter table todos add due timestamptz`, tables)
+    const both =
+      "(select todo, who from shares union all select id, author from todos where author is not null) as both_"
+    for (const [text, value] of [
+      ["users join (select author from todos where org = $1 order by due limit 5) as page on id = page.author", 3],
+      [`${both} join users on id = who where todo in ($1, 9)`, 1]
+    ] as const)
+      assert.isEmpty((yield* t.check(`select name from ${text}`, [value], rename(2), rename(1))).whole, text)
+    yield* t.sql("update todos set author = 3 where id = 1")
+    for (const id of [1, 3])
+      yield* t.check(`select name from ${both} join users on id = who where todo = $1`, [1], rename(2), rename(id))
+  })
+
+  test("does not take one of its columns for another that is cast, or is a string of another type", function* () {
+    const t = yield* open(
+      `${schema} alter table todos add label name default 'Tea', add padded char(5) default 'Tea'`,
+      tables
+    )
+    const page = (columns: string) => `(select ${columns} from todos where org = $1 order by views limit 5) as page`
+    yield* t.sql(
+      "update todos set title = '1'; update shares set code = 'Tea' where todo = 1; alter table shares alter code type text"
+    )
+    for (const from of [
+      `${page("label as one, title")} join shares on code = one`,
+      `${page("title as one, org")} join shares on todo::text = one`,
+      "(select padded as one, title from todos where org = $1 union all select title, title from todos where id = 9) as page join shares on code = one::text"
+    ])
+      yield* t.check(`select state, page.* from ${from}`, [3], undefined, flip(1))
+  })
+})
 
 suite("a subquery that PostgreSQL would hash", (test) => {
   test("depends only on the rows that its test can match", function* () {

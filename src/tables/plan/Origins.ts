@@ -1,0 +1,38 @@
+/**
+ * Follows a column of a union, or of a subquery in `FROM`, to the expressions that may give its values.
+ *
+ * A plan calls a union's column by the name that it has in the first branch, and the other branches have it at the same
+ * position. It does not say which output of a subquery a name such as `page.id` stands for, so each of them counts.
+ */
+import { childOf, isUnion, type Node, namesOf, sideOf } from "./Nodes.ts"
+
+type Path = ReadonlyArray<Node>
+
+/** The paths from the root to the nodes that have an alias, by that. */
+export type Paths = ReadonlyMap<string, Path>
+
+const membersOf = (union: Node) => union.Plans?.filter((node) => sideOf(node) === "Member") ?? []
+
+/** The origins of an expression that the last node of `path` has. One that the plan does not tell is the empty text. */
+export const of = (text: string, path: Path, paths: Paths): ReadonlyArray<string> => {
+  const found = paths.get(namesOf(text)[0] ?? "") ?? []
+  const at = found.findIndex((node) => isUnion(node) && !path.includes(node))
+  const [union, named] = [found[at], found.at(-1)]
+  const follow = (above: Path, node: Node, outputs: ReadonlyArray<string | undefined> = [""]) =>
+    outputs.flatMap((output = "") => of(output, [...above, node], paths))
+  if (union !== undefined) {
+    const members = /Append/.test(union["Node Type"]) ? membersOf(union) : []
+    const positions = members[0]?.Output?.flatMap((output, position) => (output === text ? position : [])) ?? []
+    if (positions.length === 0) return [""]
+    return members.flatMap((member) =>
+      follow(
+        found.slice(0, at + 1),
+        member,
+        positions.map((position) => member.Output?.[position])
+      )
+    )
+  }
+  if (named?.["Node Type"] !== "Subquery Scan") return [text]
+  const child = childOf(named, "Subquery")
+  return child === undefined ? [""] : follow(found, child, child.Output)
+}
