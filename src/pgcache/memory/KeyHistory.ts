@@ -7,7 +7,7 @@ import * as Hash from "effect/Hash"
 /** Tests change these limits. */
 export const limits = {
   /** A key that is not worth caching is tried again at each so many of its calls. A prime keeps no step with writes. */
-  trialInterval: 97,
+  trialInterval: 199,
   /** So many further loads of a key are cached after one of its results was read. */
   loadsAfterHit: 3
 }
@@ -24,7 +24,7 @@ export class KeyHistory {
   /** When each key has last missed, in milliseconds, which wrap around. */
   readonly #times = new Int32Array(2 ** bits)
   /** How many calls precede each key's next trial. A negative number counts the loads that it has earned. */
-  readonly #waits = new Int8Array(2 ** bits)
+  readonly #waits = new Int16Array(2 ** bits)
 
   /** Notes a miss, and says whether the key has had another in the last so many milliseconds. */
   isRepeated(hash: number, now: number, within: number): boolean {

@@ -9,10 +9,10 @@
  * 1. A recent result of its key was read. So hot keys keep their hits beside any number of others.
  * 2. Its account is open. If only that of new keys has closed, a key is stored when it comes again.
  * 3. Other calls of its key are running, and may share a load with it.
- * 4. It is its key's trial, which is one call in a hundred. A hit of that result opens the account again.
+ * 4. It is its key's trial, which is one call in 200. A hit of that result opens the account again.
  *
  * Suppose that a row changes between all reads. After 64 loads, the account of repeated keys closes. Later the writes stop.
- * Within 100 calls a trial stores the row, the next call hits, and the query's other keys are admitted again.
+ * Within 200 calls a trial stores the row, the next call hits, and the query's other keys are admitted again.
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as Refusal from "../../tables/Refusal.ts"
@@ -22,16 +22,25 @@ import type { Content } from "../memory/Memory.ts"
 import type { Call } from "./Call.ts"
 import { KeyDiagnosis } from "./KeyDiagnosis.ts"
 import type { Load } from "./Load.ts"
+import * as Services from "./Services.ts"
 
 /** Where calls of a key have overlapped without sharing a load, it takes so many running ones to count as a burst. */
 const leastBurst = 3
 
 const unprofitable = Refusal.make("unprofitable")
 
-const keysOf = ClientContext.slot(() => new KeyHistory())
+/** What the queries of one layer have in common. */
+class Common {
+  readonly keys = new KeyHistory()
+  /** Whether a call has been skipped that may begin a resolver's batch, and whether any load has got a foreign one's answer. */
+  hasSkippedBatch = false
+  hasForeignAnswer = false
+}
+
+const commonOf = ClientContext.slot(() => new Common())
 
 export class Admission {
-  readonly #keys: KeyHistory
+  readonly #common: Common
   readonly #ofNew = new Account()
   readonly #ofRepeated = new Account()
   readonly #ofBursts = new Account()
@@ -42,11 +51,14 @@ export class Admission {
   #refusals = 0
   /** For how many milliseconds its last result was stored. A key that comes again later counts as new. */
   #lifetime = Infinity
+  /** Whether any of its loads has asked a resolver, and whether one has waited for an unseen promise. */
+  #asksResolver = false
+  #awaitsUnseen = false
   /** Whether any of its loads has called another query. */
   hasInner = false
 
-  constructor(keys: KeyHistory) {
-    this.#keys = keys
+  constructor(common: Common) {
+    this.#common = common
   }
 
   /** Whether its callers can expect to use each other's loads. */
@@ -56,8 +68,8 @@ export class Admission {
 
   /** Gives the stake of a call that has missed, or undefined to skip it. Its key `isAwaited` if a load of it is shared. */
   admit<A, E, R>(call: Call<A, E, R>, isAwaited: boolean): Stake | undefined {
-    const { cache, clock, outer, slot } = call
-    const [keys, hash, last] = [this.#keys, hashOf(slot), cache.memory.find(slot)?.content.stake]
+    const { cache, clock, slot } = call
+    const [keys, hash, last] = [this.#common.keys, hashOf(slot), cache.memory.find(slot)?.content.stake]
     const isRepeated = keys.isRepeated(hash, clock.currentTimeMillisUnsafe(), this.#lifetime)
     // Other keys may have taken its place in the history while it had only hits.
     if (last?.isRead === true && !last.hasEnded) keys.onRead(hash)
@@ -65,16 +77,26 @@ export class Admission {
     if (keys.hasEarnedLoad(hash)) return new Stake(undefined, hash)
     const account = isRepeated ? this.#ofRepeated : this.#ofNew
     if (isRepeated) this.diagnosis.onRepeat()
-    // The loads around a call need its rows, and an audit is there to check each load.
-    if (account.isOpen || outer.length > 0 || cache.auditor !== undefined) return new Stake(account, hash)
+    if (account.isOpen || this.#mustObserve(call)) return new Stake(account, hash)
     const isBurst = isAwaited || (this.#skipped.get(slot) ?? 0) >= (this.#ofBursts.isOpen ? 1 : leastBurst)
     if (isBurst && this.isShareable) return new Stake(this.#ofBursts, hash)
     return keys.takeTrial(hash) ? new Stake(account, hash) : undefined
   }
 
+  /** Whether anything but its own entry needs to know what a call reads. */
+  #mustObserve<A, E, R>({ cache, outer, query }: Call<A, E, R>): boolean {
+    // The loads around a call need its rows, and an audit is there to check each load.
+    if (outer.length > 0 || cache.auditor !== undefined) return true
+    // A load is refused if it joins the batch of a skipped call, so trials could fail for ever.
+    if (this.#asksResolver && this.#common.hasForeignAnswer) return true
+    // Only the first caller of a batch of promises shows whose store that has read. See `StoreReads.ts`.
+    return this.#awaitsUnseen && query.hasReads && query.services.known.some(({ key }) => Services.storageOf(key.key))
+  }
+
   /** Counts a skipped call as running, until the function that it gives is called. */
   beginSkipped(slot: string): () => void {
     const skipped = this.#skipped
+    this.#common.hasSkippedBatch ||= this.#asksResolver
     skipped.set(slot, (skipped.get(slot) ?? 0) + 1)
     return () => {
       const others = (skipped.get(slot) ?? 1) - 1
@@ -91,17 +113,29 @@ export class Admission {
   /** Counts a load that has ended, other than by an interruption. A failure has no `content`. */
   onLoaded<A, E, R>(call: Call<A, E, R>, load: Load, content?: Content): void {
     const { hasPosition, stake } = call
+    this.#noteWaits(load)
     // An early return says nothing of the query's other keys.
     if (content !== undefined && load.refusal?.reason !== "no_statement")
       this.#refusals = load.isPrivate ? this.#refusals + 1 : 0
     // Neither does an outage.
     if (stake === undefined || !hasPosition) return
-    this.hasInner ||= load.hasInner
-    this.#keys.onLoaded(stake.hash)
+    this.#common.keys.onLoaded(stake.hash)
     // A hit would save more of a slow load, but a refused one can have none.
     stake.charge(load.isPrivate ? limits.price : priceOf(load.millis))
     if (content === undefined || load.isPrivate) stake.end()
     else if (stake.account === this.#ofNew) this.diagnosis.onLoaded(call, load, content)
+  }
+
+  #noteWaits(load: Load): void {
+    const [common, { recording, refusal }] = [this.#common, load]
+    this.hasInner ||= load.hasInner
+    if (recording === undefined) return
+    this.#asksResolver ||= recording.hasBatch || recording.hasBegunBatch || recording.hasForeignAnswer
+    this.#awaitsUnseen ||= recording.hasUnseenPromise
+    if (!recording.hasForeignAnswer) return
+    common.hasForeignAnswer = true
+    // That batch may be a skipped call's, for which the user needs no remedy.
+    if (common.hasSkippedBatch && refusal !== undefined) load.refusal = { ...refusal, isGuess: true }
   }
 
   /** Watches a result that memory has taken. */
@@ -122,11 +156,11 @@ export class Admission {
     if (stake === undefined || stake.isRead) return
     stake.isRead = true
     stake.account?.earn()
-    this.#keys.onRead(stake.hash)
+    this.#common.keys.onRead(stake.hash)
   }
 }
 
 const byQuery = ClientContext.slot(() => new WeakMap<object, Admission>())
 
 export const admissionOf = <A, E, R>({ cache: { context }, query }: Call<A, E, R>): Admission =>
-  byQuery(context).getOrInsertComputed(query.id, () => new Admission(keysOf(context)))
+  byQuery(context).getOrInsertComputed(query.id, () => new Admission(commonOf(context)))

@@ -21,18 +21,20 @@ import * as StoreReads from "./StoreReads.ts"
 
 /** Tests change these limits. */
 export const limits = {
-  /** So many new keys in a row are compared. */
+  /** A comparison of new keys comes to a conclusion after each so many. */
   compared: 100,
-  /** A comparison of loads begins at each so many new keys. */
-  interval: 2000,
-  /** It lasts for so many if an argument may be an index, since a list must come twice to show that. */
-  comparedForIndex: 5000,
+  /** It goes on up to so many while the query has no hit, or may get an index, since duplicates may be far apart. */
+  mostCompared: 3000,
+  /** The next comparison begins after so many further new keys. */
+  interval: 10_000,
   /** After so many skipped calls in a row with new keys, any part that always differs is named. */
   skipped: 1000
 }
 
 /** So many loads must have repeated an earlier one, before a part counts as making no difference. */
 const leastDuplicates = 8
+
+const [firstArgument, secondArgument] = ["its argument 1", "its argument 2"]
 
 interface Part {
   /** Its words in a message. */
@@ -125,8 +127,8 @@ class Comparison {
       if (own.parts[at] !== original.parts[at]) this.#duplicates.set(words, (this.#duplicates.get(words) ?? 0) + 1)
   }
 
-  makesNoDifference(words: string): boolean {
-    return !this.#resultsDiffer && (this.#duplicates.get(words) ?? 0) >= leastDuplicates
+  makesNoDifference(words: string, least = leastDuplicates): boolean {
+    return !this.#resultsDiffer && (this.#duplicates.get(words) ?? 0) >= least
   }
 
   /** The parts that were new in nearly each key. The slack is for equal hashes, and for the first load of a service. */
@@ -142,7 +144,9 @@ class Comparison {
         return `${words} has the present time; round that, or compare times after the read`
     for (const [words, { areObjects, narrow, omit }] of this.alwaysNew) {
       if (areObjects) return `${words} is another object in each call; ${narrow}`
-      if (this.makesNoDifference(words))
+      // A walk may get one result for all its keys, as of a setting that no user has changed.
+      const isOnlyArgument = words === firstArgument && !this.values.has(secondArgument)
+      if (!isOnlyArgument && this.makesNoDifference(words, Math.max(leastDuplicates, this.size / 10)))
         return `${words} differs from call to call, although the statements and the result stay the same; ${omit}`
     }
     return undefined
@@ -153,8 +157,6 @@ class Comparison {
     return ["0", "1"].every((text) => this.values.get(words)?.hashes.has(Hash.string(text)))
   }
 }
-
-const secondArgument = "its argument 2"
 
 const indexWarning = (query: string) =>
   `GhostDB PgCache: the query ${shown(query)} loads the same result under several keys, because its argument 2 seems to be the index that Effect.forEach or map passes; call it by a lambda, as in Effect.forEach(ids, (id) => query(id))`
@@ -193,8 +195,10 @@ export class KeyDiagnosis {
     comparison.addLoad(call, load, content)
     const mayBeIndex = !this.#hasIndex && call.query.arity < 2 && comparison.countsFromZero(secondArgument)
     this.#hasIndex ||= mayBeIndex && comparison.makesNoDifference(secondArgument)
-    if (comparison.size === limits.compared && !this.#hasIndex) this.#conclude(call, comparison.cause)
-    if (comparison.size >= (mayBeIndex ? limits.comparedForIndex : limits.compared)) this.#comparison = undefined
+    if (comparison.size % limits.compared !== 0) return
+    const goesOn = mayBeIndex || this.#savings === this.#savingsOf(call)
+    if (!goesOn || comparison.size >= limits.mostCompared) this.#comparison = undefined
+    if (!this.#hasIndex) this.#conclude(call, comparison.cause)
   }
 
   /** Takes a skipped call, and says what keeps the keys from repeating, if that is known. */

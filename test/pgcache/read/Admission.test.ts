@@ -1,11 +1,13 @@
 /** A query whose loads lead to no hits runs without the cache, and hits again when they would. */
 // @ts-nocheck: The queries have several shapes.
+import { AsyncLocalStorage } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
-import { Context, Effect, Fiber, Latch, Random, Schema } from "effect"
+import { Context, Effect, Fiber, Latch, Random, Request, RequestResolver, Schema } from "effect"
 import { GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { inOwnProcess } from "../../support/inOwnProcess.ts"
 import { isInstalled } from "../../support/postgres.ts"
+import * as Requests from "../../support/Requests.ts"
 import { until } from "../../support/until.ts"
 import { bare, isHit, lastStats, rename, withSql } from "../bare.ts"
 import { ofUser } from "../queries.ts"
@@ -33,17 +35,19 @@ const spoilers = {
   fails: Effect.fail("not found")
 }
 
+class NameOf extends Request.TaggedClass("NameOf") {}
+
 const User = Context.Service("test/admission/User")
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("a query that does not hit", (it) => {
     const test = (title, body, options) => it.effect(title, admitted(body, options))
 
-    /** Of 194 steps, two are trials. Each costs a confirmation, and so does the call that finds its entry ended. */
+    /** Of 199 steps, one is a trial. That costs a confirmation, and so does the call that finds its entry ended. */
     const assertSkipped = Effect.fnUntraced(function* (step) {
-      const { confirmations, hits, loads } = yield* counted(194, step)
-      assert.deepStrictEqual([hits, loads], [0, 194])
-      assert.isAtMost(confirmations, 4)
+      const { confirmations, hits, loads } = yield* counted(199, step)
+      assert.deepStrictEqual([hits, loads], [0, 199])
+      assert.isAtMost(confirmations, 3)
     })
 
     for (const [way, spoiler] of Object.entries(spoilers)) {
@@ -55,7 +59,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         yield* assertSkipped(() => Effect.ignore(query()))
         if (way !== "fails") assert.isAbove((yield* lastStats).notStored.unprofitable, 190)
         isSpoilt = false
-        yield* counted(100, () => query())
+        yield* counted(199, () => query())
         assert.isTrue(yield* isHit(query()))
       })
     }
@@ -77,15 +81,15 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const step = () => Effect.andThen(end(world), query())
         yield* counted(70, step)
         yield* assertSkipped(step)
-        yield* counted(100, () => query())
+        yield* counted(199, () => query())
         assert.isTrue(yield* isHit(query()))
       })
     }
 
     test("gives each new value while it is skipped, and after that", function* () {
       const query = bare(findName)
-      for (const at of range(300)) {
-        if (at < 80 || at % 10 === 0) yield* change()
+      for (const at of range(330)) {
+        if (at < 80 || at % 25 === 0) yield* change()
         assert.strictEqual(yield* query(1), `name ${writes}`)
       }
       assert.isAbove((yield* lastStats).hits, 10)
@@ -94,7 +98,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     test("hits with all its keys soon after one has", function* () {
       const query = bare((_key) => findName(1))
       yield* counted(300, (at) => Effect.andThen(change(), query(at % 20)))
-      yield* counted(400, (at) => query(at % 20))
+      yield* counted(1000, (at) => query(at % 20))
       assert.strictEqual((yield* counted(20, query)).hits, 20)
     })
 
@@ -148,7 +152,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     test("finds a key that turns hot among others that never hit, in whatever rhythm", function* () {
       const query = bare(findName)
       yield* wearOut(query(1))
-      yield* counted(101, () => Effect.all([change(), query(1), query(2)]))
+      yield* counted(200, () => Effect.all([change(), query(1), query(2)]))
       assert.isTrue(yield* isHit(query(2)))
     })
 
@@ -266,6 +270,47 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       assert.strictEqual(hits, 100)
       assert.isAtLeast(skipped, 49)
       assert.isAtMost(confirmations, 52)
+    })
+
+    test("is skipped with a resolver, until a load has joined the batch of a skipped call", function* ({ logged }) {
+      const gate = yield* Latch.make(true)
+      let asked = 0
+      const resolver = RequestResolver.setDelayEffect(
+        Requests.fromEffect(({ id }) => findName(id)),
+        gate.await
+      )
+      const query = bare((id) =>
+        Effect.andThen(
+          Effect.sync(() => asked++),
+          Effect.request(new NameOf({ id }), resolver)
+        )
+      )
+      yield* wearOut(query(1))
+      /** The first call begins a batch, and the second joins it. */
+      const batch = Effect.fnUntraced(function* (id) {
+        const fibers = []
+        yield* Effect.andThen(change(), gate.close)
+        for (const one of [1, id]) {
+          const before = asked
+          fibers.push(yield* Effect.forkChild(query(one)))
+          yield* until(Effect.sync(() => asked > before))
+        }
+        yield* Effect.andThen(gate.open, Fiber.joinAll(fibers))
+      })
+      yield* batch(2)
+      assert.strictEqual((yield* counted(2, (at) => batch(3 + at))).skipped, 0)
+      assert.isTrue(yield* isHit(query(2).pipe(Effect.andThen(query(2)))))
+      assert.isEmpty(logged("a batch has answered"))
+    })
+
+    test("is not skipped if a batch of promises may read its caller's store", function* () {
+      const storage = new AsyncLocalStorage()
+      const load = Effect.andThen(
+        Effect.promise(async () => storage.getStore()),
+        findName(1)
+      )
+      const query = PgCache.query("promises", () => load, { reads: () => [users.all] })
+      assert.strictEqual((yield* counted(80, () => Effect.andThen(change(), query()))).skipped, 0)
     })
 
     test("sees the writes of its transaction", function* () {

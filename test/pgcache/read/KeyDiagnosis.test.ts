@@ -65,6 +65,18 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       })
     }
 
+    test("names a request's id beside many ids", function* ({ logged }) {
+      const query = ofTwo()
+      assert.isAbove((yield* counted(400, (at) => query(at % 250, `request ${at}`))).skipped, 90)
+      assert.lengthOf(logged("its argument 2 differs"), 1)
+    })
+
+    test("takes no walk for one, whose only argument makes no difference", function* ({ logged }) {
+      const query = bare((_user) => findName(1))
+      yield* counted(200, query)
+      assert.deepStrictEqual([(yield* counted(200, query)).hits, logged("PgCache")], [200, []])
+    })
+
     test("stores a key that does come again", function* () {
       const query = ofTwo()
       yield* counted(150, (at) => query(1, `request ${at}`))
@@ -83,9 +95,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     test("takes no walk for one, whose function picks from the same rows", function* ({ logged }) {
       const all = withSql((sql) => sql`select id from users`)
-      const query = bare((id) => Effect.map(all, (rows) => rows.some((row) => row.id === id % 50)))
-      yield* counted(300, query)
-      assert.strictEqual((yield* counted(300, query)).hits, 300)
+      const query = bare((id, _team) => Effect.map(all, (rows) => rows.some((row) => row.id === id % 50)))
+      const walk = counted(300, (id) => query(id, "a"))
+      assert.strictEqual((yield* Effect.andThen(walk, walk)).hits, 300)
       assert.isEmpty(logged("PgCache"))
     })
 
