@@ -1,4 +1,4 @@
-/** Two programs of the model of `PgCache`. The second has a shared tier and hung loads, and loses notes. */
+/** Two programs of the model of `PgCache`. The second has a shared tier and hung loads, skips misses, and loses notes. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { make } from "../lab/model/pgcache/model.ts"

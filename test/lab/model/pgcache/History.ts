@@ -69,6 +69,8 @@ export interface Read extends Span {
 
 export interface Load extends Span {
   readonly read: Read
+  /** Whether it has run without the cache, as not worth caching. */
+  readonly isSkipped: boolean
   wasInterrupted?: boolean
   /** Whether it has found its caller's connection closed, and so given a fallback. */
   isFallback?: boolean

@@ -20,6 +20,14 @@ export const loadLimits = ({ hasHungLoads }: Pick<Program, "hasHungLoads">) => (
   longestDelay: hasHungLoads ? 3_600_000 : 1
 })
 
+/** The limits of admission. Where misses are skipped, two wasted loads close an account, whatever their time. */
+export const accountLimits = ({ hasSkips }: Pick<Program, "hasSkips">) => ({
+  waste: hasSkips ? 1 / 4 : 1e9,
+  overhead: Infinity
+})
+
+export const keyLimits = { trialInterval: 4, loadsAfterHit: 1 }
+
 /** The timeout of a patient caller, in milliseconds. It is there only to end a wait that nothing else would. */
 export const longestWait = 30_000
 
@@ -48,6 +56,8 @@ export interface Program {
    * callers get their values before the plans are there.
    */
   readonly hasHungLoads: boolean
+  /** Whether queries soon skip the cache for their misses. */
+  readonly hasSkips: boolean
 }
 
 export const generate = (seed: number): Program => {
@@ -64,5 +74,6 @@ export const generate = (seed: number): Program => {
     })
   )
   const [losesNotes, hasDdl, hasHungLoads] = [seed % 3 === 0, seed % 3 === 1, seed % 4 >= 2]
-  return { seed, server: { kind: "nodes" }, processes, losesNotes, hasDdl, hasUnmarked: seed % 7 === 6, hasHungLoads }
+  const [hasUnmarked, hasSkips] = [seed % 7 === 6, seed % 9 >= 6]
+  return { seed, server: { kind: "nodes" }, processes, losesNotes, hasDdl, hasUnmarked, hasHungLoads, hasSkips }
 }

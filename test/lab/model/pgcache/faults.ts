@@ -7,6 +7,7 @@ import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
 import { Patience } from "../../../../src/pgcache/log/Patience.ts"
 import { History } from "../../../../src/pgcache/memory/History.ts"
 import { Memory } from "../../../../src/pgcache/memory/Memory.ts"
+import { Admission } from "../../../../src/pgcache/read/Admission.ts"
 import { Flight } from "../../../../src/pgcache/read/Flight.ts"
 import { Habits, limits } from "../../../../src/pgcache/read/Habits.ts"
 import { Load } from "../../../../src/pgcache/read/Load.ts"
@@ -110,6 +111,10 @@ export const faults = {
       replacing(Flight.prototype, "claim", () => () => undefined),
       replacing(Habits.prototype, "nextStart", () => (_, now) => now)
     )
+  },
+  "the calls of a burst are skipped": {
+    rule: "a skipped burst",
+    planted: replacing(Admission.prototype, "beginSkipped", () => () => () => {})
   },
   "a running load serves each caller": {
     rule: "an old value",

@@ -27,6 +27,7 @@ const judge = (history: History): Verdict => {
       commits: commits.length,
       "lost notes": losses.length,
       loads: loads.length,
+      skipped: loads.filter(({ isSkipped }) => isSkipped).length,
       "shared hits": new Set(fromOthers).size
     },
     excusesOfHits

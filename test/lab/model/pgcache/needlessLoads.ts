@@ -36,6 +36,7 @@ const judgeOf = (by: Process, history: History) => {
   const own = reads.filter((read) => read.by === by && !isIsolated(read))
   const isHit = (read: Read) => isHitIn(history, read)
   const hits = own.filter(isHit)
+  const skipped = new Set(loads.filter(({ isSkipped }) => isSkipped).map(({ read }) => read))
 
   /** A read's own load may have gone ahead. It then counts as of the last confirmation, which is no older than a hit. */
   const positionOf = (read: Read) =>
@@ -47,7 +48,9 @@ const judgeOf = (by: Process, history: History) => {
     return { began, ended: own.reduce((last, read) => (read.from < hit ? Math.max(last, read.ended) : last), hit) }
   })
   const isConfirmed = ({ ended, from }: Read) => !outages.some((outage) => overlap(outage, { began: from, ended }))
-  const witnesses = own.filter((read) => read.value !== undefined && !read.hasFailed && isConfirmed(read))
+  const witnesses = own.filter(
+    (read) => read.value !== undefined && !read.hasFailed && !skipped.has(read) && isConfirmed(read)
+  )
 
   const idAfter = (time: number) => probes.find(({ began }) => began > time)?.id ?? Infinity
   const idBefore = (time: number) => probes.findLast(({ ended }) => ended < time)?.id ?? 0
@@ -73,9 +76,12 @@ const judgeOf = (by: Process, history: History) => {
       ? "a write"
       : undefined
 
+  const ownLoads = loads.filter(({ read }) => read.by === by && !isIsolated(read))
+  const cached = ownLoads.filter(({ isSkipped }) => !isSkipped)
+
   const learntAt = new Map(
     Map.groupBy(
-      loads.filter(({ read }) => read.by === by && !isIsolated(read) && read.value !== undefined),
+      cached.filter(({ read }) => read.value !== undefined),
       ({ read }) => read.query
     )
       .entries()
@@ -92,10 +98,16 @@ const judgeOf = (by: Process, history: History) => {
   const followsRefusals = ({ query }: Read, time: number) =>
     [...definitions, ...unmarked, ...(withoutReads.includes(query) ? outages : [])].some(({ began }) => began < time)
 
-  /** A load in a transaction is not observed, so the cache cannot tell with which stores its batch runs. */
+  /** A load in a transaction is not observed, and neither is a skipped one, so the cache cannot tell with which stores its batch runs. */
   const mayHaveForeignBatch = (read: Read) =>
     ["batched", "book"].includes(read.query) &&
-    reads.some((other) => other.by === by && other.isInTransaction && other.query === "batched" && overlap(other, read))
+    reads.some(
+      (other) =>
+        other.by === by &&
+        (other.isInTransaction || skipped.has(other)) &&
+        other.query === "batched" &&
+        overlap(other, read)
+    )
 
   const isBesideUnmarked = (read: Read) => unmarked.some((span) => overlap(span, read))
 
@@ -155,6 +167,7 @@ const judgeOf = (by: Process, history: History) => {
 
   /** A read that must have been waiting for a load when that was interrupted, and has all that the load has. */
   const abandonedBy = (load: Load) => {
+    if (load.isSkipped) return
     if (!load.wasInterrupted || load.read.hasConnection || load.read.isInner || isIsolated(load.read)) return
     return own.find(
       (read) =>
@@ -168,10 +181,14 @@ const judgeOf = (by: Process, history: History) => {
     )
   }
 
-  const joinable = Map.groupBy(
-    loads.filter(({ read }) => read.by === by && !isIsolated(read)),
-    ({ read }) => read.key
-  )
+  const joinable = Map.groupBy(cached, ({ read }) => read.key)
+
+  /** The skipped loads of its key that were running when a load began. */
+  const skippedBeside = ({ began, read }: Load) =>
+    ownLoads.filter(
+      (other) => other.isSkipped && other.read.key === read.key && other.began < began && began < other.ended
+    )
+
   const findingsOf = (load: Load): ReadonlyArray<Finding> => {
     const { began, read } = load
     const found = (rule: string, why: string) => [
@@ -182,6 +199,9 @@ const judgeOf = (by: Process, history: History) => {
     // Nor is the value of a getter that reads the user.
     if (read.query === "ofGetter") return []
     if (isBesideUnmarked(read)) return []
+    if (load.isSkipped && !program.hasSkips) return found("a needless load", "without the cache")
+    if (load.isSkipped && !followsRefusals(read, began) && !isLearning(read) && skippedBeside(load).length >= 3)
+      return found("a skipped burst", "beside three others")
     const abandoned = abandonedBy(load)
     if (abandoned !== undefined)
       return found("a load that ends with its first caller", `for ${describe(abandoned)} too`)
@@ -206,7 +226,7 @@ const judgeOf = (by: Process, history: History) => {
       other.began < began && read.began < other.ended && !other.wasInterrupted && mayBeUseless(other, read, began)
     if (by.plan.isShared && joinable.get(read.key)?.some(isParallel)) return []
     if (excuseOf(read, began) === undefined) return found("a needless load", "but nothing had ended its value")
-    const source = ignoredBy(load)
+    const source = load.isSkipped ? undefined : ignoredBy(load)
     return source === undefined
       ? []
       : found("an unused shared entry", `but the servers had that of ${describe(source)}`)

@@ -6,6 +6,7 @@ import { SqlClient } from "effect/sql"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import type pg from "pg"
+import * as EnclosingLoads from "../../../../src/cache/tags/EnclosingLoads.ts"
 import * as Fibers from "../../../../src/core/runtime/Fibers.ts"
 import * as Requests from "../../../support/Requests.ts"
 import type { Random } from "../../simulation/Random.ts"
@@ -182,7 +183,7 @@ export const make = (
       Effect.gen(function* () {
         const at = yield* Effect.withFiber((fiber) => Effect.succeed(calling.of(fiber)))
         const [read, { hold, place }] = [history.reads[at]!, calls.get(at)!]
-        const load: Load = { ...history.open(), read }
+        const load: Load = { ...history.open(), read, isSkipped: (yield* EnclosingLoads.current).length === 0 }
         const [index, definitions] = [history.loads.push(load) - 1, history.definitions.length]
         const part = yield* partOf(orgOf(argument), place, argument).pipe(
           Effect.tap(hold),
@@ -390,6 +391,13 @@ export const make = (
     if (hasCommit()) yield* patiently("whole", argument)
   })
 
+  /** Many callers read a new key at once. */
+  const burst = Effect.suspend(() => {
+    const [name, argument] = [pick(["plain", "late", "whole"] as const), fresh()]
+    const one = Effect.suspend(() => read(name, argument, usual()))
+    return Effect.replicateEffect(one, 6, { concurrency: "unbounded" })
+  })
+
   /** Several users read one key at once. */
   const ofUsers = Effect.suspend(() => {
     const [name, org] = [pick(personal), pick([1, 1, 2])]
@@ -449,6 +457,7 @@ export const make = (
     [1, () => pick(timed)],
     [namespace === "" ? 1 : 0, () => crowd],
     [namespace === "" ? 0.1 : 0, () => overtaking],
+    [namespace === "" && history.program.hasSkips ? 0.5 : 0, () => burst],
     [namespace === "" ? 1 : 0, () => ofUsers],
     [namespace === "" ? 0.5 : 0, () => inOneBatch],
     [namespace === "" && !history.program.hasHungLoads ? 0.15 : 0, () => unplanned],
