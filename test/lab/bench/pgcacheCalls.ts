@@ -93,7 +93,9 @@ const program = Effect.gen(function* () {
       for (let round = 0; round < rounds; round++) {
         for (const [at, { inside, read }] of ways.entries()) {
           const call = Effect.gen(function* () {
-            if (writes) yield* run(`update items set name = name where list = ${rows} and id = 1`)
+            // The cache would skip the misses of a key that has no hits.
+            if (writes) yield* read(rows, keyOf())
+            if (writes) yield* run(`update items set name = md5(name) where list = ${rows} and id = 1`)
             const began = performance.now()
             yield* read(rows, keyOf())
             // The first rounds warm up.

@@ -43,7 +43,11 @@ const prepare = Effect.fnUntraced(function* (url: string, entries: number, notes
   return {
     "a hit with its confirmation": timed(hit),
     "100 hits with one": timed(PgCache.together(Effect.all(Array.from({ length: 100 }, () => hit)))),
-    "a miss after a write": Effect.andThen(run("update items set id = 0 where id = 0"), timed(itemOf(0)))
+    // The cache would skip the misses of a key that has no hits.
+    "a miss after a write": Effect.andThen(
+      run("update items set id = 0 where id = 0"),
+      Effect.tap(timed(itemOf(0)), itemOf(0))
+    )
   }
 })
 

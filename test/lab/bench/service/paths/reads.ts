@@ -48,9 +48,11 @@ let changes = 0
 /** The paths of a query with this name. `pool` changes the rows before each round of misses. */
 export const readsOn = (cache: Cache, name: string, round: Round, pool: pg.Pool) => {
   const [read, together] = [repliesOn(cache, name), cache.middleware!]
+  const readAll = round((at) => together(read(events[at]!)))
   const miss: Path = {
-    prepare: () => pool.query(changeReplies, [`${changes++}`, events[0], events.at(-1)]),
-    run: round((at) => together(read(events[at]!))),
+    // `PgCache` would skip the misses of a query that has no hits.
+    prepare: () => readAll().then(() => pool.query(changeReplies, [`${changes++}`, events[0], events.at(-1)])),
+    run: readAll,
     loads: 1
   }
   const hits = (count: number): Path => {
