@@ -19,21 +19,21 @@ import * as Format from "./Format.ts"
 import type { Routine } from "./LogSql.ts"
 import type { Names } from "./Names.ts"
 
-/** An update of more rows is not compared. */
-export const maxRows = 100
+/** An aggregate over `pg_attribute`, for the most rows of an update that is compared. Each value costs about a microsecond. */
+const maxRows = "least(100, greatest(10, 2000 / greatest(count(*), 1)))"
 
 /**
- * A value of more stored bytes counts as changed. PostgreSQL knows that size without reading the value, which an
- * update of another column does not read either.
+ * A value of more stored bytes counts as changed. PostgreSQL keeps such a value outside its row, where an update of
+ * another column does not read it, and knows its size without reading it.
  */
-export const maxBytes = 8192
+const maxBytes = 2000
 
 const commentStart = "-- The compared columns of the list "
 
 /** A trigger sees a virtual column as null. */
 const isCompared = "attnum > 0 and not attisdropped and attgenerated <> 'v'"
 
-/** An aggregate over `pg_attribute`, for the source of an array of images. `ifLarge` stands in for a large value's. */
+/** An aggregate over `pg_attribute`, for the source of an array of images. `ifLarge` stands in for a large value, and equals no other image. */
 const imagesOf = (prefix: string, ifLarge: string) => `'array[' || string_agg(format(case attlen
         when -1 then 'case when pg_column_size(${prefix}%1$s)>${maxBytes} then ${ifLarge} else row(${prefix}%1$s) end'
         else 'row(${prefix}%1$s)' end, quoted), ',' order by attnum) || ']'`
@@ -42,10 +42,11 @@ const imagesOf = (prefix: string, ifLarge: string) => `'array[' || string_agg(fo
 export const pieces = (
   root: string
 ): string => `(select coalesce(to_json(array_agg(attname order by attnum))::text, '[]') as compared,
+      2 * ${maxRows} as max_changes,
       string_agg('null ' || quoted, ',' order by attnum) as nulls,
-      ${imagesOf("", "null")} as of_old_rows,
+      ${imagesOf("", "row(0,0)")} as of_old_rows,
       ${imagesOf("", "row()")} as of_new_rows,
-      ${imagesOf("old.", "null")} as of_old,
+      ${imagesOf("old.", "row(0,0)")} as of_old,
       ${imagesOf("new.", "row()")} as of_new
     from pg_attribute, concat('"', replace(attname, '"', '""'), '"') as quoted
     where attrelid = ${root} and ${isCompared} offset 0) as pieces`
@@ -59,7 +60,7 @@ export const comment = (hole: Hole): string => `${commentStart}${hole(id)} are $
 
 /** Sets `kept` in a statement's trigger. A column that the table has lost is taken from the outer query. */
 export const ofStatement = (names: Names, hole: Hole): string =>
-  `if cardinality(changes) between 2 and ${2 * maxRows} then
+  `if cardinality(changes) between 2 and ${hole("max_changes")} then
           select ${names.compare}('${hole(id)}', row(array(select ${hole("of_old_rows")} from old_rows),
             array(select ${hole("of_new_rows")} from new_rows))) into kept from (select ${hole("nulls")}) as lost;
         end if;`
@@ -85,7 +86,7 @@ export const compare = (names: Names): Routine => ({
   source: `${Format.comment}
   declare
     images alias for $2;
-    kept text := $1 || ' ';
+    kept pg_catalog.text := $1 || ' ';
   begin
     for at in 1..array_length(images.f1, 2) loop
       kept := kept || record_image_eq(row((images.f1)[:][at:at]), row((images.f2)[:][at:at]))::int::text;

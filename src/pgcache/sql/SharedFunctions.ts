@@ -1,6 +1,7 @@
 /**
  * The functions that the trigger functions of all declarations call. They have the rights and the settings of their
- * caller, so anybody may call them. They wait only briefly for a lock, and leave `lastval()` alone.
+ * caller, so anybody may call them. A variable's type names its schema, since a session's first call resolves it for all
+ * later ones. They wait only briefly for a lock, and leave `lastval()` alone.
  *
  * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
  * a transaction's first note is written there. That proves that the log works, and its lock keeps it so. The flag says
@@ -26,7 +27,8 @@ import type { Names } from "./Names.ts"
  * How long a first note waits for its lock on the log, and how long for any other lock. The other lock is usually the
  * one under which PostgreSQL adds a page to the table, and a stalled backend may hold it.
  */
-export const [tableTimeout, stallTimeout] = ["250ms", "5s"]
+export const tableTimeout = "250ms"
+const stallTimeout = "5s"
 
 /** The SQLSTATE by which a first attempt asks for a summary. */
 export const tooManyRows = "P0003"
@@ -100,9 +102,9 @@ const write = (names: Names): Routine => {
     columns alias for $4;
     changes alias for $5;
     kept alias for $6;
-    nothing jsonb;
+    nothing pg_catalog.jsonb;
     has_note boolean;
-    ignored text;
+    ignored pg_catalog.text;
   begin
     <<first_note>> begin
     ${makeNote()}

@@ -162,7 +162,7 @@ suite("a change of one table", (test) => {
 
 suite("the statistics and the metrics", (test) => {
   test("count each drop with its cause and its table", function* () {
-    yield* lower({ notes: 20, bytes: 2000 })
+    yield* lower({ notes: 20, bytes: 2000, counted: 25 })
     const { process, session, sql } = yield* prepared
     const metrics = Effect.provideService(Metric.MetricRegistry, new Map())
     yield* sql("create view cheap as select n from prices where grp = 1")

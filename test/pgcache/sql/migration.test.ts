@@ -27,6 +27,26 @@ it("migration.sql is the statement of PgCache.migration", () =>
   ))
 
 suite("the log's migration", (test) => {
+  test("replaces the functions of an earlier format, and none of a later one", function* () {
+    const { sql } = yield* bare
+    const migrate = sql(PgCache.migration([items, "items"]))
+    const functions = "pg_proc where prosrc ~ 'GhostDB format'"
+    const sources = sql(`select prosrc from ${functions} order by proname`)
+    const renumber = (format: number) =>
+      Effect.flatMap(sql(`select pg_get_functiondef(oid) as text from ${functions}`), (rows) =>
+        sql(rows.map(({ text }) => text.replace(/format \d+/, `format ${format}`).replaceAll("1001", "1002")).join(";"))
+      )
+    const installed = yield* Effect.andThen(migrate, sources)
+    assert.lengthOf(installed, 7)
+    assert.deepStrictEqual(
+      yield* Effect.all([renumber(1), migrate], { discard: true }).pipe(Effect.andThen(sources)),
+      installed
+    )
+    const later = yield* Effect.andThen(renumber(100), sources)
+    yield* sql("create index on items (n)")
+    assert.deepStrictEqual(yield* Effect.andThen(migrate, sources), later)
+  })
+
   test("names each object ghostdb_, and the removal leaves none of them", function* () {
     const w = yield* bare
     const before = yield* Effect.andThen(w.sql(createParts), names(w))

@@ -144,6 +144,56 @@ suite("the log's triggers", (test) => {
     assert.strictEqual(yield* w.sql.value("select sum(n)::int from items"), 18)
   })
 
+  test("note the whole table, and no loss, while a noted column is gone", function* () {
+    const w = yield* bare
+    const tables = ["items", "parts"]
+    yield* w.sql(
+      `create table parts (grp int, n int) partition by range (grp); create index on items (n); create index on parts (n)`
+    )
+    const declared = tables.map((name) => PgCache.table(name, { n: "integer" }))
+    yield* w.sql(PgCache.migration([...declared, ...tables]))
+    yield* w.sql("create table later partition of parts for values from (7) to (9)")
+    const [writer, before] = [yield* w.session(), yield* lastLoss(w)]
+    for (const [table, target] of [
+      ["items", "items"],
+      ["parts", "parts"],
+      ["parts", "later"]
+    ]) {
+      const writes = [
+        `insert into ${target} (grp) values (7)`,
+        `update ${target} set grp = 8 where grp = 7`,
+        `delete from ${target} where grp = 8`
+      ]
+      for (const ddl of ["rename n to other", "drop n"]) {
+        yield* writer(
+          `${writes.join(";")}; begin; delete from ${log}; alter table ${table} ${ddl}; ${writes.join(";")}`
+        )
+        const notes = yield* writer(`select data, count(*) >= 6 as "ofEach" from ${log} group by data`)
+        assert.deepStrictEqual(notes, [{ data: null, ofEach: true }], `${target}: ${ddl}`)
+        yield* writer("rollback")
+      }
+    }
+    assert.deepStrictEqual([yield* lastLoss(w), writer.notices], [before, []])
+  })
+
+  test("give a table by name the digests of its rows, however many they are", function* () {
+    const w = yield* bare
+    yield* Effect.andThen(w.sql("create index on items (grp)"), w.sql(PgCache.migration(["items"])))
+    const [one, none] = [{ "digest(grp)": "6b86b273ff34fce1" }, { "digest(grp)": null }]
+    for (const count of [1, 2, 1000, 1001, 3000]) {
+      const notes = yield* notesOf(
+        w,
+        `insert into items (grp) select nullif(g % 2, 0) from generate_series(1, ${count}) as g`
+      )
+      assert.sameDeepMembers(notes.flat(), count === 1 ? [one] : [one, none], `${count} rows`)
+    }
+    const insert = "insert into items (grp) select generate_series(1, 1001)"
+    assert.deepStrictEqual(yield* notesOf(w, insert), [[{ "digest(grp)": true }]])
+    assert.deepStrictEqual(yield* notesOf(w, `drop function ${log}_summary; ${insert}`), [null])
+    const update = `drop function ${log}_compare; update items set n = 1 where id = 1`
+    assert.deepStrictEqual(yield* notesOf(w, update), [one])
+  })
+
   test("wait for a locked log once in a transaction, and leave the writer's settings and lastval alone", function* () {
     const w = yield* world
     const [locker, writer] = [yield* w.session(), yield* w.session()]

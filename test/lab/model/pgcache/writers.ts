@@ -65,6 +65,7 @@ export const write = (url: string, writer: number, { losesNotes, seed }: Program
         [3, "rollback"],
         [1, "replica"],
         [0.5, "flood"],
+        [2, "neighbour"],
         [writer === 0 ? 1.5 : 0, "bulk"],
         [losesNotes ? 1 : 0, "lost"]
       ] as const)
@@ -75,6 +76,11 @@ export const write = (url: string, writer: number, { losesNotes, seed }: Program
         rollback: [add(org, poison)],
         replica: ["set local session_replication_role = replica", change],
         flood: [...Array.from({ length: lowLimits.notes }, () => "insert into items (org) values (99)"), change],
+        // The notes of another program's table are no reason for a load.
+        neighbour: [
+          `insert into ${Names.of().log} (rule, data) select 'other', '{}' from generate_series(0, ${lowLimits.notes})`,
+          change
+        ],
         bulk: [`update items set n = n + 1 where org between 100 and ${pick([290, 1200])} or ${rowOf(org, "n > 1")}`],
         lost: ["set local model.lose = 'on'", change]
       }[kind]
