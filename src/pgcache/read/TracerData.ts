@@ -6,6 +6,7 @@
 import * as Readers from "../../tables/observe/Readers.ts"
 import type { Storage } from "../../tables/observe/Stores.ts"
 import * as Kinds from "./Kinds.ts"
+import { isScopes, ofSentry, partsOf, valuesOf } from "./TracerInternals.ts"
 
 type Members = ReadonlyArray<readonly [name: unknown, value: unknown]>
 
@@ -30,12 +31,6 @@ const membersOf = (value: unknown, internal?: RegExp): unknown => {
   return dataOf(Object.entries(value).filter(([name]) => internal?.test(name) !== true))
 }
 
-/** Matches the members in which Sentry keeps the trace, the request and its own state. */
-const ofSentry =
-  /^_(?:notifyingListeners|scopeListeners|eventProcessors|breadcrumbs|attachments|propagationContext|sdkProcessingMetadata|client|transactionName|session|lastEventId)$/
-
-const isScopes = (value: unknown): value is object => isObject(value) && "scope" in value && "isolationScope" in value
-
 /**
  * Sentry's scopes also lead to the request's headers and its spans. So they count by their identity too if the program
  * is known to have asked for them, which is so wherever the tracer's own reads can be told apart.
@@ -52,13 +47,10 @@ const baggageKey = Symbol.for("OpenTelemetry Baggage Key")
 export const isContext = (store: unknown): boolean =>
   hasMethod(store, "getValue") && hasMethod(store, "setValue") && hasMethod(store, "deleteValue")
 
-/** No method of a context lists its values, but the API's own class has them in a map. */
+/** Its baggage, and the values under keys of the program's own. */
 const ofContext = (storage: Storage, context: object): unknown => {
-  const values: unknown = Reflect.get(context, "_currentContext")
   const baggage: unknown = Object(context).getValue(baggageKey)
-  const others = [...(values instanceof Map ? values : [])].filter(
-    ([key]) => !/^(?:opentelemetry|next\.)/i.test(Object(key).description)
-  )
+  const others = valuesOf(context).filter(([key]) => !/^(?:opentelemetry|next\.)/i.test(Object(key).description))
   return dataOf([
     ["baggage", hasMethod(baggage, "getAllEntries") ? dataOf(Object(baggage).getAllEntries()) : baggage],
     ...others.map(([key, value]) => [key, isScopes(value) ? ofScopes(storage, value) : value] as const)
@@ -72,12 +64,12 @@ const ofDatadog =
 /** The baggage of a span of dd-trace, and the tags that it and the request's span have. */
 const ofSpan = (span: unknown): unknown => {
   if (!hasMethod(span, "context")) return membersOf(span)
-  const { _baggageItems: baggage, _tags: tags, _trace: trace } = Object(Object(span).context())
-  if (baggage === undefined || tags === undefined) return span
+  const parts = partsOf(Object(span).context())
+  if (parts === undefined) return span
   return dataOf([
-    ["baggage", baggage],
-    ["tags", membersOf(tags, ofDatadog)],
-    ["root", membersOf(trace?.started?.[0]?.context()._tags, ofDatadog)]
+    ["baggage", parts.baggage],
+    ["tags", membersOf(parts.tags, ofDatadog)],
+    ["root", membersOf(parts.root, ofDatadog)]
   ])
 }
 

@@ -34,7 +34,7 @@ const filesOf = (names: string) =>
 const tracers = filesOf("@sentry|@opentelemetry|@datadog|dd-trace|dc-polyfill|@prisma/instrumentation")
 
 /** These call a tracer only to make and end the spans of Effect. */
-const bridges = filesOf("@effect/opentelemetry|@sentry/effect")
+const bridges = filesOf("@sentry/effect|@effect/opentelemetry")
 
 /** These ask no tracer for anything, so they have called a function that it has patched. */
 const drivers = filesOf("pg|pg-pool|postgres|@effect/sql-pg|@electric-sql/pglite")
