@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { bare, items, log, suite, type World } from "../log/world.ts"
+import { bare, items, log, pool, sessionOn, suite, type World } from "../log/world.ts"
 
 const partitioned = (name: string) => `create table ${name} (id int primary key, grp int) partition by range (id);
   create table ${name}_low partition of ${name} for values from (0) to (10); create table ${name}_rest partition of ${name} default`
@@ -40,19 +40,25 @@ suite("a repeated migration", (test) => {
     assert.deepStrictEqual(yield* settings, before)
   })
 
-  test("reads a number of the catalog's rows that grows only with the tables", function* () {
-    const { session, sql } = yield* bare
-    const rowsFor = (count: number) =>
+  test("plans no more queries for more tables, and compiles none", function* () {
+    const { database, port, sql } = yield* bare
+    /** For each plan, its flags for compiling. */
+    const plansFor = (count: number) =>
       Effect.gen(function* () {
         const names = Array.from({ length: count }, (_, at) => `of_${count}_${at}`)
-        const [text, on] = [PgCache.migration(names), yield* session()]
+        const tables = [...names, ...names.map((name) => PgCache.table(name, { grp: "integer" }))]
+        const [text, on] = [PgCache.migration(tables), yield* pool(port, database, { max: 1 })]
+        const plans: Array<string> = []
+        on.on("connect", (client) => client.on("notice", ({ detail }) => plans.push(String(detail))))
         yield* Effect.andThen(sql(names.map(partitioned).join(";")), sql(text))
-        yield* Effect.andThen(on("begin"), on(text))
-        const rows = yield* on.value("select sum(seq_tup_read + idx_tup_fetch) from pg_stat_xact_sys_tables")
-        return yield* Effect.as(on("rollback"), Number(rows))
+        yield* Effect.forEach(
+          ["set jit = on; set client_min_messages = log; set debug_print_plan = on", text],
+          sessionOn(on)
+        )
+        return plans.flatMap((plan) => /:jitFlags\s+(\d+)/.exec(plan)?.[1] ?? [])
       })
-    const [few, many] = [yield* rowsFor(5), yield* rowsFor(20)]
-    assert.isBelow(many, 4 * few)
+    const [few, many] = [yield* plansFor(4), yield* plansFor(8)]
+    assert.deepStrictEqual([many.length, new Set(many)], [few.length, new Set(["0"])])
   })
 
   test("repairs each fault of one declaration among others", function* () {
