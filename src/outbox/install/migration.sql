@@ -517,7 +517,7 @@ $ghostdb__$;
       tables := '{}';
       exclusive := '{}';
       for at in done + 1..last loop
-        for wanted in execute locks[at] loop
+        for wanted in execute locks[at] using since loop
           tables := tables || wanted.member;
           if wanted.is_exclusive then exclusive := exclusive || wanted.member; end if;
         end loop;

@@ -69,13 +69,16 @@ const drop = `
         if noter is not null then execute format('drop function if exists %s', noter); end if;
       exception when dependent_objects_still_exist or insufficient_privilege then
       end;
+    exception when lock_not_available then
+      -- The step has given up on its locks.
     end`
 
 /**
  * Adds a step of `LockRetries` for each function with leftover triggers that concerns these tables: it has a trigger on
  * one of them, or declares one. A step looks for its tables again once it has locked them, since one may be renamed back.
+ * After the `patience`, an interval of SQL, it leaves a locked table for the next run.
  */
-export const steps = (names: Names, tables: ReadonlyArray<Rule>): string => {
+export const steps = (names: Names, tables: ReadonlyArray<Rule>, patience: string): string => {
   const ofFunction = `with listed (roots, queues) as (select '{}'::oid[], %L::text[])
       select noter, member, true as is_exclusive from (${placesOf(names, "tgfoid = %s")}) as places
       where is_left order by (select relispartition from pg_class where oid = member)`
@@ -87,9 +90,13 @@ export const steps = (names: Names, tables: ReadonlyArray<Rule>): string => {
     select noter, (select queues from listed) as queues from (${placesOf(names, "tgname ^@ 'ghostdb_'")}) as places
     group by noter having bool_or(is_left) and bool_or(is_listed)
   loop
-    locks := locks || format(${dollarQuoted(`      ${ofFunction}`)}, wanted.queues, wanted.noter);
-    works := works || format('do %L', format('declare leftovers text := %L; noter text; step record;', locks[cardinality(locks)])
-      || ${dollarQuoted(drop.slice(1))});
+    declare
+      leftovers text := format(${dollarQuoted(`      ${ofFunction}`)}, wanted.queues, wanted.noter);
+    begin
+      locks := locks || format('select * from (%s) as leftovers where clock_timestamp() < $1 + interval %L', leftovers, '${patience}');
+      works := works || format('do %L', format('declare leftovers text := %L; noter text; step record;', leftovers)
+        || ${dollarQuoted(drop.slice(1))});
+    end;
   end loop;
 `
 }

@@ -12,7 +12,7 @@ import { dollarQuoted } from "../declare/Quote.ts"
 export interface Step {
   /**
    * A query for the tables that `work` will alter. `member` is the table, and `is_exclusive` says whether readers must
-   * wait too.
+   * wait too. `$1` is the time of the step's first attempt.
    */
   readonly locks: string
   readonly work: string
@@ -69,7 +69,7 @@ const findTables = `
       tables := '{}';
       exclusive := '{}';
       for at in done + 1..last loop
-        for wanted in execute locks[at] loop
+        for wanted in execute locks[at] using since loop
           tables := tables || wanted.member;
           if wanted.is_exclusive then exclusive := exclusive || wanted.member; end if;
         end loop;

@@ -136,6 +136,16 @@ suite("leftover triggers", (test) => {
     assert.deepStrictEqual([yield* one.isHit(1), yield* w.sql.count(log), writer.notices], [true, 1, []])
   })
 
+  test("on a table that stays locked do not fail the migration, and go with the next", function* () {
+    const w = yield* bare
+    const [dump, run] = [yield* w.session(), w.sql(PgCache.migration(["events"]))]
+    yield* Effect.all([w.sql(partitioned), run, w.sql("alter table events detach partition late")])
+    yield* Effect.andThen(dump("begin; table late"), run)
+    assert.containsAllKeys(yield* placed(w), ["late"])
+    yield* Effect.andThen(dump("commit"), run)
+    assert.hasAllKeys(yield* placed(w), ["events", "early", "earliest"])
+  })
+
   test("are not those that another program or release can use", function* () {
     const w = yield* bare
     const odd = ["a-b c", "𝒳é", `${long}_ü`]
