@@ -1,5 +1,6 @@
 /** The layer's option `ttl`. */
 import { assert, it } from "@effect/vitest"
+import type { PGlite } from "@electric-sql/pglite"
 import { Clock, Effect, Exit, Layer, Logger } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as TestClock from "../support/TestClock.ts"
@@ -7,7 +8,7 @@ import { drivers } from "./libraries.ts"
 import { start, users } from "./support.ts"
 
 const withTtl = Effect.fnUntraced(function* (ttl: PgCache.LayerOptions["ttl"]) {
-  const driver = PgCache.driver(yield* drivers.PGlite)
+  const driver = PgCache.driver((yield* drivers.PGlite) as PGlite)
   const inProcess = yield* start(PgCache.layer([users], { driver, ttl }))
   const select = (columns: string, ...parameters: Array<unknown>) =>
     Effect.promise(async () => (await driver.query(`select ${columns} from users where id = 1`, parameters)).rows)

@@ -66,7 +66,10 @@ export const pgOptions = ({
   ...(searchPath && { options: `-c search_path=${searchPath}` })
 })
 
-export const clients = {
+export const clients: Record<
+  "Effect SQL" | "pg" | "postgres.js",
+  (target: Target) => Effect.Effect<Client, unknown, Scope.Scope>
+> = {
   "Effect SQL": ({ database, max = 4, password, port, searchPath, ssl, user = "postgres" }: Target) => {
     const made = PgClient.layer({
       ...{ host, port, database, ssl, username: user, maxConnections: max, connectTimeout: "1 minute" },
@@ -102,7 +105,10 @@ export const clients = {
           run: (text) => Effect.tryPromise(async () => [...(await driver.unsafe(text))]),
           reserve: Effect.acquireRelease(
             // Version 3 never answers if this is the first use of a client.
-            Effect.promise(() => driver`select`.then(() => driver.reserve())),
+            Effect.andThen(
+              Effect.promise(() => driver`select`),
+              Effect.promise(() => driver.reserve())
+            ),
             (reserved) => Effect.sync(() => reserved.release())
           ),
           layer: (tables, options) => PgCache.layer(tables, { ...options, driver })
@@ -110,7 +116,7 @@ export const clients = {
       }
     )
   }
-} satisfies Record<string, (target: Target) => Effect.Effect<Client, unknown, Scope.Scope>>
+}
 
 /** Starts a layer on a client, with a query that runs any text. */
 export const application = (client: Client, tables: Tables, options: PgCache.LayerOptions = {}) =>

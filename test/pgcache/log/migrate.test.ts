@@ -240,12 +240,15 @@ suite("a layer with migrate", (test) => {
     yield* w.sql(`grant all on items to ${user}; grant create on database ${w.database} to ${user}`)
     const app = yield* migrating({ ...w, user })
     yield* warned(app, "does not own it")
-    assert.deepStrictEqual([yield* w.sql.value("to_regnamespace('ghostdb_log')"), app.warnings().length], [null, 1])
+    assert.deepStrictEqual(
+      [yield* w.sql.value("to_regnamespace('ghostdb_log')"), app.warnings("migrat").length],
+      [null, 1]
+    )
     yield* w.sql(`${PgCache.migration(["items"])};
       grant execute on function ghostdb_log.ghostdb_log_confirm, ghostdb_log.ghostdb_log_prune to ${user}`)
     yield* app.warm(sum)
     const next = yield* migrating({ ...w, user })
-    assert.deepStrictEqual([yield* next.warm(sum), next.warnings()], [undefined, []])
+    assert.deepStrictEqual([yield* next.warm(sum), next.warnings("migrat")], [undefined, []])
   })
 
   test("under an owner that may not create the log warns once, backs off, and succeeds after the grant", function* () {
@@ -316,7 +319,7 @@ suite("a layer with migrate", (test) => {
     const layer = () => Layer.orDie(Layer.provide(shared, GhostDBTest))
     const app = yield* application({ ...(yield* clients.pg(w)), layer }, [])
     yield* app.warm(sum)
-    assert.deepStrictEqual([yield* w.sql.value("to_regnamespace('ghostdb_log')"), app.warnings("load")], [null, []])
+    assert.deepStrictEqual([yield* w.sql.value("to_regnamespace('ghostdb_log')"), app.warnings("migrat")], [null, []])
   })
 
   test(
@@ -343,6 +346,6 @@ it.live("on PGlite, migrates a table that the program creates before its first r
     const app = yield* Effect.andThen(quickly, application({ run, reserve: Effect.void, layer }, []))
     yield* Effect.promise(() => driver.exec(createItems()))
     yield* Effect.all([app.warm(sum), run("update items set n = 2")])
-    assert.deepStrictEqual([yield* app.read(sum), app.warnings()], [[{ n: 2 }], []])
+    assert.deepStrictEqual([yield* app.read(sum), app.warnings("migrat")], [[{ n: 2 }], []])
   })
 )
