@@ -105,6 +105,21 @@ export const faults = {
         }
     )
   },
+  "DDL on one table drops all entries": {
+    rule: "a needless load",
+    planted: replacing(
+      Memory.prototype,
+      "dropTable",
+      () =>
+        function (this: Memory, _table, position) {
+          this.dropAll(position)
+        }
+    )
+  },
+  "a table's entries outlive its DDL": {
+    rule: "a value from before DDL",
+    planted: replacing(Memory.prototype, "dropTable", () => () => {})
+  },
   "nobody waits for a running load": {
     rule: "a load that is not shared",
     planted: Effect.andThen(

@@ -20,7 +20,8 @@ export const table = `
     select org, writer, case when at = 0 then ${turns} else -1 end
     from unnest(array[${orgs}]) as org, unnest(array[${writers}]) as writer, generate_series(0, ${turns}) as at;
   insert into items (org) select generate_series(100, 1200);
-  analyze items`
+  analyze items;
+  create table unread (id int primary key)`
 
 /**
  * Changes the table's rights, which fires no trigger. DDL that changed a result would need a lock for which the long
@@ -35,6 +36,18 @@ export const alter = (url: string, { hasDdl, seed }: Program, history: History) 
       history.definitions.push(span)
       yield* run(text)
       span.ended = history.now()
+    }
+  }).pipe(Effect.scoped)
+
+/** Changes a listed table that no query reads. The judges are not told, since that excuses no load. */
+export const alterUnread = (url: string, { seed }: Program, { pace }: History) =>
+  Effect.gen(function* () {
+    const [{ int, pick }, run] = [Random.make(seed, "other DDL"), yield* connect(url)]
+    for (const column of ["a", "b"]) {
+      yield* pace.after(int(600, 1000))
+      yield* run(
+        pick([`alter table unread add ${column} int`, "grant select on unread to public", "vacuum full unread"])
+      )
     }
   }).pipe(Effect.scoped)
 
