@@ -1,4 +1,4 @@
-/** The log, the triggers and the shared entries of `PgCache` in 0.12.0 and 0.13.0. */
+/** The log, the triggers and the shared entries of `PgCache` in 0.12.0, 0.13.0 and 0.14.0. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
@@ -157,6 +157,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
 
 const byNameSql = fixture("0.13.0-a6505fa/pgcache.sql")
 
+const secondFormatSql = fixture("0.14.0-b4f369f/pgcache.sql")
+
 /** The end of a transaction that was open at a layer's start drops all entries, so the server begins none by itself. */
 const quietServer = Layer.effect(Server, startCopy({ autovacuum: "off" }))
 
@@ -172,6 +174,41 @@ describe.skipIf(!isInstalled)("with PostgreSQL, and a table that 0.13.0 has migr
           ]).pipe(Effect.provide(PgCache.layer(["users"], { timeout: "1 minute" })), Effect.provide(logger))
         }
         assert.notMatch(lines.map(({ text }) => text).join(), /PgCache.migration/)
+      }).pipe(isolated())
+    )
+
+    it.effect(
+      "no value is old while the two formats' migrations take turns, and the second spares unread columns",
+      () =>
+        Effect.gen(function* () {
+          yield* run("insert into users values (1, 'row', 'a')", byNameSql)
+          const [inProcess, read] = [yield* start(PgCache.layer(["users"], { timeout: "1 minute" })), bare(findName)(1)]
+          for (const [at, sql] of [secondFormatSql, byNameSql, PgCache.migration(["users"])].entries()) {
+            yield* until(inProcess(isHit(read)))
+            yield* run(sql)
+            assert.strictEqual(yield* Effect.andThen(rename(`name ${at}`), inProcess(read)), `name ${at}`)
+            if (sql !== byNameSql)
+              yield* until(Effect.andThen(run("update users set team = team || 'a'"), inProcess(isHit(read))))
+          }
+        }).pipe(isolated())
+    )
+
+    it.effect("the triggers write the second format's notes that are on record", () =>
+      Effect.gen(function* () {
+        const { notes, writes } = JSON.parse(fixture("0.14.0-b4f369f/pgcache.json"))
+        yield* run(secondFormatSql, ...writes, PgCache.migration(["users"]), ...writes)
+        const log =
+          "select json_agg(json_build_object('rule', rule, 'data', data) order by xid) from ghostdb_log.ghostdb_log"
+        assert.deepStrictEqual(JSON.parse(yield* value(log)), [...notes, ...notes])
+      }).pipe(isolated())
+    )
+
+    it.effect("the migration's function has the texts by which the release's processes trust it", () =>
+      Effect.gen(function* () {
+        yield* run(PgCache.migration(["users"]))
+        const source = yield* value("select prosrc from pg_proc where proname ^@ 'ghostdb_log_note_users'")
+        assert.include(source, 'insert into "ghostdb_log"."ghostdb_log" (rule, data)')
+        assert.match(source, /^ *-- The noted columns are \["id"\]$/m)
       }).pipe(isolated())
     )
 

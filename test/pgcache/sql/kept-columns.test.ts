@@ -191,7 +191,9 @@ const cases: Readonly<Record<string, (sql: Sql) => ReturnType<Body>>> = {
     yield* changes("update t set id = 20 where id = 2", "all")
     yield* sql(`create function swallow() returns trigger language plpgsql as 'begin return null; end';
       create trigger swallow before insert on one for each row execute function swallow()`)
-    yield* changes("update t set k = case id when 1 then 1 else k end where id in (1, 20)", "all")
+    // Before version 15, each row has a note of its own.
+    const ofOther = (yield* versionOf(sql)) < 150_000 ? [""] : []
+    yield* changes("update t set k = case id when 1 then 1 else k end where id in (1, 20)", "all", ...ofOther)
   },
 
   *"a child's rows are compared in the columns of the parent"(sql) {
