@@ -61,7 +61,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         yield* counted(100, (at) => step(100 + at))
         assert.isAbove((yield* lastStats).notStored.unrepeated, 90)
         assert.lengthOf(logged("PgCache"), 1)
-        assert.include(logged("PgCache")[0], JSON.stringify(`its keys never repeat, since ${warning}`).slice(1))
+        assert.include(logged("PgCache")[0], JSON.stringify(`its keys never repeat, since ${warning}`).slice(1, -1))
       })
     }
 
