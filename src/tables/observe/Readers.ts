@@ -43,7 +43,7 @@ const ofEffect = filesOf("effect")
 
 /** Matches the functions of a tracer that give nothing of the store to their caller. Sentry patches `toString`. */
 const recorders =
-  /(?:^|\.)(?:start(?:Active|Inactive)?Span(?:Manual)?|addBreadcrumb|capture(?:Exception|Message)|toString)(?:\$\d+)?$/
+  /(?:^|\.)(?:start(?:Active|Inactive)?Span(?:Manual)?|addBreadcrumb|capture(?:Exception|Message)|set(?:Tag|Extra|Attribute|Context)s?|debug|info|warn|error|toString)(?:\$\d+)?$/
 
 /** Matches those that do. A program may pass one to a promise, and so have no frame of its own. */
 const getters = /^(?:get|active$)/
