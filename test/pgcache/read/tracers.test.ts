@@ -1,8 +1,11 @@
 /** A tracer's own reads of its storage cost no hits, and a load that asks it for the user is served to no other. */
 // @ts-nocheck: These tests call several drivers by their shapes.
-import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Exit, Logger, Request, RequestResolver, Tracer } from "effect"
+import { AsyncLocalStorage } from "node:async_hooks"
+import { assert, describe, it, layer } from "@effect/vitest"
+import { Context, Effect, Exit, Logger, Request, RequestResolver, Tracer } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
+import * as Services from "../../../src/pgcache/read/Services.ts"
+import { SharedKeys } from "../../../src/pgcache/read/SharedKeys.ts"
 import { isInstalled } from "../../support/postgres.ts"
 import { bare, inWorld, isHit } from "../bare.ts"
 import { drivers, promised, secondPool } from "../libraries.ts"
@@ -25,6 +28,18 @@ const batched = (find) => {
   )
   return () => Effect.request(Request.of()({}), resolver)
 }
+
+it("processes compare OpenTelemetry's context by its baggage", () => {
+  // The first such storage of a process has the name, and files share their process.
+  const storage = Services.storageOf(Services.ofOpenTelemetry) ?? new AsyncLocalStorage()
+  const digestOf = (user) => {
+    const getValue = () => ({ getAllEntries: () => [["user", { value: user }]] })
+    const keyOf = () => new SharedKeys(Context.empty()).of([Services.nameOfStorage(storage)], Context.empty())
+    return storage.run({ getValue, setValue() {}, deleteValue() {} }, keyOf).digest
+  }
+  const [first, again, other] = ["1", "1", "2"].map(digestOf)
+  assert.deepStrictEqual([typeof first, again === first, other === first], ["string", true, false])
+})
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("a query under a tracer", (it) => {

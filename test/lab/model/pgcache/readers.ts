@@ -8,6 +8,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import type pg from "pg"
 import * as EnclosingLoads from "../../../../src/cache/tags/EnclosingLoads.ts"
 import * as Fibers from "../../../../src/core/runtime/Fibers.ts"
+import * as Tracers from "../../../pgcache/read/tracers.ts"
 import * as Requests from "../../../support/Requests.ts"
 import type { Random } from "../../simulation/Random.ts"
 import { allRows, type Fate, type History, type Load, type Process, poison, type Read, Value } from "./History.ts"
@@ -50,11 +51,15 @@ class User extends Context.Service<User, { readonly id: number }>()("test/model/
 
 const storage = new AsyncLocalStorage<User["Service"]>()
 
-/** Runs a read with its user both as a service and in an `AsyncLocalStorage`. */
+const tracer = Tracers.make("dd-trace", false)
+
+/** Runs a read with its user as a service, in an `AsyncLocalStorage`, and as the baggage of a tracer. */
 const withUser = <A, E, R>(user: User["Service"], read: Effect.Effect<A, E, R>) =>
   Effect.acquireUseRelease(
     Effect.map(Effect.context<R>(), (context) =>
-      storage.run(user, () => Effect.runForkWith(Context.add(context, User, user))(read))
+      tracer.request(String(user.id), () =>
+        storage.run(user, () => Effect.runForkWith(Context.add(context, User, user))(read))
+      )
     ),
     Fiber.join,
     Fiber.interrupt
@@ -68,7 +73,7 @@ class Failed extends Data.TaggedError("Failed")<{ readonly value: Value }> {}
 class PartOf extends Request.TaggedClass("PartOf")<{ readonly org: number }, Part, never> {}
 
 const names = ["plain", "local", "derived", "late", "whole", "batched", "page", "book", "promised"] as const
-const personal = ["ofService", "ofStore", "ofGetter", "profile"] as const
+const personal = ["ofService", "ofStore", "ofTracer", "ofGetter", "profile"] as const
 type Name = (typeof names | typeof personal)[number] | "joined" | "requested" | "asked"
 
 /** Sends a statement in the caller's transaction, if any. An interrupted one would be cancelled, which may hit the next. */
@@ -239,6 +244,12 @@ export const make = (
       Effect.tap(
         direct(org),
         Effect.sync(() => storage.getStore())
+      )
+    ),
+    ofTracer: queryOf("ofTracer", own, (org) =>
+      Effect.tap(
+        direct(org),
+        Effect.sync(() => tracer.ways.getBaggageItem?.())
       )
     ),
     ofGetter: queryOf("ofGetter", own, (org) => direct(org)),
