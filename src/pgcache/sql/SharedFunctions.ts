@@ -68,11 +68,13 @@ const makeNote = () => {
       ${waitFor("0")}
       exit first_note;
     elsif cardinality(changes) <= ${ChangedRows.maxRowsPerNote} and ${isReadable} then
-      select jsonb_agg(distinct change) into note from unnest((select changes)) as change;
       if jsonb_typeof(changes[1]) = 'array' then
-        select jsonb_agg(${start} || jsonb_object(array(select ${notedName("unnest(columns)")}),
-          array(select ${NamedTable.digestIn("jsonb_array_elements_text(change)")})))
-        into note from (select jsonb_array_elements(note)) as changed (change);
+        select jsonb_agg(jsonb_object(
+          (select array(select ${notedName("unnest(columns)")}) || case when kept is not null then array[${literal(keptKey)}] end),
+          array(select ${NamedTable.digestIn("jsonb_array_elements_text(change)")}) || case when kept is not null then array[kept] end))
+        into note from (select distinct unnest((select changes)) order by 1) as changed (change);
+      else
+        select jsonb_agg(distinct change) into note from unnest((select changes)) as change;
       end if;
     elsif step is null and changes is not null then
       raise sqlstate '${tooManyRows}';
