@@ -66,7 +66,7 @@ export class Probe {
   }
 
   /** The joined tables as far as they are narrowed without the probe, which may be not at all. */
-  get whole(): ReadonlyArray<Rows> {
+  get unprobed(): ReadonlyArray<Rows> {
     return this.#rowsOf(Scans.withoutProbe(this.#known))
   }
 
@@ -83,9 +83,9 @@ export class Probe {
    */
   run(deadline: number, connectedBy?: number): Effect.Effect<ReadonlyArray<Rows>> {
     const source = this.#source.deref()
-    const unprobed = (cause: string) => this.#rowsOf(Scans.withoutProbe(this.#known), cause)
-    if (source === undefined) return Effect.succeed(unprobed(Causes.ofFailure))
-    if (isRefused(this.#scans)) return Effect.succeed(unprobed(Causes.ofRefusal))
+    const widened = (cause: string) => this.#rowsOf(Scans.withoutProbe(this.#known), cause)
+    if (source === undefined) return Effect.succeed(widened(Causes.ofFailure))
+    if (isRefused(this.#scans)) return Effect.succeed(widened(Causes.ofRefusal))
     const paused = overflows.getOrInsertComputed(source, noOverflows)
     let cause = Causes.ofValues
     const query = ProbeQuery.make(this.#scans, this.#known, {
@@ -96,7 +96,7 @@ export class Probe {
         return isPaused
       }
     })
-    if (query === undefined) return Effect.succeed(unprobed(cause))
+    if (query === undefined) return Effect.succeed(widened(cause))
     const call = { settings: [...this.#settings, ...ProbeQuery.settings], queries: [query.text], deadline }
     const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, source, call), {
       onSuccess: ([text]) => text,
@@ -106,7 +106,7 @@ export class Probe {
       }
     })
     return Effect.map(this.#requests.ask(source, answer, deadline, connectedBy), (text) => {
-      if (text === undefined) return unprobed(Causes.ofFailure)
+      if (text === undefined) return widened(Causes.ofFailure)
       const { overflows, textsOf } = query.read(text)
       for (const key of overflows) paused.set(key, RealTime.now() + limits.pause)
       return this.#rowsOf(textsOf, overflows.length > 0 ? Causes.ofOverflow : cause)

@@ -25,11 +25,13 @@ export const of = (scan: Scan, { conditions, isNoted, isSecured }: Options, narr
       : `no index of ${name} begins with a column that narrows it`
   }
   const all = equalitiesOf(condition)
-  const sources = all.flatMap(({ operands }) =>
-    operands.flatMap((one) => (one._tag === "Column" ? one.column.scan : []))
-  )
+  const sources = all
+    .filter(({ column }) => isNoted(column))
+    .flatMap(({ operands }) => operands.flatMap((one) => (one._tag === "Column" ? one.column.scan : [])))
   const unnoted = all.find(({ column }) => !isNoted(column))
-  if (unnoted !== undefined) return `its column ${unnoted.column.name} is neither indexed nor declared`
+  // A join is likely to be more selective than a further filter.
+  if (unnoted !== undefined && sources.length === 0)
+    return `its column ${unnoted.column.name} is neither indexed nor declared`
   const source = sources.find((one) => narrowing.has(one)) ?? sources[0]
   const hasOr = (some: Condition): boolean =>
     some._tag === "Or" ? equalitiesOf(some).length > 0 : some._tag === "And" && some.parts.some(hasOr)

@@ -38,6 +38,15 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
       const text = `select * from (${union}) as branches where v > 90 or x = any (array(select y from ${stored()} tested))`
       return { text, parameters, page: undefined }
     }
+    // A null on the left makes it matter whether the subquery has any row.
+    if (chance(0.1)) {
+      const test = `t0.x ${not} in (select y from ${stored()} sparse where v > 90)`
+      return {
+        text: `select ${pick(["t0.v", "t0.x"])}, ${test} from ${own} t0 where ${equality("t0")}`,
+        parameters,
+        page: undefined
+      }
+    }
     const test = oneOf(
       () => `${not} exists (select 1 ${rest()} and ${inner()} = ${outer()} ${pick(["", "", "limit 1"])})`,
       () => `${not} exists (select ${rest()} and ${inner()} = ${outer()} and tested.s = t0.s)`,

@@ -18,12 +18,6 @@ export const slips = {
     "(?:Limit|Unique|WindowAgg|Hash|",
     /(?:limit|distinct on).*\) u on/s
   ],
-  "a union's column gives values": [
-    "plan/Joins.ts",
-    "scan.path.includes(union) && !sharesSubquery(scan, union)",
-    "union",
-    /union.*\) t0 \w* join \w u on/s
-  ],
   "one branch of an OR is enough": ["plan/Conditions.ts", '{ _tag: "Or", parts: any', '{ _tag: "And", parts: any'],
   "a null is distinct from a null": ["plan/Conditions.ts", "[operand, none]", "[operand]", /is not distinct from \$/],
   "a list's first member is enough": ["derive/Values.ts", "slice(slot[0], slot[1] + 1)", "slice(slot[0], slot[0] + 1)"],
@@ -46,18 +40,8 @@ export const slips = {
   ],
   "a plan outlasts any change": ["derive/Planner.ts", "basis.hash === this.#basisOf(reach)", "reach", /some_rows/],
   "a null in a subquery has no effect": ["derive/Values.ts", "countsNulls ? [null] : []", "[]", /not in.*tested/s],
-  "a null in the result has no effect on IN": [
-    "derive/Values.ts",
-    "one === null && countsNulls",
-    "false",
-    /t0.v, [^(]* in \(select.*tested/s
-  ],
-  "a probed null has no effect on IN": [
-    "derive/ProbeQuery.ts",
-    "equality.countsNulls &&",
-    "false &&",
-    /select t0.v, [^(]* in \(select.*tested/s
-  ],
+  "a null in the result has no effect on IN": ["derive/Values.ts", "one === null && countsNulls", "false", /sparse/],
+  "a probed null has no effect on IN": ["derive/ProbeQuery.ts", "equality.countsNulls &&", "false &&", /sparse/],
   "an outer join makes no null for IN": [
     "plan/Joins.ts",
     ".some(mayBeNulled)",

@@ -30,6 +30,13 @@ suite("a join with the column of a subquery", (test) => {
     yield* t.sql("update todos set author = 3 where id = 1")
     for (const id of [1, 3])
       yield* t.check(`select name from ${both} join users on id = who where todo = $1`, [1], rename(2), rename(id))
+    // Only `=` is followed, so here the first branch must not stand for both.
+    const same = `select (select name from users where id is not distinct from who) from ${both.replace(") as", " offset 0) as")} where todo = $1`
+    for (const text of [
+      same,
+      `select name from ${both} left join users on id is not distinct from who where todo = $1`
+    ])
+      yield* t.check(text, [1], undefined, rename(3))
   })
 
   test("does not take one of its columns for another that is cast, or is a string of another type", function* () {
