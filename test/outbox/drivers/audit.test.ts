@@ -81,12 +81,11 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
             "timestamp 'now'",
             "('2000-01-01'::date < 'now')",
             "age('2000-01-01'::date)",
-            "age(least('2000-01-01'::date, '1990-01-01'))",
-            // Nothing shows whether a text is read as a time.
-            "'now()'",
-            "'today'"
+            "age(least('2000-01-01'::date, '1990-01-01'))"
           ]
           const others = [
+            "'now()'",
+            "'today'",
             "1 /* now() */",
             `(select a.current_date from (select 1) as a ("current_date"))`,
             "(select 1 as now)",
