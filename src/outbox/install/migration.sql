@@ -1,6 +1,7 @@
 do $ghostdb___$
 declare
   usual text := current_setting('lock_timeout');
+  usual_jit text := current_setting('jit');
   usual_messages text := current_setting('client_min_messages');
   deadlock_timeout int := extract(epoch from current_setting('deadlock_timeout')::interval) * 1000;
   home text;
@@ -513,6 +514,8 @@ $ghostdb__$;
     last := case when is_stepwise then done + 1 else cardinality(works) end;
     perform pg_advisory_xact_lock(hashtext('ghostdb_outbox'));
     begin
+      -- In a large catalog, PostgreSQL would compile the steps' queries, for seconds and while tables are locked.
+      perform set_config('jit', 'off', true);
       perform set_config('lock_timeout', '100', true);
       tables := '{}';
       exclusive := '{}';
@@ -566,6 +569,7 @@ $ghostdb__$;
       for at in done + 1..last loop execute works[at]; end loop;
       perform set_config('client_min_messages', usual_messages, true);
       perform set_config('lock_timeout', usual, true);
+      perform set_config('jit', usual_jit, true);
       done := last;
       since := clock_timestamp();
       patience := 100;

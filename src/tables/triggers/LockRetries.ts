@@ -132,6 +132,7 @@ const lockTables = `
 export const statement = ({ isAtomic, product, schema, steps }: Plan): string =>
   `do ${dollarQuoted(`declare
   usual text := current_setting('lock_timeout');
+  usual_jit text := current_setting('jit');
   usual_messages text := current_setting('client_min_messages');
   deadlock_timeout int := extract(epoch from current_setting('deadlock_timeout')::interval) * 1000;
   home text;
@@ -166,6 +167,8 @@ begin
     last := case when is_stepwise then done + 1 else cardinality(works) end;
     ${takeAdvisoryLock}
     begin
+      -- In a large catalog, PostgreSQL would compile the steps' queries, for seconds and while tables are locked.
+      perform set_config('jit', 'off', true);
       perform set_config('lock_timeout', '${shortestWait}', true);${findTables}
       if tables <> '{}' then${stopVacuums}${lockTables}
       end if;
@@ -175,6 +178,7 @@ begin
       for at in done + 1..last loop execute works[at]; end loop;
       perform set_config('client_min_messages', usual_messages, true);
       perform set_config('lock_timeout', usual, true);
+      perform set_config('jit', usual_jit, true);
       done := last;
       since := clock_timestamp();
       patience := ${shortestWait};
