@@ -46,7 +46,7 @@ const prepare = Effect.fnUntraced(function* (url: string, entries: number, notes
     // The cache would skip the misses of a key that has no hits.
     "a miss after a write": Effect.andThen(
       run("update items set id = 0 where id = 0"),
-      Effect.tap(timed(itemOf(0)), itemOf(0))
+      Effect.tap(timed(itemOf(0)), timed(itemOf(0)))
     )
   }
 })
