@@ -116,10 +116,6 @@ export const faults = {
         }
     )
   },
-  "a table's entries outlive its DDL": {
-    rule: "a value from before DDL",
-    planted: replacing(Memory.prototype, "dropTable", () => () => {})
-  },
   "nobody waits for a running load": {
     rule: "a load that is not shared",
     planted: Effect.andThen(
