@@ -25,7 +25,7 @@ const floods: Readonly<Record<string, (w: World) => Effect.Effect<unknown, unkno
   "many transactions": ({ sql }) => Effect.replicateEffect(sql(bump), 30),
   "one transaction": ({ sql }) => sql(bump.repeat(30)),
   "large notes": ({ sql }) => sql(`insert into busy (grp) select generate_series(100, 500); ${bump}`),
-  "notes that another process has pruned": (w) => rotate(w, bump, 4)
+  "notes that another process has pruned": (w) => Effect.andThen(rotate(w, bump, 2), rotate(w, "select", 2))
 }
 
 suite("a busy table", (test) => {

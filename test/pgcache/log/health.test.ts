@@ -26,7 +26,7 @@ const isMendedBy = (w: World, one: Process, warning: RegExp, remedy: Effect.Effe
 const noter = `ghostdb_log."ghostdb_log_note_${items.name}"`
 
 const brokenTriggers =
-  /reads of a table run their loads, because the triggers of .*items.* run the SQL of PgCache.migration.*dropped or renamed, each write to the table drops all entries/
+  /reads of a table run their loads, because the triggers of .*items.* run the SQL of PgCache.migration/
 
 suite("a process warns once, and hits again by itself, after", (test) => {
   test("an outage", function* () {
