@@ -2,7 +2,7 @@
 // @ts-nocheck: These tests call several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
 import { Clock, DateTime, Effect, Fiber, Latch, Option, Random, Schema, Stream } from "effect"
-import { SqlSchema } from "effect/sql"
+import { SqlSchema, Statement } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.ts"
 import { until } from "../support/until.ts"
@@ -34,6 +34,14 @@ const stored = {
     Effect.all([ada, ada, Effect.sleep(1)], { concurrency: 3 }),
     ([name]) => name
   ),
+  "a transformer of its own, which calls the one before it": Effect.withFiber((fiber) => {
+    const before = fiber.getRef(Statement.CurrentTransformer)
+    return Effect.provideService(
+      ada,
+      Statement.CurrentTransformer,
+      (...all) => before?.(...all) ?? Effect.succeed(all[0])
+    )
+  }),
   "a batch": withSql((sql) =>
     Effect.map(sql.batch([sql`select name from users where id = ${1}`]), ([[row]]) => row.name)
   ),

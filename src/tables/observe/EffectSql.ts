@@ -40,6 +40,9 @@ const { compilers, instruments, sources } = perProcess("Observe/1/effect", () =>
   instruments: new WeakMap<object, object | undefined>()
 }))
 
+/** Whether {@link observed} records the running compilation. A transformer that a load has set may have called it. */
+const compiling = perProcess("Observe/1/compiling", () => ({ isObserved: false }))
+
 const sourceOf = (sql: SqlClient.SqlClient): Source =>
   sources.getOrInsertComputed(
     sql.transactionService,
@@ -75,7 +78,7 @@ const watch = (statement: object, sql: SqlClient.SqlClient, source: Source, foll
   compiler.compile = function (this: unknown, ...parts: ReadonlyArray<unknown>) {
     const compiled: Compiled = Reflect.apply(compile, this, parts)
     // The compiler calls itself with a third argument for a part of a statement.
-    if (parts.length < 3) onUninstrumented(compiled, sql, source)
+    if (parts.length < 3 && !compiling.isObserved) onUninstrumented(compiled, sql, source)
     if (compilers.get(compiler) !== true) return compiled
     const steps = Steps.of(compiled[0])
     for (const { control } of steps) {
@@ -175,9 +178,14 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
   if (!watch(statement, sql, source))
     for (const recording of recordings) recording.refuse("unseen/hook", "the SQL client of Effect")
   const compile = (withoutTransform?: boolean) => {
-    const compiled = statement.compile(withoutTransform)
-    onCompiled(compiled, sql, source, fiber, span, recordings)
-    return compiled
+    compiling.isObserved = true
+    try {
+      const compiled = statement.compile(withoutTransform)
+      onCompiled(compiled, sql, source, fiber, span, recordings)
+      return compiled
+    } finally {
+      compiling.isObserved = false
+    }
   }
   // An object with the statement as its prototype would get a hidden class of its own, and slow down all statements.
   return Effect.succeed(Object.assign(Object.create(Object.getPrototypeOf(statement)), statement, { compile }))
