@@ -62,6 +62,38 @@ const cases: ReadonlyArray<readonly [query: string, others: ReadonlyArray<string
     [touch, "update posts set seen = 1"],
     "update posts set title = ''"
   ],
+  [
+    `select p.*, u.name, (select count(*) from events where id = p.id) from posts p join people u on u.id = author
+      where p.id in (1, 2) order by p.id`,
+    [touch],
+    set("name = 'Amy'")
+  ],
+  [
+    `select p.*, (select json_agg(o) from (select title, (select count(*) from people where id = author) from posts
+      where author = p.id) o) from people p where id = 1 and seen >= 0`,
+    ["update posts set seen = 1"],
+    "update posts set title = ''"
+  ],
+  // Before PostgreSQL 17, a plan prints none of these tests.
+  ...[
+    "mail in (select 'a' from posts) or id = 0",
+    "mail <> all (select 'x' from posts where author = people.id)",
+    "row(mail) = (select 'a' from posts where author = people.id)",
+    "(mail, 1) = (select 'a', id from posts where author = people.id)",
+    "(mail, 1) = (select 'a', id from posts where author = people.id union all select title, 0 from posts where id = 0)",
+    "exists (select from posts where left(title, 0) || 'a' = mail) or id = 0"
+  ].map((test) => [`select id from people where ${test}`, [touch], set("mail = 'x'")] as const),
+  // The alias of a join stands for the columns of its tables, and may rename them.
+  [
+    "select n from (people cross join (select) none) j (a, b, c), lateral (values (c), ('')) v (n) where a = 1",
+    [],
+    set("mail = 'x'")
+  ],
+  [
+    "select n from ((people cross join (select) none)) as j, lateral (values (j::text), ('')) v (n) where id = 1",
+    [],
+    set("mail = 'x'")
+  ],
   ["select id from events where kind = 1", ["update events set seen = 1"], "update events set kind = 3 - kind"],
   ["select id from events_1", [], "update events set kind = 3 - kind"],
   ["select * from people where id = 1", [], touch],

@@ -32,6 +32,8 @@ export interface Reach {
   /** Whether it may use a column without naming it, and whether a limit or a window's frame may use one. */
   hasWholeRows: boolean
   hasBounds: boolean
+  /** Whether a keyword may compare a value with the rows of a subquery. */
+  hasTests: boolean
   /** Whether its plan may hold a value that depends on the server's settings, such as its time zone. */
   mayFoldSettings: boolean
   time: string | undefined
@@ -58,6 +60,9 @@ const anyBound = /\b(?:limit|offset|fetch|preceding|following)\b/i
 /** A bound that may be more than a number or a placeholder. */
 const computedBound = new RegExp(String.raw`${anyBound.source}(?!\s+\$?\d+\s*(?:[);]|$|(?:limit|offset)\b))`, "i")
 
+/** A keyword that may test a subquery. It does not before a list of values, an array or the next branch of a union. */
+const testKeyword = /\b(?:in|any|some|all)\b(?!\s*\(\s*(?:\$?\d|'|array\b)|\s+select\b)|\brow\b/i
+
 /** `isSearched` says whether a name without a schema may be found in one. `types` are those of its parameters. */
 const follow = (
   catalog: Catalog,
@@ -77,6 +82,7 @@ const follow = (
     paths: new Set(),
     hasWholeRows: false,
     hasBounds: false,
+    hasTests: false,
     mayFoldSettings: false,
     time: undefined,
     refusal: undefined,
@@ -149,6 +155,7 @@ const follow = (
     reach.hasWholeRows ||= hasWholeRows
     // In a function, a placeholder is an argument, which may be a caller's column.
     reach.hasBounds ||= (caller === undefined ? computedBound : anyBound).test(text)
+    reach.hasTests ||= testKeyword.test(text)
     if (hasEscapes) refuse("unplanned/escapes")
     if (namesTime && !areTexts) reach.time ??= "a text such as 'now'"
     // The parser turns `'today'::date` into a constant.

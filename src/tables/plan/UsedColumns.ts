@@ -4,7 +4,8 @@
  */
 import type { Reach } from "../catalog/Reach.ts"
 import { keyOf } from "../text/Words.ts"
-import { type Node, pathsOf, type Scan, sideOf, textsOf } from "./Nodes.ts"
+import { isUnion, type Node, pathsOf, type Scan, sideOf, textsOf } from "./Nodes.ts"
+import { hidesTest } from "./Subqueries.ts"
 
 type Placed = Pick<Scan, "node" | "path">
 
@@ -39,15 +40,20 @@ const printedIn = (all: ReadonlyArray<Placed>): ReadonlyMap<string, ReadonlySet<
   return printed
 }
 
-export const make = (root: Node, { hasBounds, words }: Reach): ((scan: Placed) => Used) => {
+/** Whether a subquery may give several columns, and so be compared with a row. A union does not print its output. */
+const mayBeRow = ({ node }: Placed) => isUnion(node) || (node.Output?.length ?? 0) > 1
+
+export const make = (root: Node, { hasBounds, hasTests, words }: Reach): ((scan: Placed) => Used) => {
   const all = pathsOf(root)
   const printed = printedIn(all)
   // The plan does not print the rows of `VALUES`, the bounds of a limit or a window, or the test of a subquery.
   const hidesAnywhere = hasBounds || all.some(({ node }) => node["Node Type"] === "Values Scan")
   const subqueries = all.filter(({ node }) => sideOf(node) === "SubPlan")
+  // A subquery that only gives a value has no test, nor has an `EXISTS` that is not hashed.
+  const mayTest = hasTests || subqueries.some(mayBeRow) || hidesTest(root, false)
   return ({ node, path }) => {
     const own = path.findLast((one) => sideOf(one) === "SubPlan") ?? root
-    const isTested = subqueries.some((other) => other.node !== own && other.path.includes(own))
+    const isTested = mayTest && subqueries.some((other) => other.node !== own && other.path.includes(own))
     // A partial index stands in for its condition.
     const isByWords = hidesAnywhere || isTested || "Index Name" in node
     // Above a union, the column has the alias of another scan.

@@ -33,7 +33,7 @@ export interface Words {
   readonly namesTime: boolean
   /** Whether a name or a string has Unicode escapes, which hide its spelling. */
   readonly hasEscapes: boolean
-  /** Whether it may use a table's columns without naming them: by a star, or by the table's name as a value. */
+  /** Whether it may use a table's columns without naming them: by a star, its name as a value, or a join's alias. */
   readonly hasWholeRows: boolean
 }
 
@@ -77,6 +77,9 @@ export const of = (text: string): Words => {
   const openers: Array<Token> = []
   // Whether the text is in a `FROM` clause, outside all brackets and in each that is open.
   const inFrom = [false]
+  // Whether each open bracket may hold a join, and whether the one that was closed last did.
+  const mayJoin = [false]
+  let isAfterJoin = false
   const follows = (keyword: RegExp) =>
     typeof last === "object" && !last.isQuoted && last.qualifier === undefined && keyword.test(last.text)
   const expectsTable = () => follows(beforeTable) || ((last === "," || last === "(") && inFrom.at(-1) === true)
@@ -110,11 +113,13 @@ export const of = (text: string): Words => {
     if (first !== undefined) for (const some of [tables, values]) some.delete(first)
     if (mayBeTable || (mayBeAlias && word.text !== "as")) tables.add(word)
     else if (qualifier === undefined && last !== ")" && !follows(/^as$/)) values.add(word)
+    hasStar ||= last === ")" && isAfterJoin && (isQuoted || !keyword.test(word.text))
     if (inFrom.at(-1)) rows.add(word.text)
     words.push(word)
     push(word)
     isBeforeAlias = mayBeTable || (mayBeAlias && word.text === "as")
     if (follows(beforeTable) || follows(afterTables)) inFrom[openers.length] = follows(beforeTable)
+    if (follows(/^(?:select|values)$/)) mayJoin[openers.length] = false
   }
   const addCode = (end: number) => {
     for (const [whole, name, operator] of text.slice(codeFrom, end).matchAll(token)) {
@@ -125,10 +130,12 @@ export const of = (text: string): Words => {
       if (whole === ":" || whole.startsWith("=>")) withNames.add(openers.at(-1))
       if (whole === "," || (whole === ")" && last !== "(")) ends.getOrInsert(openers.at(-1), []).push(endOfArgument())
       if (whole === "(" || whole === "[") {
+        mayJoin.push(expectsTable())
         inFrom.push(expectsTable())
         openers.push(last)
       } else if (whole === ")" || whole === "]") {
         closed = openers.pop()
+        isAfterJoin = mayJoin.pop() === true
         inFrom.length = openers.length + 1
       }
       if (name === undefined) push(whole)

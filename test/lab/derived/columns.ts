@@ -19,6 +19,9 @@ export const make = ({ oneOf, pick, upTo }: Dice): string => {
     () => `select t.id as few from (select * from ${own}) t (id, first, second) where ${among("t.second")}`,
     () =>
       `select t.id as few from (select 0 id, 0 e, 0 f, 0 g, '' h, 0 i union all table ${own}) t where ${among("t.f")}`,
+    () => `select t.id as few from (${own} cross join (select) u) t (id, first, second) where ${among("t.second")}`,
+    () => `${from} where (t.${key()}, 1) < (select min(u.${key()}), 2 from ${other} u where u.id > t.id)`,
+    () => `${from} where t.v > (select count(*) from ${other} u where u.${key()} = t.${key()})`,
     () => `${from}, lateral (values (t.x), (t.y)) l (n) where l.n = ${upTo(range)}`,
     () => `${from}, lateral (select from ${other} u ${pick(["limit", "offset"])} t.${key()}) l`,
     () => `${from}, some_of(t.${key()}) l`,
