@@ -40,7 +40,8 @@ export const make = ({ chance, oneOf, pick, upTo }: Dice): Query => {
     }
     // A null on the left makes it matter whether the subquery has any row.
     if (chance(0.1)) {
-      const test = `t0.x ${not} in (select y from ${stored()} sparse where v > 90)`
+      const left = chance(0.3) ? `${parameter(null)}::int` : "t0.x"
+      const test = `${left} ${not} in (select y from ${stored()} sparse where v > 90)`
       return {
         text: `select ${pick(["t0.v", "t0.x"])}, ${test} from ${own} t0 where ${equality("t0")}`,
         parameters,

@@ -20,7 +20,12 @@ export const slips = {
   ],
   "one branch of an OR is enough": ["plan/Conditions.ts", '{ _tag: "Or", parts: any', '{ _tag: "And", parts: any'],
   "a null is distinct from a null": ["plan/Conditions.ts", "[operand, none]", "[operand]", /is not distinct from \$/],
-  "a list's first member is enough": ["derive/Values.ts", "slice(slot[0], slot[1] + 1)", "slice(slot[0], slot[0] + 1)"],
+  "a list's first member is enough": [
+    "derive/Values.ts",
+    "slice(slot[0], slot[1] + 1)",
+    "slice(slot[0], slot[0] + 1)",
+    /from \w t0 where t0.\w+ in \(\$\d+,\$\d+[,$\d]*\)/
+  ],
   "renamed columns narrow": ["derive/Plan.ts", "isRenamed(scan.node) ? undefined : scan", "scan", /renamed_/],
   "a plan prints each collation": ["plan/Conditions.ts", "scope.hasLooseTexts &&", "false &&", /name|caseless|nested/],
   "a plan prints each cast": ["plan/Conditions.ts", "if (hasHiddenCasts)", "if (false)", /short|cut/],
@@ -40,8 +45,18 @@ export const slips = {
   ],
   "a plan outlasts any change": ["derive/Planner.ts", "basis.hash === this.#basisOf(reach)", "reach", /some_rows/],
   "a null in a subquery has no effect": ["derive/Values.ts", "countsNulls ? [null] : []", "[]", /not in.*tested/s],
-  "a null in the result has no effect on IN": ["derive/Values.ts", "one === null && countsNulls", "false", /sparse/],
-  "a probed null has no effect on IN": ["derive/ProbeQuery.ts", "equality.countsNulls &&", "false &&", /sparse/],
+  "a null parameter has no effect on IN": [
+    "derive/Values.ts",
+    "one === null && countsNulls",
+    "false",
+    /::int .*sparse/
+  ],
+  "a probed null has no effect on IN": [
+    "derive/ProbeQuery.ts",
+    "equality.countsNulls &&",
+    "false &&",
+    /t0.x \w* in.*sparse/
+  ],
   "an outer join makes no null for IN": [
     "plan/Joins.ts",
     ".some(mayBeNulled)",
@@ -99,7 +114,12 @@ export const slips = {
     "node",
     /left join.*order by 1,2 limit/s
   ],
-  "a join that multiplies only adds columns": ["plan/Pages.ts", "(!isLimited ||", "(true ||"]
+  "a join that multiplies only adds columns": [
+    "plan/Pages.ts",
+    "(!isLimited ||",
+    "(true ||",
+    /left join [abc] t\d+ on t\d+\.x.*order by 1 limit/s
+  ]
 } as const satisfies Record<string, Slip>
 
 export const sourceOf = (file: string): string => readFileSync(join(tables, file), "utf8")
