@@ -217,6 +217,18 @@ suite("a layer with migrate", (test) => {
     yield* outlives(second, sum, w.sql.bump(2))
   })
 
+  test("counts the loads of a table whose triggers do not work as unmigrated, also through a join", function* () {
+    const w = yield* world
+    yield* w.sql(`${createItems("others")}; ${PgCache.migration(["items", "others"])}`)
+    yield* w.sql("alter table items disable trigger user")
+    for (const text of [sum, "select items.n from others join items on items.id = others.n where others.id = 1"]) {
+      const app = yield* migrating(w, ["items", "others"])
+      const reasons = Effect.map(Effect.andThen(app.read(text), app.stats), ({ queries }) => queries[0]?.notStored)
+      const counted = yield* poll(reasons, (found) => (found?.inner ?? found?.unmigrated) !== undefined)
+      assert.deepStrictEqual([counted?.inner, counted?.unmigrated], [undefined, 1], text)
+    }
+  })
+
   test("leaves a trigger alone that is disabled while its statement waits", function* () {
     const w = yield* world
     yield* w.sql(`${PgCache.migration(["items"])}; create index on items (grp)`)
