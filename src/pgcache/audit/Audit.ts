@@ -30,10 +30,10 @@ export const make = Effect.fnUntraced(function* (
     findings.size === 0 ? Effect.void : Effect.die(new Error([...findings].slice(0, shownFindings).join("\n")))
   )
   const isChecked = <A, E, R>({ isOfAudit, query }: Call<A, E, R>) => query.isAudited && !isOfAudit
-  const mistakeOf = <A, E, R>({ cache, query }: Call<A, E, R>) => {
-    const mistake = cache.log?.health.mistake
-    return mistake && Reports.notCached(query.name, mistake)
-  }
+  const checkSetUp = <A, E, R>({ cache, query }: Call<A, E, R>) =>
+    cache.log === undefined
+      ? Effect.void
+      : Effect.flatMap(cache.log.mistake, (mistake) => raise(mistake && Reports.notCached(query.name, mistake)))
 
   return {
     mayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
@@ -47,10 +47,7 @@ export const make = Effect.fnUntraced(function* (
               Effect.andThen(raise(report), exit)
             )
       )
-      return Effect.andThen(
-        Effect.suspend(() => raise(mistakeOf(call))),
-        checked
-      )
+      return Effect.andThen(checkSetUp(call), checked)
     },
     onDerived: Loads.onDerived,
     onStored: ({ clock }, content) => void storedAt.set(content, clock.currentTimeMillisUnsafe()),

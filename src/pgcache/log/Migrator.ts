@@ -68,6 +68,9 @@ class Progress {
   /** What was installed before the last migration of this shape that succeeded. */
   migrated: string | undefined
   attempts = 0
+  /** Whether the last attempt has failed, and whether the last pass has found a cause that no waiting mends. */
+  hasFailed = false
+  isStuck = false
   /** When the last attempt ended, and when the next may begin, by the monotonic clock. */
   endedAt = -Infinity
   nextAt = 0
@@ -125,6 +128,12 @@ class Migrator {
     return this.#missesTable ? this.passWithin(timeLimits.startup) : Effect.void
   }
 
+  /** Runs a pass as {@link passWithin} does, and says whether these declarations are migrated, or only wait for that. */
+  mends(broken: ReadonlyArray<Rule>, millis: number): Effect.Effect<boolean> {
+    const isMended = (progress: Progress | undefined) => progress?.isStuck === false && !progress.hasFailed
+    return Effect.map(this.passWithin(millis), () => broken.every(({ name }) => isMended(this.#progress.get(name))))
+  }
+
   /** Gets the declarations whose triggers do not work. The list is another one whenever the catalog is. */
   onConfirmation(broken: ReadonlyArray<Rule>): void {
     if (this.#running !== undefined || (broken === this.#broken && RealTime.now() < this.#checksAt)) return
@@ -176,6 +185,7 @@ class Migrator {
         // A confirmation shows a migration up to a second late, and most transactions end soon.
         const since = isDue ? (progress.heldSince ?? now) : progress.endedAt
         const cause = obstacle ?? (now - since < limits.interval ? undefined : isDue ? "held" : "other")
+        progress.isStuck = cause !== undefined && cause !== "held"
         if (cause === undefined || !broken.includes(rule)) continue
         yield* warnOnce(
           this.#context,
@@ -208,6 +218,7 @@ class Migrator {
     const end = (hasSucceeded: boolean) => {
       for (const { installed, progress } of due) {
         if (hasSucceeded) progress.migrated = installed
+        progress.hasFailed = !hasSucceeded
         progress.endedAt = RealTime.now()
         progress.nextAt = progress.endedAt + pauseAfter(++progress.attempts)
       }

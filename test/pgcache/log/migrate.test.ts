@@ -1,12 +1,13 @@
 /** The option `migrate`. */
 import { assert, it } from "@effect/vitest"
 import { PGlite } from "@electric-sql/pglite"
-import { Effect, Fiber, Layer, type Scope } from "effect"
+import { Effect, Exit, Fiber, Layer, type Scope } from "effect"
 import { GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
 import { limits } from "../../../src/pgcache/log/Migrator.ts"
 import * as Format from "../../../src/pgcache/sql/Format.ts"
+import { advisoryKey } from "../../../src/tables/triggers/LockRetries.ts"
 import * as PgBouncer from "../../support/pgBouncer.ts"
 import { poll, until } from "../../support/until.ts"
 import { changing } from "../../support/withLimits.ts"
@@ -228,6 +229,44 @@ suite("a layer with migrate", (test) => {
       assert.deepStrictEqual([counted?.inner, counted?.unmigrated], [undefined, 1], text)
     }
   })
+
+  const audited = (target: Target, tables: ReadonlyArray<string>) =>
+    Effect.flatMap(clients.pg(target), (client) => application(client, tables, { migrate: true, audit: true }))
+
+  for (const [what, lock] of [
+    ["another process's migration", `select pg_advisory_xact_lock(${advisoryKey})`],
+    ["a writer", "update items set n = n"]
+  ] as const)
+    test(`fails no audit while its migration waits for ${what}`, function* () {
+      const w = yield* world
+      const other = yield* w.session()
+      yield* other(`begin; ${lock}`)
+      const app = yield* audited(w, ["items"])
+      yield* Effect.replicateEffect(app.read(sum), 3)
+      yield* Effect.andThen(other("commit"), app.warm(sum))
+    })
+
+  test("fails no audit while a migration runs that has outlasted the start", function* () {
+    const w = yield* world
+    yield* w.sql(`${PgCache.migration([])};
+      create function slow() returns event_trigger language plpgsql as 'begin perform pg_sleep(0.3); end';
+      create event trigger slow on ddl_command_start when tag in ('CREATE TRIGGER') execute function slow()`)
+    limits.start = 1
+    yield* (yield* audited(w, ["items"])).warm(sum)
+  })
+
+  for (const [what, ddl] of [
+    ["is missing", "select"],
+    ["cannot be migrated", "create view other as select 1"]
+  ] as const)
+    test(`fails an audit if a table ${what}`, function* () {
+      const w = yield* world
+      yield* w.sql(ddl)
+      const app = yield* audited(w, ["items", "other"])
+      const failed = yield* poll(Effect.exit(app.read(sum)), Exit.isFailure)
+      assert.include(String(failed), 'the triggers of the table "other" are missing')
+      assert.isTrue(Exit.isFailure(yield* Effect.exit(app.stop)))
+    })
 
   test("leaves a trigger alone that is disabled while its statement waits", function* () {
     const w = yield* world
