@@ -22,9 +22,15 @@ const copyOf = (made: Drivers.Driver, original: PgPool | PostgresJs, end: () => 
   return { pool, isOfOne: original.options.max === 1, close: Effect.ignore(Effect.tryPromise(end)) }
 }
 
+/** pg exports the class `BoundPool`, which dd-trace patches. It extends that of pg-pool, which has `totalCount`. */
+const isOfPg = (prototype: object): boolean =>
+  Object.hasOwn(prototype, "totalCount") || prototype.constructor.name === "BoundPool"
+
 /** The prototype of pg's own class. A subclass may take other arguments. */
-const baseOf = (pool: object | null): (object & { readonly connect?: unknown }) | null =>
-  pool === null || Object.hasOwn(pool, "totalCount") ? pool : baseOf(Object.getPrototypeOf(pool))
+const baseOf = (pool: object): (object & { readonly connect?: unknown }) | null => {
+  const prototype: object | null = Object.getPrototypeOf(pool)
+  return prototype === null || isOfPg(prototype) ? prototype : baseOf(prototype)
+}
 
 /** A pool with another `connect` has no copy, since that may do anything to a connection. */
 const ofPgPool = (pool: PgPool, size: number): Copy | undefined => {

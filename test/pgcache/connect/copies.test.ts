@@ -134,6 +134,23 @@ suite("a layer", (test) => {
     })
   }
 
+  test("copies a pool of pg whose class a tracer has patched, as dd-trace does", function* () {
+    const [w, { prototype }] = [yield* world, pg.Pool]
+    const { connect } = prototype
+    function traced(this: pg.Pool, ...parts: Array<unknown>) {
+      return Reflect.apply(connect, this, parts)
+    }
+    yield* Effect.acquireRelease(
+      Effect.sync(() => Reflect.set(prototype, "connect", traced)),
+      () => Effect.sync(() => Reflect.deleteProperty(prototype, "connect"))
+    )
+    const client = onPg(yield* closing(() => new pg.Pool(pgOptions({ ...w, max: 2 }))))
+    const app = yield* application(client, [items])
+    assert.isEmpty(app.warnings("shares"))
+    yield* Effect.all([app.warm(sum), client.reserve, client.reserve])
+    yield* until(app.isHit(sum))
+  })
+
   test("uses a pool that is not wrapped, and leaves it open", function* () {
     const w = yield* world
     const driver = yield* closing(() => new pg.Pool(pgOptions({ ...w, max: 2 })))
