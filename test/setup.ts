@@ -20,6 +20,7 @@ Patience.limits.silence = Infinity
 Planner.limits.wait = 3_600_000
 // Many tests waste loads on purpose, and a load's price depends on its time. The tests of admission set their own limit.
 Account.limits.waste = 1e9
+Account.limits.freeLoads = 0
 
 // Files share their process, and a store would refuse the keys under the longer prefixes of earlier files.
 StorePrefixes.all.clear()

@@ -12,6 +12,8 @@ export const limits = {
   waste: 8,
   /** The price of a quick load. Its results pay if one in eight is read again. */
   price: 1 / 8,
+  /** So many of a query's first results for repeated keys have no price. A test or a short job gains nothing by skipping. */
+  freeLoads: 200,
   /** About how many milliseconds the cache adds to a load. A hit of a load of 50 ms thus pays for 100 others. */
   overhead: 0.5,
   /** How many unread results an account watches for their expiry. */

@@ -11,7 +11,7 @@
  * 3. Other calls of its key are running, and may share a load with it.
  * 4. It is its key's trial, which is one call in 200. A hit of that result opens the account again.
  *
- * Suppose that a row changes between all reads. After 64 loads, the account of repeated keys closes. Later the writes stop.
+ * Suppose that a row changes between all reads. After 264 loads, the account of repeated keys closes. Later the writes stop.
  * Within 200 calls a trial stores the row, the next call hits, and the query's other keys are admitted again.
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
@@ -49,6 +49,8 @@ export class Admission {
   readonly #skipped = new Map<string, number>()
   /** How many of its last loads in a row could not be shared. */
   #refusals = 0
+  /** How many results it has loaded for repeated keys. */
+  #repeatedLoads = 0
   /** For how many milliseconds its last result was stored. A key that comes again later counts as new. */
   #lifetime = Infinity
   /** Whether any of its loads has asked a resolver, and whether one has waited for an unseen promise. */
@@ -120,9 +122,11 @@ export class Admission {
     // Neither does an outage.
     if (stake === undefined || !hasPosition) return
     this.#common.keys.onLoaded(stake.hash)
+    const isLost = content === undefined || load.isPrivate
+    if (!isLost && stake.account === this.#ofRepeated && this.#repeatedLoads++ < limits.freeLoads) return
     // A hit would save more of a slow load, but a refused one can have none.
     stake.charge(load.isPrivate ? limits.price : priceOf(load.millis))
-    if (content === undefined || load.isPrivate) stake.end()
+    if (isLost) stake.end()
     else if (stake.account === this.#ofNew) this.diagnosis.onLoaded(call, load, content)
   }
 

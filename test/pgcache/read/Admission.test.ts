@@ -5,10 +5,12 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Fiber, Latch, Random, Request, RequestResolver, Schema } from "effect"
 import { GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
+import { limits } from "../../../src/pgcache/memory/Account.ts"
 import { inOwnProcess } from "../../support/inOwnProcess.ts"
 import { isInstalled } from "../../support/postgres.ts"
 import * as Requests from "../../support/Requests.ts"
 import { until } from "../../support/until.ts"
+import { changing } from "../../support/withLimits.ts"
 import { bare, isHit, lastStats, rename, withSql } from "../bare.ts"
 import { ofUser } from "../queries.ts"
 import { findName, run, serverLayer, start, users } from "../support.ts"
@@ -85,6 +87,19 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.isTrue(yield* isHit(query()))
       })
     }
+
+    test("hits at once after 200 writes between its first reads, as in a test, but is skipped after more", function* () {
+      yield* changing(limits, { freeLoads: 200 })
+      const [few, many] = [bare(findName), bare(findName)]
+      yield* counted(200, () => Effect.all([change(), few(1), many(1)]))
+      assert.isTrue(yield* isHit(few(1)))
+      yield* wearOut(many(1))
+    })
+
+    test("skips refused loads without such a delay", function* () {
+      yield* changing(limits, { freeLoads: 200 })
+      yield* wearOut(bare(() => spoilers["reads the clock"])())
+    })
 
     test("gives each new value while it is skipped, and after that", function* () {
       const query = bare(findName)
