@@ -51,7 +51,8 @@ const sentences = {
   "time/ignored": (column: string) =>
     `it reads the ignored column ${column}, whose changes leave no note; leave that out of the statement or of ignoredColumns, or ${lags}`,
   random: () => "it reads Effect's random numbers; draw them outside the query",
-  mutated: (what: string) => `${what} has changed during the load; give each call a value of its own`,
+  mutated: (what: string) =>
+    `${what} has changed during the load; change it only outside the query, and give each call a value of its own`,
   uncopied: (what: string) => `its result has ${what}, which cannot be copied; give it a schema, or return plain data`,
   getter: () =>
     "a getter of its result, or its schema, reads who the caller is; return plain data, and compute that part outside the query",

@@ -50,7 +50,7 @@ const onlyData = "give the function only the data that it needs"
 
 const ofService = (query: object, name: string): Omit<Part, "text"> => {
   const place = StoreReads.placeOf(query, name)
-  const words = Services.wordsOf(name, place).replace(/, which .*/, "$&,")
+  const words = StoreReads.wordsOf(query, name)
   if (place?.includes("node_modules") !== true) return { words, omit: "read that outside the query", narrow: onlyData }
   const omit = "call that package outside the query, or switch off its instrumentation of the driver"
   return { words, omit, narrow: omit }

@@ -31,6 +31,10 @@ export const note = (query: object, name: string, print: string): void => {
 
 export const placeOf = (query: object, name: string): string | undefined => byQuery.get(query)?.get(name)?.place
 
+/** A service that a query has read, as the subject of a sentence. */
+export const wordsOf = (query: object, name: string): string =>
+  Services.wordsOf(name, placeOf(query, name)).replace(/, which .*/, "$&,")
+
 /** Whether another store than the caller's has been read `since` a tick, from a storage that the load has not `read`. */
 export const hasForeign = (
   query: object,

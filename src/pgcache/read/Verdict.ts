@@ -10,7 +10,6 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
-import { shown } from "../../core/model/shown.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
@@ -128,7 +127,7 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
   const [{ query }, { refusal, statements }] = [call, recording]
   const changed = load.spy?.end()
   call.refresh()
-  if (changed !== undefined) load.refuse(Refusal.make("mutated", `the service ${shown(changed)}`))
+  if (changed !== undefined) load.refuse(Refusal.make("mutated", StoreReads.wordsOf(query, changed)))
   if (!query.hasArgs && !call.hasSameArguments()) load.refuse(Refusal.make("mutated", "an argument"))
   // Callers may share a failure, which would otherwise reach a database in trouble once for each of them.
   if (hasFailed && refusal?.reason === "failed_statement") load.isUnguarded = true

@@ -99,6 +99,18 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       }).pipe(Effect.scoped)
     )
 
+    it.effect("names the file that reads a store which changes during the load, as a span does by a tag", () =>
+      inWorld(function* (logged) {
+        const [storage, context] = [new AsyncLocalStorage(), yield* Effect.context()]
+        const tag = inFile("/app/src/tags.js", (storage) => void Object.assign(storage.getStore(), { tag: 1 }))
+        const query = bare(() => Effect.tap(findName(1), () => Effect.sync(() => tag(storage))))()
+        const request = Effect.promise(() => storage.run({}, () => Effect.runPromiseWith(context)(query)))
+        const warning = yield* warningOf(logged, request)
+        assert.include(warning, "AsyncLocalStorage, which /app/src/tags.js:1 reads, has changed during the load")
+        assert.include(warning, "change it only outside the query")
+      })()
+    )
+
     it.effect.each([
       ["/app/node_modules/apm/pg.js", /switch off its instrumentation/],
       ["/app/src/user.js", /only the data that it needs/]
