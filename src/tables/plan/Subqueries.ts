@@ -6,6 +6,7 @@
  * | ------------------------- | ---------------------------------------------- | --------------------------------- |
  * | `in`, a hashed `exists`   | `(ANY (todos.org = (hashed SubPlan 1).col1))`  | `(hashed SubPlan 1)`, and no test |
  * | `= any (array(select …))` | `(todos.org = ANY ((InitPlan 1).col1))`        | `(todos.org = ANY ($0))`          |
+ * | `= (select …)`            | `(todos.org = (InitPlan 1).col1)`              | `(todos.org = $0)`                |
  * | any other `exists`        | `EXISTS(SubPlan 1)`, with a filter of its scan | `(SubPlan 1)`, with that filter   |
  */
 import { atomsOf } from "./Conditions.ts"
@@ -81,7 +82,8 @@ export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
   const nodes = treeOf(root)
   const subqueries = nodes.filter((node) => sideOf(node) === "SubPlan" || sideOf(node) === "InitPlan")
   const texts = nodes.flatMap(allTextsOf).filter((text) => /Plan \d|\$\d{1,3}\b/.test(text))
-  const groups = texts.flatMap(groupsOf).filter((group) => /ANY \(|ALL \(/.test(group))
+  const comparisons = texts.flatMap(groupsOf).filter((group) => / = | <> /.test(group))
+  const groups = comparisons.filter((group) => /ANY \(|ALL \(/.test(group))
   const filters = nodes.flatMap((node) => [node.Filter, node["Join Filter"], node["One-Time Filter"]].flatMap(atomsOf))
   // Without these words, each test is that of an `EXISTS`, which is never null.
   const mayBeNull = ["in", "any", "some", "all"].some((word) => words.has(word))
@@ -97,6 +99,15 @@ export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
       for (const exists of [`EXISTS(${name})`, `(${name})`, ...found])
         implied.set(exists, `(${["true", "true", ...filtersOf(subquery)].join(" AND ")})`)
       continue
+    }
+    // A single value is that of one of the subquery's rows. Each of those has a say in it, so there is no test.
+    const value = RegExp.escape(returned === undefined ? `(${name}).col1` : `$${returned}`)
+    const operand = `(?:${value}|\\(${value}\\)::text)`
+    const ofValue = new RegExp(`^\\((?:(.*) = (${operand})|(${operand}) = (.*))\\)$`, "s")
+    for (const group of sideOf(subquery) === "InitPlan" ? comparisons : []) {
+      const [, left, right, first = right, other = left] = ofValue.exec(group) ?? []
+      const output = first?.endsWith("::text") ? `(${outputOf(subquery, 0)})::text` : outputOf(subquery, 0)
+      if (other !== undefined) implied.set(group, `(${other} = ${output})`)
     }
     const array = returned === undefined ? `(?:ARRAY)?\\(${name}\\)(?:\\.col1)?` : `\\$${returned}`
     const ofArray = new RegExp(`^\\((.*) (= ANY|<> ALL) \\((?:${array}|\\(${array}\\)(::text\\[\\]))\\)\\)$`, "s")

@@ -71,6 +71,7 @@ export const make = (dice: Dice): Query => {
         () => `${column(scope)} ${pick(["in", "not in"])} (select ${t}.${key()} ${from(t)} ${filter([t], depth - 1)})`,
         () =>
           `${column(scope)} = (select max(${t}.${key()}) ${from(t)} ${comparison(chance(0.5) ? [t] : [t, ...scope])})`,
+        () => `${column(scope)} = (select ${t}.${key()} ${from(t)} ${comparison([t])} order by 1 limit 1)`,
         () => `${scalar(scope, depth - 1)} > ${upTo(40)}`
       )
     )

@@ -39,6 +39,23 @@ suite("a join with the column of a subquery", (test) => {
       yield* t.check(text, [1], undefined, rename(3))
   })
 
+  test("follows it into a subquery that gives one value", function* () {
+    const t = yield* open(schema, tables)
+    for (const test of [
+      "id = (select who from shares where todo = $1)",
+      "(select who from shares where todo = $1 order by state limit 1) = id"
+    ]) {
+      const text = `select name from users where ${test}`
+      assert.isEmpty((yield* t.check(text, [1], `${rename(2)}; ${flip(2)}`, rename(1))).whole, text)
+      yield* t.check(text, [1], undefined, "update shares set who = 2 where todo = 1", { defers: true })
+      yield* t.sql("update shares set who = 1 where todo = 1")
+    }
+    const ofCode = "select state from shares where code = (select code from shares where todo = $1)"
+    assert.isEmpty((yield* t.check(ofCode, [1], flip(2), "insert into shares values (9, 9, 'Tea')")).whole)
+    for (const test of ["= (select who + 1", "= (select count(who) + 1", "<> (select who"])
+      yield* t.check(`select name from users where id ${test} from shares where todo = $1)`, [1], undefined, rename(2))
+  })
+
   test("does not take one of its columns for another that is cast, or is a string of another type", function* () {
     const t = yield* open(
       `${schema} alter table todos add label name default 'Tea', add padded char(5) default 'Tea'`,
