@@ -20,7 +20,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.deepStrictEqual(loads, [1, 2, 1])
         const { bytes, queries, ...counts } = yield* inProcess(PgCache.stats)
         const missReasons = { absent: 2, invalidated: 1 }
-        assert.deepStrictEqual(counts, { hits: 1, misses: 3, missReasons, loads: 3, confirmations: 4 })
+        assert.deepStrictEqual(counts, { hits: 1, misses: 3, missReasons, loads: 3, confirmations: 4, drops: [] })
         assert.isAbove(bytes, 0)
         assert.deepStrictEqual(queries, [
           {

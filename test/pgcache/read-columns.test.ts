@@ -95,6 +95,11 @@ const cases: ReadonlyArray<readonly [query: string, others: ReadonlyArray<string
     set("mail = 'x'")
   ],
   ["select id from events where kind = 1", ["update events set seen = 1"], "update events set kind = 3 - kind"],
+  [
+    "select id from people where id = 1 or id in (select author from (select author from posts where title = 'Jam') a)",
+    [touch],
+    "update posts set title = ''"
+  ],
   ["select id from events_1", [], "update events set kind = 3 - kind"],
   ["select * from people where id = 1", [], touch],
   ["select to_jsonb(p) from people p where id = 1", [], touch],

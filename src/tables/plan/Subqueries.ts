@@ -88,7 +88,7 @@ export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
   // Without these words, each test is that of an `EXISTS`, which is never null.
   const mayBeNull = ["in", "any", "some", "all"].some((word) => words.has(word))
   // An array of `varchar` is cast like a single text that the statement itself casts to an array.
-  const mayCast = !words.has("text") && !words.has("_text")
+  const mayCast = !words.values().some((word) => /^_?text$/.test(word))
 
   const [tests, implied] = [new Map<Node, Test>(), new Map<string, string>()]
   for (const subquery of subqueries) {

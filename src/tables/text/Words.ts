@@ -117,7 +117,7 @@ export const of = (text: string): Words => {
     if (inFrom.at(-1)) rows.add(word.text)
     words.push(word)
     push(word)
-    isBeforeAlias = mayBeTable || (mayBeAlias && word.text === "as")
+    isBeforeAlias = (mayBeTable && !follows(/^select$/)) || (mayBeAlias && word.text === "as")
     if (follows(beforeTable) || follows(afterTables)) inFrom[openers.length] = follows(beforeTable)
     if (follows(/^(?:select|values)$/)) mayJoin[openers.length] = false
   }

@@ -30,7 +30,7 @@ suite("a deferred probe", (test) => {
     const read = yield* t.read
     yield* t.sql("update todos set title = 'x' where id = 2")
     assert.isTrue(yield* read.isKept)
-    yield* t.sql(`${rename(2)}; update todos set title = 'x' where id = 1`)
+    yield* t.sql(`${rename(2)}; delete from todos where id = 1`)
     assert.isFalse(yield* read.isKept)
     assert.strictEqual(t.probes(), 0)
   })
