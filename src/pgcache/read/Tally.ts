@@ -53,6 +53,7 @@ export class Tally {
   readonly #whole = new Set<string>()
   readonly #ends = new Map<string, number>()
   readonly #warned = new Set<Refusal.Reason>()
+  /** @internal */
   readonly narrowed = new Narrowed()
   hasShownStatement = false
 
