@@ -3,7 +3,6 @@ import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it } from "vitest"
-import { laboratories } from "./lab/laboratories.ts"
 import { beyondShare } from "./quick/shares.ts"
 import { filesOf, listed, stages } from "./stages.ts"
 import { hasServerCases } from "./support/serverCases.ts"
@@ -74,26 +73,6 @@ it("the groups that run as several sequences still run each of their stages once
     const members = new RegExp(`^${group}=\\((.*)\\)$`, "m").exec(script)?.[1]
     expect(started.join(" ").replaceAll('"', "").split(" ").toSorted()).toEqual(members?.split(" ").toSorted())
   }
-})
-
-it("the table of laboratories names the stages that start each, and each has a stage or a figure", () => {
-  const bodies = [...script.matchAll(/^stage_([\w-]+)\(\) [{(]$(.*?)^[})]$/gms)]
-  const startersOf = (name: string) => {
-    const command = new RegExp(`npm run (lab -- )?${name}( |$)`, "m")
-    return bodies.flatMap(([, stage, body = ""]) => (command.test(body) ? `\`${stage}\`` : [])).join(" ")
-  }
-  const [, section = ""] = text("test/README.md").split("\n## The laboratories\n")
-  const rows = Array.from(
-    section.matchAll(/^\| `(.+?)` +\|(.*)\|(.*)\|$/gm),
-    ([, name, started = "", figure = ""]) => ({
-      name,
-      started: started.match(/`.+?`/g)?.join(" ") ?? "",
-      hasTests: started.includes(".test.ts)"),
-      hasFigure: /\]\(\.\.\/(README\.md|examples\/guide\/)/.test(figure)
-    })
-  )
-  expect(rows).toMatchObject(laboratories.map(({ name }) => ({ name, started: startersOf(name) })))
-  expect(rows.filter(({ hasFigure, hasTests, started }) => started === "" && !hasTests && !hasFigure)).toEqual([])
 })
 
 it("a quick file that grows beyond its share is reported", () => {

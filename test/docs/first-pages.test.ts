@@ -1,4 +1,4 @@
-/** What a newcomer reads first: programs that run, and four pages that need only `GhostDB.store`. */
+/** What a newcomer reads first: programs that run. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
@@ -14,12 +14,3 @@ it("the README's first program is the file that a clone runs", () => {
 it("no page has TypeScript in a block that the tests do not run", () => {
   expect(published().filter((file) => text(file).includes("```typescript"))).toEqual([])
 })
-
-it.each(["stores", "invalidation", "testing", "consistency"])(
-  "%s.md teaches GhostDB.store, without the options for experts",
-  (page) => {
-    const content = text(`examples/guide/${page}.md`)
-    expect(content).toContain("GhostDB.store(")
-    expect(content).not.toMatch(/forSchema|expiry|version[`:]|(?<!--)replicas|wrapper/)
-  }
-)

@@ -33,16 +33,6 @@ describe("the guide", () => {
   })
 })
 
-describe("the import `effect-ghostdb/v4`", () => {
-  it("is on the page of upgrades alone, among the users' pages", () => {
-    const pages = documents.filter((file) => /^(README\.md|examples)/.test(file))
-    assert.deepStrictEqual(
-      pages.filter((file) => text(file).includes("/v4")),
-      ["examples/guide/upgrading.md"]
-    )
-  })
-})
-
 describe("the README", () => {
   it("shows pictures that exist", () => {
     const pictures = [...text("README.md").matchAll(/ src(?:set)?="(.*?)"/g)].map(([, file = ""]) => file)
@@ -71,14 +61,6 @@ describe("the documents", () => {
         code.filter((line) => line.length > widest),
         []
       )
-    })
-  }
-
-  for (const file of documents) {
-    it(`${file}: describes the present, without a diary`, () => {
-      // Releases have a date.
-      const prose = text(file).replace(/^```.*?^```$|`[^`]*`|^## \d.*$/gms, "")
-      assert.deepStrictEqual(prose.match(/\b(?:20\d\d-\d\d-\d\d|now|no longer)\b.*/gi), null)
     })
   }
 

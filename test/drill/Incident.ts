@@ -31,7 +31,6 @@ export interface Scene<C> {
 }
 
 export interface Incident<C extends Cache = Cache> {
-  /** `examples/guide/outages.md` has it in these words, apart from commas, in a row with its outcome. */
   readonly name: string
   readonly on: Partial<Record<BackEnd, Start<C>>>
   /** The settings of PostgreSQL that cause it. */
