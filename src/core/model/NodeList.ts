@@ -18,10 +18,7 @@ export const equals = (self: NodeList, that: NodeList): boolean =>
 /** The most points that a node may have on the ring. More would block the process for seconds. */
 export const maxReplicas = 65536
 
-/**
- * The number of ring points for each node that is advised for a new cluster. `npm run lab -- points` measures its gain
- * and cost.
- */
+/** The number of ring points for each node that is advised for a new cluster. More points gain little balance. */
 export const advisedReplicas = 500
 
 export const isReplicas = (value: number): boolean => Number.isInteger(value) && value >= 1 && value <= maxReplicas

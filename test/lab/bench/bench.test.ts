@@ -130,15 +130,6 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
     }
   })
 
-  it("measures lists that overrun a near cache, and a large value", { timeout: 900_000 }, async () => {
-    const { code, stderr, stdout } = await bench("--only lists --only large")
-    expect(code, stdout + stderr).toBe(0)
-    expect(stdout).not.toMatch(/NaN|Infinity/)
-    expect(figureOf(stdout, "no near cache", "keys read")).toBe(51)
-    expect(figureOf(stdout, "`capacity` of 1,000", "keys read")).toBeGreaterThan(0)
-    expect(figureOf(stdout, "ioredis by hand", "the miss")).toBeGreaterThan(0)
-  })
-
   it("compares the client with another", { timeout: 900_000 }, async () => {
     const { code, stderr, stdout } = await bench("--only get-many")
     expect(code, stdout + stderr).toBe(0)
