@@ -41,15 +41,11 @@ export const parts = { ...Ring, live: GhostDBLive, get: GhostDB.get, flush: Ghos
   )
 }
 
-/** Each subpath has declarations that compile, and the same ones under `effect-ghostdb/v4`. */
-const inBothSpellings = async (folder: string) => {
-  const pairs = support.subpaths.map(
-    (subpath, at) => `import * as Plain${at} from "effect-ghostdb${subpath}"
-import * as Long${at} from "effect-ghostdb/v4${subpath}"
-export const same${at}: typeof Plain${at} = Long${at}`
-  )
+/** Each subpath has declarations that compile. */
+const ofSubpaths = async (folder: string) => {
+  const imports = support.subpaths.map((subpath, at) => `export * as Module${at} from "effect-ghostdb${subpath}"`)
   symlinkSync(installed("ioredis"), join(folder, "node_modules", "ioredis"))
-  deepStrictEqual(await errorsOf(folder, { "subpaths.mts": pairs.join("\n") }, "--noEmit"), [])
+  deepStrictEqual(await errorsOf(folder, { "subpaths.mts": imports.join("\n") }, "--noEmit"), [])
 }
 
 export const check = async (tarball: string): Promise<void> => {
@@ -61,7 +57,7 @@ export const check = async (tarball: string): Promise<void> => {
     symlinkSync(installed("effect"), join(folder, "node_modules", "effect"))
     symlinkSync(installed("@types"), join(folder, "node_modules", "@types"))
     await inLibrary(folder)
-    await inBothSpellings(folder)
+    await ofSubpaths(folder)
     console.log("the declarations: ok")
   } finally {
     rmSync(folder, { recursive: true })

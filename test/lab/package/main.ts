@@ -162,23 +162,22 @@ const withoutRedis = async () => {
   match((await ghostdb("serve", "--store", "redis://127.0.0.1:1")).stderr, /npm install ioredis/)
 }
 
-/** `effect-ghostdb/v4` is another spelling of each import, so one program may mix the two. No other file is exported. */
-const spellings = async () => {
+/** Each subpath loads, and works together with the main entry. No other file is exported. */
+const subpaths = async () => {
   const program = `import { rejects, strictEqual } from "node:assert/strict"
 import { Effect, Option } from "effect"
-import { GhostDB } from "effect-ghostdb"
-import { GhostDBTest } from "effect-ghostdb/v4"
-import { get } from "effect-ghostdb/v4/GhostDB"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import { get } from "effect-ghostdb/GhostDB"
 const read = Effect.provide(Effect.andThen(GhostDB.put("key", 1), get("key")), GhostDBTest)
 strictEqual(Option.getOrNull(await Effect.runPromise(read)), 1)
 for (const subpath of ${JSON.stringify(support.subpaths.filter((subpath) => subpath !== "/Redis"))})
-  strictEqual(await import("effect-ghostdb/v4" + subpath), await import("effect-ghostdb" + subpath))
-for (const subpath of ["/index", "/v4/index", "/ghostdb", "/dist/lib/index.js"])
+  await import("effect-ghostdb" + subpath)
+for (const subpath of ["/index", "/v4", "/ghostdb", "/dist/lib/index.js"])
   await rejects(import("effect-ghostdb" + subpath), { code: "ERR_MODULE_NOT_FOUND" })`
   // The first is what Node.js loads, and the second what a bundler takes.
   for (const conditions of [[], ["--conditions=module"]])
     await succeed(process.execPath, [...conditions, "--input-type=module", "--eval", program])
-  console.log("both spellings of the import: ok")
+  console.log("subpaths: ok")
 }
 
 const programs = async () => {
@@ -225,7 +224,7 @@ try {
   await bundles()
   await startUp()
   await stackTrace()
-  await spellings()
+  await subpaths()
   await withoutRedis()
   await prints(["--help"], 0, /serve/)
   await prints(["get", "key"], 2, /^$/)
