@@ -12,7 +12,7 @@ it("the generator knows every option of a store", () => {
 })
 
 it("each number that the judges cite is in the specification", () => {
-  const specification = readFileSync("examples/guide/specification.md", "utf8")
+  const specification = readFileSync("src/specification.md", "utf8")
   const defined = Array.from(specification.matchAll(/^(?:- \*\*|\| )([RVL]\d+)\b/gm), ([, number]) => number)
   const judges = ["test/lab/model/judges", "test/lab/model/outbox/judges"].flatMap((folder) =>
     readdirSync(folder).map((name) => readFileSync(`${folder}/${name}`, "utf8"))

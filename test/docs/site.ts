@@ -163,7 +163,7 @@ try {
 
   if (folder !== undefined) {
     await tab.screenshot({ path: join(folder, "search.png") })
-    for (const page of ["index", "guide/specification", "guide/with-postgresql", "modules/Redis"]) {
+    for (const page of ["index", "guide/options", "guide/with-postgresql", "modules/Redis"]) {
       await tab.goto(`${home}${page}.html`)
       await tab.locator("#tsd-nav-container summary").first().waitFor()
       for (const colorScheme of ["light", "dark"] as const) {

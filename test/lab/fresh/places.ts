@@ -26,7 +26,7 @@ export interface Place {
   readonly hasJobs?: boolean
   /** If present, nobody flushes, and this counts the entries that nobody replaced and that are missing all the same. */
   readonly lost?: Effect.Effect<number>
-  /** Whether an old read is within a bound that `examples/guide/specification.md` states. */
+  /** Whether an old read is within a bound that `src/specification.md` states. */
   readonly excuses?: (old: Old) => boolean
 }
 

@@ -1,6 +1,6 @@
 /**
  * When things take effect: which troubles concern a call, by when a value is stored, and how late a near cache is. The
- * numbers in the comments of this folder are those of `examples/guide/specification.md`.
+ * numbers in the comments of this folder are those of `src/specification.md`.
  */
 import type { Caller, Change, Disturbance, Entry, History, Read, Stall, Target, Value } from "../History.ts"
 

@@ -1,6 +1,6 @@
 /**
  * The reference model: what a read may get, and when there may be a load. It knows nothing of fences, versions or
- * flights, only of calls and their times. Each excuse in it cites a number of `examples/guide/specification.md`.
+ * flights, only of calls and their times. Each excuse in it cites a number of `src/specification.md`.
  */
 import type { History } from "../History.ts"
 import type { Finding } from "./Finding.ts"

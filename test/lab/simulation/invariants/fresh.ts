@@ -79,7 +79,7 @@ const isTold = (history: History, old: Old): boolean => {
   )
 }
 
-/** Whether an old value is within the bounds of the guarantee, which `examples/guide/specification.md` lists. */
+/** Whether an old value is within the bounds of the guarantee, which `src/specification.md` lists. */
 const isExcused = (history: History, old: Old) => {
   const [{ age }, [, , , readAt, reader], [, , , writtenAt, writer]] = [old, old.read, old.write]
   const { clients, worksAt } = history.scenario

@@ -1,6 +1,6 @@
 /**
  * When a commit takes effect on the cache: by when its invalidation is due, and until when it may come again. The numbers
- * in the comments of this folder are those of `examples/guide/specification.md`.
+ * in the comments of this folder are those of `src/specification.md`.
  */
 import { recoveryTime } from "../../Program.ts"
 import type { Commit, History, Life, Read } from "../History.ts"
