@@ -11,12 +11,6 @@
 export const notedName = (column: string, kind: string | undefined): string =>
   kind === "secret" ? `sha256(${column})` : column
 
-/** The column of a name in notes and tags, and its kind if it is a secret. It reverses {@link notedName}. */
-export const columnOf = (noted: string): { readonly column: string; readonly kind?: "secret" } => {
-  const column = /^sha256\((.*)\)$/s.exec(noted)?.[1]
-  return column === undefined ? { column: noted } : { column, kind: "secret" }
-}
-
 /** An expression for the hash of a text, which is the same in every encoding of the database. */
 export const hashed = (text: string): string => `encode(sha256(convert_to(${text}, 'UTF8')), 'hex')`
 

@@ -48,9 +48,6 @@ export const ofNull = "\\N"
 
 const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, maxValueLength) ?? ofNull}`
 
-/** Whether the value of a tag may be only the beginning of a row's value. */
-export const mayBeTruncated = (value: string): boolean => value.length >= maxValueLength
-
 /**
  * Makes the function that gives the tags of a reader of the rows that have one of some values in a column. Its readers
  * share the first two strings, so those are hashed only once.
@@ -62,23 +59,6 @@ export const recorder = (table: string, name: string) => {
     for (const value of values) tags.push(ofValue(column, value))
     return tags
   }
-}
-
-/** The values that a reader has named, by their column, both as its tags spell them. */
-export type Values = ReadonlyMap<string, ReadonlyArray<string>>
-
-/** Finds the values of a table in a reader's tags. It reverses {@link recorded}. */
-export const valuesIn = (tags: ReadonlyArray<string>, table: string): Values => {
-  const values = new Map<string, Array<string>>()
-  for (const tag of new Set(tags)) {
-    const [, column, value] =
-      (tag.startsWith(`${table}/`) && /^([^=]+)(?:=(.*))?$/s.exec(tag.slice(table.length + 1))) || []
-    if (column === undefined) continue
-    const some = values.get(decodeURIComponent(column)) ?? []
-    values.set(decodeURIComponent(column), some)
-    if (value !== undefined) some.push(value)
-  }
-  return values
 }
 
 /**
