@@ -16,7 +16,7 @@ import { type Directory, directoriesOf } from "./directories.ts"
 import type { Changes, Files, Paths } from "./Files.ts"
 import type { Parsed } from "./Parse.ts"
 import { nodesFileError } from "./Parse.ts"
-import { mistaken, redact } from "./PathOrUrl.ts"
+import { decodeText, mistaken, redact } from "./PathOrUrl.ts"
 import { maxFileBytes, TooLarge, tooLarge } from "./SizeLimit.ts"
 import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./Watched.ts"
 
@@ -40,20 +40,6 @@ const reasonOf = (file: string, error: Error): string => {
   }
 }
 
-/** What the byte-order mark of a UTF-16 file becomes when the file is read as UTF-8. */
-const utf16 = "\ufffd\ufffd"
-
-/** The text, also if it is UTF-16 with a byte-order mark, as Windows writes it. */
-const readText = (fs: Files, file: string) =>
-  Effect.flatMap(fs.readFileString(file), (text) =>
-    text.startsWith(utf16)
-      ? Effect.flatMap(fs.readFileString(file, "utf-16le"), (text) =>
-          // A reversed byte-order mark means that the file is big-endian.
-          text.startsWith("\ufffe") ? fs.readFileString(file, "utf-16be") : Effect.succeed(text)
-        )
-      : Effect.succeed(text)
-  )
-
 /**
  * Reads a named pipe. The system waits for a writer, in a thread that would keep the process from ending. So after an
  * interruption, this process opens the pipe for writing itself until the read is over.
@@ -64,7 +50,7 @@ const readPipe = (fs: Files, file: string) =>
     const over = Effect.sync(() => {
       isOver = true
     })
-    return Effect.forkDetach(Effect.ensuring(fs.readFileString(file), over)).pipe(
+    return Effect.forkDetach(Effect.ensuring(fs.readFile(file), over)).pipe(
       Effect.flatMap(Fiber.join),
       Effect.onInterrupt(() =>
         Effect.ignore(Effect.repeat(Effect.scoped(fs.open(file, { flag: "r+" })), { until: () => isOver }))
@@ -76,8 +62,8 @@ const readPipe = (fs: Files, file: string) =>
 const readAny = Effect.fnUntraced(function* (fs: Files, file: string): Effect.fn.Return<string, Error> {
   const { size, type } = yield* Effect.orElseSucceed(fs.stat(file), () => ({ size: 0, type: "Unknown" }))
   if (size > maxFileBytes) return yield* Effect.fail(new TooLarge())
-  const text = yield* type === "FIFO" ? readPipe(fs, file) : readText(fs, file)
-  return text.length > maxFileBytes ? yield* Effect.fail(new TooLarge()) : text
+  const bytes = yield* type === "FIFO" ? readPipe(fs, file) : fs.readFile(file)
+  return bytes.length > maxFileBytes ? yield* Effect.fail(new TooLarge()) : decodeText(bytes)
 })
 
 /** A file that stays the same when the process changes its working directory. */

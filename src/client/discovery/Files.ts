@@ -5,7 +5,7 @@ import type * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
 
 export interface Files {
-  readonly readFileString: (file: string, encoding?: string) => Effect.Effect<string, Error>
+  readonly readFile: (file: string) => Effect.Effect<Uint8Array, Error>
   readonly readLink: (file: string) => Effect.Effect<string, Error>
   /** `type` is `"FIFO"` for a named pipe. */
   readonly stat: (file: string) => Effect.Effect<

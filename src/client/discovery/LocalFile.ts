@@ -2,6 +2,7 @@
  * Watches a local nodes file with `node:fs`, which Bun and Deno have too. Effect's `FileSystem` is not used, because
  * its package for one platform would have to be installed on all platforms.
  */
+import { Buffer } from "node:buffer"
 import { watch } from "node:fs"
 import * as fs from "node:fs/promises"
 import * as path from "node:path"
@@ -34,20 +35,19 @@ const changesIn = Effect.fnUntraced(function* (directory: string, matters: (chan
 })
 
 /**
- * Reads a file as text, and fails beyond `maxFileBytes`. It counts while it reads, because a pipe or a device does not
+ * Reads a file, and fails beyond `maxFileBytes`. It counts while it reads, because a pipe or a device does not
  * tell its size beforehand.
  */
-const readText = async (file: string, encoding: string | undefined, signal: AbortSignal): Promise<string> => {
+const readBytes = async (file: string, signal: AbortSignal): Promise<Uint8Array> => {
   const handle = await fs.open(file)
   try {
-    const decoder = new TextDecoder(encoding)
     const chunk = new Uint8Array(64 * 1024)
-    let text = ""
+    const parts: Array<Uint8Array> = []
     for (let size = 0; size <= maxFileBytes;) {
       signal.throwIfAborted()
       const { bytesRead } = await handle.read(chunk, 0, chunk.length, null)
-      if (bytesRead === 0) return text + decoder.decode()
-      text += decoder.decode(chunk.subarray(0, bytesRead), { stream: true })
+      if (bytesRead === 0) return Buffer.concat(parts)
+      parts.push(chunk.slice(0, bytesRead))
       size += bytesRead
     }
     throw new TooLarge()
@@ -57,7 +57,7 @@ const readText = async (file: string, encoding: string | undefined, signal: Abor
 }
 
 const files: Files = {
-  readFileString: (file, encoding) => attempt((signal) => readText(file, encoding, signal)),
+  readFile: (file) => attempt((signal) => readBytes(file, signal)),
   readLink: (file) => attempt(() => fs.readlink(file)),
   stat: (file) =>
     Effect.map(

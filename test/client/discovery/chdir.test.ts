@@ -61,7 +61,7 @@ it.live("a change of the working directory during a reading does not give anothe
     const moving = Effect.sync(() => process.chdir(join(folder, "job")))
     const { nodes } = yield* Effect.provideService(NodesFile.watchFile("gdb.conf"), FileSystem.FileSystem, {
       ...fs,
-      readFileString: (file) => Effect.andThen(moving, fs.readFileString(file))
+      readFile: (file) => Effect.andThen(moving, fs.readFile(file))
     })
     expect([...nodes]).toEqual(["a"])
   }).pipe(Effect.provide(NodeServices.layer))

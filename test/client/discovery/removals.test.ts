@@ -17,8 +17,8 @@ const scripted = Effect.gen(function* () {
     FileSystem.layerNoop({
       realPath: Effect.succeed,
       watch: () => Stream.fromQueue(events),
-      readFileString: () =>
-        Effect.suspend(() => (content === undefined ? Effect.fail(missing) : Effect.succeed(content)))
+      readFile: () =>
+        Effect.suspend(() => (content === undefined ? Effect.fail(missing) : Effect.succeed(Buffer.from(content))))
     })
   )
   const write = (text: string | undefined) =>

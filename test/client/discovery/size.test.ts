@@ -50,7 +50,7 @@ describe("a nodes file that is too large", () => {
   )
 
   it.live("is refused if the program's file system tells no size", () => {
-    const files = FileSystem.layerNoop({ readFileString: () => Effect.succeed("a\n#".padEnd(maxFileBytes + 1)) })
+    const files = FileSystem.layerNoop({ readFile: () => Effect.succeed(Buffer.from("a\n#".padEnd(maxFileBytes + 1))) })
     return expectRefusal(Effect.provide(NodesFile.readFile("gdb.conf"), files))
   })
 

@@ -337,9 +337,12 @@ describe.concurrent("watchFile", () => {
       const slow: FileSystem.FileSystem = {
         ...fs,
         watch: () => Stream.fromQueue(events),
-        readFileString: () =>
+        readFile: () =>
           Effect.flatMap(Deferred.make<string>(), (read) =>
-            Effect.andThen(Queue.offer(reads, read), Deferred.await(read))
+            Effect.andThen(
+              Queue.offer(reads, read),
+              Effect.map(Deferred.await(read), (text) => Buffer.from(text))
+            )
           )
       }
       const observing = yield* observe(
@@ -371,7 +374,7 @@ describe.concurrent("watchFile", () => {
         ...real,
         stat: () => Effect.fail(missing),
         readLink: (path) => (links.has(path) ? Effect.succeed(links.get(path)!) : Effect.fail(missing)),
-        readFileString: () => Effect.sync(() => `a # ${++reads}`),
+        readFile: () => Effect.sync(() => Buffer.from(`a # ${++reads}`)),
         watch: (directory) =>
           Queue.unbounded<FileSystem.WatchEvent>().pipe(
             Effect.map((events) => {
