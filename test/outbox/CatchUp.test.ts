@@ -7,7 +7,7 @@ import * as Waits from "../../src/outbox/apply/Waits.ts"
 import { setLimits } from "./timeLimits.ts"
 
 const idle = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
-const nothing = { found: [], next: 20, exactVersion: "first", hasPositions: true, needsWork: false }
+const nothing = { found: [], next: 20, exactVersion: "first", needsWork: false }
 
 /** A lane with a note that another process has leased. */
 const leased = (position = 10, age = 0) => ({ found: [{ lane: { rule: "a", isPostponed: false }, position, age }] })
@@ -78,14 +78,6 @@ const cases: Record<string, readonly [ReadonlyArray<Answer>, ReadonlyArray<strin
   "starts over from 0 if a later look shows a failover": [
     [leased(), { next: 5 }],
     [first, "look 10..20", "look 0..Infinity, all unapplied"]
-  ],
-  "does not wait for the later notes of a table without positions": [
-    [
-      { ...leased(0, 60), hasPositions: false },
-      { ...leased(0, 60), hasPositions: false },
-      { ...leased(0, 0), hasPositions: false }
-    ],
-    [first, "look 10..20", "look 10..20"]
   ]
 }
 

@@ -22,7 +22,6 @@ const setUp = (initial = {}) => {
     coarseVersion: server.version,
     exactVersion: server.version,
     standing: { epoch: server.epoch, guests: server.guests },
-    layout: { hasTransactions: true },
     horizon: server.next,
     broken: []
   })

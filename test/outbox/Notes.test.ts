@@ -10,7 +10,7 @@ it.effect("a peek does not pass for complete once the ids of notes have wrapped 
   Effect.gen(function* () {
     const seenAt = (next) => {
       const answer = () => Effect.succeed([{ snapshot: `${next}:${next}:`, seen: "[]" }])
-      const notes = Notes.make({}, { layout: {}, schema: "ghostdb", standing: {} }, "", answer)
+      const notes = Notes.make({}, { schema: "ghostdb", standing: {} }, "", answer)
       return Effect.map(notes.peek(["users"], { from: xidSpan - 2, open: [] }, undefined, 200), ({ seen }) => seen)
     }
     expect([yield* seenAt(xidSpan - 1), yield* seenAt(xidSpan)]).toEqual([[], undefined])

@@ -1,4 +1,4 @@
-/** An outbox of either format is drained, and upgraded with its notes. */
+/** An outbox of either format is upgraded with its change records. */
 
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Layer, Option, Schema } from "effect"
@@ -13,7 +13,6 @@ import {
   isListening,
   isolated,
   leaveOpen,
-  noPolls,
   noted,
   notes,
   run,
@@ -103,22 +102,12 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }).pipe(isolated())
       )
 
-      it.effect("is drained before its migration, and through it", () =>
+      it.effect("is refused by a layer until its migration, which keeps the changes made meanwhile", () =>
         Effect.gen(function* () {
-          yield* run(oldSql)
-          yield* Layer.build(Outbox.layer(rules))
-          yield* Effect.all([expectRemovals("public"), run(currentSql), expectRemovals("public")])
-        }).pipe(isolated())
-      )
-
-      it.effect("is waited for before its migration, and through it", () =>
-        Effect.gen(function* () {
-          yield* Effect.all([run(oldSql), Layer.build(Outbox.layer(rules, noPolls))])
-          for (const id of [1, 2]) {
-            yield* Effect.all([fill(users, [id]), run(`insert into users values (${id})`), Outbox.awaitApplied])
-            assert.isEmpty(yield* cached(users, [id]))
-            yield* run(currentSql)
-          }
+          yield* Effect.all([run(oldSql), fill(users, ids), run("insert into users values (1)")])
+          assert.deepInclude(yield* Effect.flip(drain()), { _tag: "NotMigrated", rules: ["names"] })
+          yield* Effect.all([run(currentSql), drain(), isEmpty("public")])
+          assert.deepStrictEqual(yield* cached(users, ids), [2, 700, 1200])
         }).pipe(isolated())
       )
 

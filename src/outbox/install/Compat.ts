@@ -1,34 +1,14 @@
 /**
- * COMPAT(0.2.0, data): Reads and removes an outbox that 0.2.0 has installed. Its table has a note for each row and no
- * transaction ids, and each rule has two triggers. A layer works on it until the migration has run.
+ * COMPAT(0.2.0, data): Finds the triggers that 0.2.0 has installed, so that the migration can replace them. A layer
+ * does not start on that release's outbox until the migration has run.
  */
 
 import { literal, qualified } from "../../tables/declare/Quote.ts"
 import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
 import * as Names from "../declare/Names.ts"
-import type { Layout } from "./NoteColumns.ts"
 import * as TriggerFunction from "./TriggerFunction.ts"
 
-/** The table of 0.2.0, which is read as one queue. It has no transaction ids, so each poll reads it from the start. */
-export const layout: Layout = {
-  hasTransactions: false,
-  size: "1",
-  xid: "0",
-  replicas: "null::text",
-  queue: (isPostponed) => ({
-    position: "0",
-    filter: String(!isPostponed),
-    order: "due, id",
-    headFilter: "true",
-    headOrder: "noted"
-  }),
-  postpone: []
-}
-
-/**
- * A rule's trigger function of 0.2.0. `ChangedRows.sourceFragmentsOf` recognizes its source as it does the current
- * function's.
- */
+/** A rule's trigger function of 0.2.0. */
 export const triggerFunction = (schema: string, rule: string): string =>
   `${qualified(schema, Names.functions(rule)[1])}()`
 
@@ -38,10 +18,6 @@ export const triggerFunction = (schema: string, rule: string): string =>
  */
 export const leftoverTriggerFunctions = (option: string | undefined, rule: string): ReadonlyArray<string> =>
   option === undefined ? [triggerFunction("public", rule)] : []
-
-/** The condition that a table has both triggers of 0.2.0, and that they are enabled. The arguments are expressions. */
-export const hasTriggers = (table: string, triggerFunction: string): string =>
-  `(select count(*) from pg_trigger where tgrelid = ${table} and tgfoid = ${triggerFunction} and tgenabled in ('O', 'A')) = 2`
 
 const has = (table: string, trigger: string) =>
   `exists (select from pg_trigger where tgrelid = ${table} and tgname = ${trigger})`
