@@ -112,7 +112,7 @@ const race = Effect.fnUntraced(function* (file: string) {
   yield* Console.log(
     price === inDatabase
       ? green("  The write wins: the cache has refused the old price.")
-      : red("  These servers have stored the old price: see examples/guide/ghostdb-servers.md.")
+      : red("  These servers have stored the old price: see examples/guide/client.md.")
   )
 })
 

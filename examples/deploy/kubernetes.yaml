@@ -8,7 +8,7 @@
 #   kubectl --namespace cache create secret generic ghostdb --from-literal=token=$(openssl rand -hex 24)
 #   sed "s|NAMESPACE|cache|; s|REGISTRY|$REGISTRY|" examples/deploy/kubernetes.yaml | kubectl apply --filename -
 #
-# To change the token, see "Changing the token" in examples/guide/security.md. Pods see a changed secret after about a minute; then, for each:
+# To change the token, see "Changing the token" in examples/guide/running-nodes.md. Pods see a changed secret after about a minute; then, for each:
 #
 #   kubectl --namespace cache exec ghostdb-0 -- sh -c 'kill -HUP 1'
 apiVersion: v1

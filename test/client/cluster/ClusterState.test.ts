@@ -53,7 +53,7 @@ const freeze = (self: ClusterState.ClusterState) => {
   return Object.freeze(self)
 }
 
-// The model: the rules of examples/guide/failover.md in their simplest form, each over the whole list of nodes
+// The model: the rules of src/client/cluster/README.md in their simplest form, each over the whole list of nodes
 
 interface Entry {
   readonly node: string
