@@ -14,8 +14,8 @@ declare const args: Schema.Codec<readonly [number]>
 const load = (_: number) => Effect.succeed("")
 const names = GhostDB.store("name", Schema.String, { ${options} })
 const nameOf = GhostDB.memoize("name", load, { args, schema: Schema.String, ${options} })
-GhostDB.forSchema; GhostDB.cached; GhostDB.cachedFunction
-functions.forSchema; functions.cached; functions.cachedFunction
+GhostDB.forSchema
+functions.forSchema
 `
 
 const { file, service } = editorOn(program)
@@ -50,17 +50,3 @@ it.each(["GhostDB.", "functions."])("the help of %sforSchema begins by naming st
   const info = service.getQuickInfoAtPosition(file, program.indexOf(`${owner}forSchema`) + owner.length)
   assert.match(ts.displayPartsToString(info?.documentation), /^Prefer .*\{@link (GhostDB\.)?store\b/)
 })
-
-it.each(["GhostDB.", "functions."])(
-  "completion after %s strikes out two functions, which name their successors",
-  (owner) => {
-    const offered = service.getCompletionsAtPosition(file, program.indexOf(`${owner}forSchema`) + owner.length, {})
-    const struck = offered?.entries.filter(({ kindModifiers }) => kindModifiers?.includes("deprecated"))
-    assert.sameMembers(struck?.map(({ name }) => name) ?? [], ["cached", "cachedFunction"])
-    for (const [older, newer] of Object.entries({ cached: "store", cachedFunction: "memoize" })) {
-      const info = service.getQuickInfoAtPosition(file, program.indexOf(`${owner}${older}`) + owner.length)
-      const advice = ts.displayPartsToString(info?.tags?.find(({ name }) => name === "deprecated")?.text)
-      assert.match(advice, new RegExp(`^Use .*\\{@link GhostDB\\.${newer}\\b`))
-    }
-  }
-)

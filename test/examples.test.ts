@@ -35,8 +35,7 @@ describe("examples", () => {
 
   it("use store and memoize", () => {
     const files = readdirSync(join(root, "examples"), { recursive: true, encoding: "utf8" })
-    const isOlder = (file: string) =>
-      /GhostDB\.(forSchema|cached|cachedFunction)\b/.test(readFileSync(join(root, "examples", file), "utf8"))
+    const isOlder = (file: string) => /GhostDB\.forSchema\b/.test(readFileSync(join(root, "examples", file), "utf8"))
     expect(files.filter((file) => file.endsWith(".ts") && isOlder(file))).toEqual([])
   })
 

@@ -91,10 +91,10 @@ describe("a schema that does not encode JSON itself", () => {
         yield* store.put(other, 2)
         expect([yield* store.get(one), yield* store.get(other)]).toEqual([Option.some(1), Option.some(2)])
         let runs = 0
-        const count = GhostDB.cachedFunction((_: unknown) => Effect.sync(() => ++runs), {
+        const count = GhostDB.memoize("count", (_: unknown) => Effect.sync(() => ++runs), {
           args: Schema.Tuple([schema]),
           schema: Schema.Number,
-          prefix: "count:"
+          ttl: 60
         })
         expect(yield* Effect.forEach([one, other, one, other], (value) => count(value))).toEqual([1, 2, 1, 2])
       }).pipe(Effect.provide(GhostDBTest))
@@ -106,7 +106,11 @@ describe("a schema that does not encode JSON itself", () => {
       const order = new Order({ id: 1, at })
       const store = GhostDB.forSchema(Order, { prefix: "", key: Order })
       const stored: Order = yield* store.getOrElse(order, Effect.succeed(order))
-      const cached: Order = yield* GhostDB.cached("order", { schema: Order })(Effect.succeed(order))
+      const cached: Order = yield* GhostDB.memoize("order", () => Effect.succeed(order), {
+        args: Schema.Tuple([]),
+        schema: Order,
+        ttl: 60
+      })()
       const [key] = (yield* store.getSomes([order])).keys()
       expect([stored.id, cached.id, key?.id]).toEqual([1, 1, 1])
     }).pipe(Effect.provide(GhostDBTest))

@@ -52,9 +52,6 @@ const errors: Record<string, Call> = {
   "a value that is not JSON": GhostDB.put(`session:${token}`, 7n as never),
   "a command's invalid ttl": GhostDB.put(`session:${token}`, 1, "soon" as never),
   "a store's invalid ttl": sessions.put(token, { id: 7 }, { ttl: "soon" as never }),
-  "an invalid option of cached": Effect.sync(() =>
-    GhostDB.cached(`session:${token}`, { schema: User, ttl: "soon" as never })
-  ),
   "a load that takes too long": sessions.getOrElse(token, Effect.never, { timeout: { hard: "1 milli" } })
 }
 

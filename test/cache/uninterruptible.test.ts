@@ -178,10 +178,9 @@ for (const [where, region] of Object.entries(regions)) {
     it.effect("a cached function's delete takes effect while its result is being stored", () =>
       Effect.gen(function* () {
         const args = Schema.Tuple([Schema.String])
-        const echo = GhostDB.cachedFunction((id: string) => Effect.succeed(id), {
+        const echo = GhostDB.memoize("echo", (id: string) => Effect.succeed(id), {
           args,
           schema: Schema.String,
-          prefix: "echo:",
           ttl: 600
         })
         yield* whileStoring(echo("a"))

@@ -193,18 +193,17 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("warns of a store that cannot hold the tables of its inner values, unless that was chosen", () =>
       Effect.gen(function* () {
         yield* prepared
-        const options = { schema: Schema.Number, ttl: 60, expiry: "exact" } as const
+        const exact = (inheritTags?: boolean) =>
+          GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60, expiry: "exact", inheritTags })
         const silent = Effect.all([
-          usual.one!.pipe(GhostDB.cached("chosen", { ...options, inheritTags: false })),
-          usual.one!.pipe(GhostDB.cached("inheriting", { ...options, inheritTags: true })),
-          store.getOrElse("no table", Effect.succeed(1)).pipe(GhostDB.cached("other", options)),
-          store
-            .getOrElse("own tag", Effect.succeed(1), { tags: ["table:todos"] })
-            .pipe(GhostDB.cached("by hand", options))
+          exact(false).getOrElse("chosen", usual.one!),
+          exact(true).getOrElse("inheriting", usual.one!),
+          exact().getOrElse("other", store.getOrElse("no table", Effect.succeed(1))),
+          exact().getOrElse("by hand", store.getOrElse("own tag", Effect.succeed(1), { tags: ["table:todos"] }))
         ])
         assert.notInclude(yield* logOf(silent), "cannot hold tags")
         for (const [name, inner] of Object.entries({ hit: usual.one!, miss: usual.two! })) {
-          const outer = inner.pipe(GhostDB.cached(name, { schema: Schema.Number, ttl: 60, name }))
+          const outer = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60, name }).getOrElse(name, inner)
           assert.include(yield* logOf(outer), `the store "${name}" cannot hold tags`)
         }
       }).pipe(withSingleWrites, isolated())

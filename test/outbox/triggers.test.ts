@@ -111,8 +111,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
           key: Schema.Struct({ customer: Schema.String, placed: Schema.DateFromString })
         })
         let loads = 0
-        const total = GhostDB.cachedFunction((_: string, __: bigint) => Effect.sync(() => ++loads), {
-          prefix: "total:",
+        const total = GhostDB.memoize("total", (_: string, __: bigint) => Effect.sync(() => ++loads), {
+          ttl: "1 hour",
           args: Schema.Tuple([Schema.String, Schema.BigInt]),
           schema: Schema.Number
         })

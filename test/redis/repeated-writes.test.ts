@@ -200,7 +200,7 @@ for (const name of ["one Redis", "a Redis Cluster", "a gateway to Redis"]) {
       expect(yield* found).toBe(null)
       const loaded = yield* late(GhostDB.delete("target"))
       yield* Effect.provideService(
-        Effect.succeed(4).pipe(GhostDB.cached("target", { schema: Schema.Number, ttl: "1 hour" })),
+        GhostDB.forSchema(Schema.Number, { prefix: "", ttl: "1 hour" }).getOrElse("target", Effect.succeed(4)),
         GhostDB,
         other
       )

@@ -230,18 +230,20 @@ const keysOf = <K, I>(
   }
 }
 
-/** Each call has its place in the list as its result, as in {@link keysOf}. */
+/**
+ * The removed `cachedFunction` has recorded these entries, and the store that replaces it reads them. Each call has its
+ * place in the list as its result, as in {@link keysOf}.
+ */
 const callsWith = <P extends ReadonlyArray<unknown>, I>(
   name: string,
   args: Schema.ConstraintCodec<P, I> & NoInfer<Schema.Codec<P, I>>,
   calls: ReadonlyArray<NoInfer<P>>
 ): Kinds => {
-  const cached = (result: Effect.Effect<number>) =>
-    GhostDB.cachedFunction(() => result, { args, schema: Schema.Number, prefix: `f(${name}):` })
+  const store = () => GhostDB.forSchema(Schema.Number, { key: args, prefix: `f(${name}):` })
   return {
     [`results of a function with ${name}`]: {
-      write: () => Effect.forEach(calls, (call, at) => cached(Effect.succeed(at))(...call)),
-      read: () => Effect.forEach(calls, (call) => cached(never)(...call)),
+      write: () => Effect.forEach(calls, (call, at) => store().getOrElse(call, Effect.succeed(at))),
+      read: () => Effect.forEach(calls, (call) => store().getOrElse(call, never)),
       expected: [...calls.keys()]
     }
   }
@@ -855,6 +857,31 @@ const since2d6d8b4: Kinds = {
   }
 }
 
+const removedOptions = [
+  ["plain", { ttl: "1 hour" }],
+  ["exact", { ttl: "1 hour", expiry: "exact", version: "auto", tags: ["removed"] }]
+] as const
+
+/** Calls `getOrElse` of a plain and of an exact store, whose values are 1 and 2. */
+const replacing = (
+  call: (name: string, options: object, load: Effect.Effect<number>) => Effect.Effect<number, unknown, GhostDB>
+): Kind => ({
+  write: () => Effect.forEach(removedOptions, ([name, options], at) => call(name, options, Effect.succeed(at + 1))),
+  read: () => Effect.forEach(removedOptions, ([name, options]) => call(name, options, never)),
+  expected: [1, 2]
+})
+
+/** `cached` and `cachedFunction` have recorded these entries. The stores that the upgrade step names read them. */
+const since57e61cf: Kinds = {
+  "values of the removed cached": replacing((name, options, load) =>
+    GhostDB.forSchema(Schema.Number, { ...options, prefix: "" }).getOrElse(`removed:${name}`, load)
+  ),
+  "results of the removed cachedFunction": replacing((name, options, load) => {
+    const key = Schema.Tuple([Schema.String, Schema.Number])
+    return GhostDB.forSchema(Schema.Number, { ...options, key, prefix: `removed ${name}:` }).getOrElse(["a", 7], load)
+  })
+}
+
 export const kinds: Kinds = {
   ...sinceFirst,
   ...since7e3bb5f,
@@ -867,5 +894,6 @@ export const kinds: Kinds = {
   ...since68d9281,
   ...sinceA6505fa,
   ...sinceF3e4f6a,
-  ...since2d6d8b4
+  ...since2d6d8b4,
+  ...since57e61cf
 }

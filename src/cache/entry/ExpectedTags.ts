@@ -57,7 +57,7 @@ class Learned {
 const learnedBy = ClientContext.slot(() => new Learned())
 
 /**
- * The name under which a key's patterns are kept. `GhostDB.cached` makes a store without a name for each call, so the
+ * The name under which a key's patterns are kept. A `forSchema` store with an empty prefix has no name, so the
  * start of a key such as `user:7` stands in for the name.
  */
 const familyOf = <A, R>({ asked, entries: { name } }: Use<A, R>, key: string): string => {

@@ -1,6 +1,6 @@
 /**
- * `GhostDB.cached` can spell any key, and a store with a prefix those of a longer prefix. Whoever chooses its keys
- * could read or overwrite another store's entries, so they are checked against the prefixes of this process's stores.
+ * A store can spell the keys of a store with a longer prefix. Whoever chooses its keys could read or overwrite that
+ * store's entries, so they are checked against the prefixes of this process's stores.
  */
 import * as Cause from "effect/Cause"
 import * as StorePrefixes from "../../core/backend/StorePrefixes.ts"
@@ -36,17 +36,7 @@ const besideLonger = <K>(prefix: string, fix: (id: K) => Fixed<K>): ((id: K) => 
  * Notes a store's prefix, and gives the function that makes its keys, which throws on a key of another store.
  * An empty prefix is the choice of a user who means such keys.
  */
-export const guarded = <K>(prefix: string | undefined, fix: (id: K) => Fixed<K>): ((id: K) => Fixed<K>) => {
-  if (prefix !== undefined) {
-    StorePrefixes.add(prefix)
-    return prefix === "" ? fix : besideLonger(prefix, fix)
-  }
-  return (id) => {
-    const fixed = fix(id)
-    const taken = typeof fixed.key === "string" ? StorePrefixes.of(fixed.key) : undefined
-    if (taken === undefined) return fixed
-    throw new ForeignKey(
-      `GhostDB.cached has got a key of the store with the prefix ${shown(taken)}: give it a prefix of its own, or prefix: "" if it is meant to reach that store's entries`
-    )
-  }
+export const guarded = <K>(prefix: string, fix: (id: K) => Fixed<K>): ((id: K) => Fixed<K>) => {
+  StorePrefixes.add(prefix)
+  return prefix === "" ? fix : besideLonger(prefix, fix)
 }

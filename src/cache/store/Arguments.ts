@@ -51,13 +51,6 @@ const spread = (args: unknown): Arguments | undefined => {
   return { arity: rest.length > 0 ? Infinity : elements.length, isList: true, ...encoderOf(args) }
 }
 
-/** The arguments of `GhostDB.cachedFunction`, which are always a list. Throws if `args` is invalid. */
-export const ofCachedFunction = (args: unknown): Arguments => {
-  const list = spread(args)
-  if (list === undefined) throw illegal("args is a Schema.Tuple of the arguments")
-  return list
-}
-
 /** Whether a node's values are arrays. A declared type, such as that of `Schema.Data`, is asked with a sample. */
 const hasArrays = (ast: SchemaAST.AST): boolean => {
   const shape = SchemaNodes.shape(ast)

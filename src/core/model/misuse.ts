@@ -57,17 +57,14 @@ const explained = <A>(call: string, subject: unknown, show: (subject: string) =>
 /** Checks a call that defines something with a name, such as a store. */
 export const named = <A>(call: string, name: unknown, check: () => A): A => explained(call, name, shown, check)
 
-/** Checks a call on a key. */
-export const keyed = <A>(call: string, key: unknown, check: () => A): A => explained(call, key, shownKey, check)
-
-/** {@link keyed} for a call that makes an effect: an invalid argument is a defect of the effect. */
+/** Checks a call on a key that makes an effect: an invalid argument is a defect of the effect. */
 export const checked = <A, E, R>(
   call: string,
   key: unknown,
   make: () => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
   try {
-    return keyed(call, key, make)
+    return explained(call, key, shownKey, make)
   } catch (error) {
     return Effect.die(error)
   }

@@ -136,7 +136,6 @@ describe("the ways to read", () => {
     "a value that is made of another": { call: pages.getOrElse("2", read) },
     forSchema: { call: plain.getOrElse("1", load), givesOwn: true },
     "a resolver of forSchema": { call: resolved(plain), givesOwn: true },
-    "GhostDB.cached": { call: GhostDB.cached("key", { schema: Page })(load), givesOwn: true },
     "a consistent near cache": {
       call: read,
       layers: NearCache.layer({ capacity: 100, consistent: true, shareValues: true })

@@ -27,12 +27,6 @@ const reads: Readonly<Record<string, readonly [key: string, read: Read]>> = {
       Effect.map(GhostDB.forSchema(schema, { ...options, prefix: "" }).getOrElseMany(["k", "other"], loader), (all) =>
         all.get("k")
       )
-  ],
-  cached: ["k", (options) => GhostDB.cached("k", { ...options, schema })(load)],
-  cachedFunction: [
-    "f:[7]",
-    (options) =>
-      GhostDB.cachedFunction(() => load, { ...options, schema, args: Schema.Tuple([schema]), prefix: "f:" })(7)
   ]
 }
 

@@ -155,9 +155,6 @@ describe("keys", () => {
         expect(yield* Effect.flip(numbers.delete(key))).toEqual(error)
         expect(yield* Effect.flip(numbers.getOrElse(key, Effect.succeed(1)))).toEqual(error)
         expect(yield* Effect.flip(numbers.getOrElse(key, Effect.succeed(1), { lock: true }))).toEqual(error)
-        expect(yield* Effect.flip(Effect.succeed(1).pipe(GhostDB.cached(key, { schema: Schema.Number })))).toEqual(
-          error
-        )
         expect((yield* Effect.flip(store.get(key))).message).toContain(error.message)
       })
     )

@@ -70,20 +70,14 @@ describe.each(Object.entries(writes))("a tenant's %s", (name, write) => {
   })
 })
 
-test("a tenant's invalidation ends the result of a cached function, also as plain JSON", function* () {
+test("a tenant's invalidation ends the result of a memoized function", function* () {
   let row = "old"
   const schemas = { args: Schema.Tuple([Schema.String]), schema: Schema.String }
-  const find = (_: string) => Effect.sync(() => row)
-  const all = [
-    GhostDB.memoize("memoized", find, { ...schemas, ...options }),
-    GhostDB.cachedFunction(find, { ...schemas, prefix: "plain:" })
-  ]
-  for (const cached of all) yield* cached("a")
+  const cached = GhostDB.memoize("memoized", (_: string) => Effect.sync(() => row), { ...schemas, ...options })
+  yield* cached("a")
   row = "new"
-  for (const cached of all) {
-    yield* byTenant(cached.delete("a"))
-    assert.strictEqual(yield* cached("a"), "new")
-  }
+  yield* byTenant(cached.delete("a"))
+  assert.strictEqual(yield* cached("a"), "new")
 })
 
 test("the plain JSON of forSchema counts as written", function* () {

@@ -140,10 +140,11 @@ const forms: Record<string, Form> = {
     },
     (id) => hashesOf(`${id}`.padStart(32, "a"))[1]!
   ],
-  "GhostDB.cached": [
+  "a store without a name": [
     (id) =>
-      declaring(`row:${id}`).pipe(
-        GhostDB.cached(`user:${id}`, { schema: Schema.String, ttl: "1 hour", expiry: "exact", prefix: "" })
+      GhostDB.forSchema(Schema.String, { prefix: "", ttl: "1 hour", expiry: "exact" }).getOrElse(
+        `user:${id}`,
+        declaring(`row:${id}`)
       )
   ],
   getOrElseMany: [(id) => rows.getOrElseMany([id], () => Effect.as(declaring(`row:${id}`), new Map([[id, "value"]])))],

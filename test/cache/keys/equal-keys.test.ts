@@ -136,7 +136,11 @@ it("generated arguments have the same key exactly when they are equal", () => {
 const counting = (args: AnySchema) => {
   let runs = 0
   const f = (...given: Array<unknown>) => Effect.sync(() => `${++runs}: ${given.map(String).join()}`)
-  return GhostDB.cachedFunction(f, { args: args as never, schema: Schema.String, prefix: "f:", ttl: 60 })
+  return GhostDB.memoize("f", f, {
+    args: args as Schema.Codec<Array<unknown>, unknown>,
+    schema: Schema.String,
+    ttl: 60
+  })
 }
 
 describe("an optional argument", () => {
@@ -154,7 +158,7 @@ describe("an optional argument", () => {
     Effect.gen(function* () {
       const f = counting(Schema.Tuple([paged(Schema.Number)]))
       expect(yield* f({ page: undefined })).toBe(yield* f({}))
-      expect(defectOf(yield* Effect.exit(f(undefined)))).toContain("does not fit its schema")
+      expect(defectOf(yield* Effect.exit(f.delete(undefined)))).toContain("does not fit its schema")
     }).pipe(Effect.provide(GhostDBTest))
   )
 })
@@ -192,7 +196,7 @@ describe("a secret", () => {
         prefix: "f:",
         ttl: 60
       }
-      const f = GhostDB.cachedFunction((token) => Effect.succeed(Number(Redacted.value(token))), options)
+      const f = GhostDB.memoize("f", (token) => Effect.succeed(Number(Redacted.value(token))), options)
       expect(yield* f(Redacted.make("12"))).toBe(12)
       // NaN cannot be stored, and the warning names the key.
       const log = recorder()

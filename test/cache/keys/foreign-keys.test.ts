@@ -26,8 +26,7 @@ const writes: Record<string, Call> = {
 const reads: Record<string, readonly [Call, unknown]> = {
   get: [(key) => notes.get(key), Option.none()],
   getSomes: [(key) => notes.getSomes([key]), new Map()],
-  getOrElse: [(key) => notes.getOrElse(key, note), "a note"],
-  cached: [(key) => note.pipe(GhostDB.cached(`s${key}`, { schema: Schema.String })), "a note"]
+  getOrElse: [(key) => notes.getOrElse(key, note), "a note"]
 }
 
 describe.each([
@@ -50,7 +49,7 @@ describe.each([
     const { layer, lines } = recorder()
     return Effect.map(Effect.provide(beside(read), layer), (result) => {
       expect(result).toEqual(expected)
-      expect(JSON.stringify(lines)).toMatch(/rename one of them|give it a prefix of its own/)
+      expect(JSON.stringify(lines)).toContain("rename one of them")
     })
   })
 })

@@ -50,14 +50,14 @@ it("what needs exact expiry is refused without it", () => {
 })
 
 it("a cached function has the arguments of its schema", () => {
-  const options = { args: Schema.Tuple([Schema.Number]), schema: User, prefix: "u:", onDecodeError: "miss" } as const
-  const cached = GhostDB.cachedFunction((id) => find(id), options)
+  const options = { args: Schema.Tuple([Schema.Number]), schema: User, ttl: 60 } as const
+  const cached = GhostDB.memoize("u", (id) => find(id), options)
   expectTypeOf(cached(1)).toEqualTypeOf<Effect.Effect<User, "gone", GhostDB>>()
   expectTypeOf(cached.refresh(1)).toEqualTypeOf<Effect.Effect<User, "gone" | NoMoreServers, GhostDB>>()
   // @ts-expect-error: the argument is a number
   cached.delete("1")
   // @ts-expect-error: the second argument would be missing from the key
-  GhostDB.cachedFunction((id: number, _language: string) => find(id), options)
+  GhostDB.memoize("u", (id: number, _language: string) => find(id), options)
   // @ts-expect-error: the result is no user
-  GhostDB.cachedFunction(() => Effect.succeed(1), options)
+  GhostDB.memoize("u", () => Effect.succeed(1), options)
 })

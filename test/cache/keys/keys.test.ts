@@ -38,7 +38,7 @@ const answers = (schema: unknown, keys: ReadonlyArray<unknown>) =>
     let place = 0
     const load = Effect.sync(() => place)
     const options = { args: Schema.Tuple([schema as Key]), schema: Schema.Number, prefix: "f:", ttl: 60 }
-    const cached = GhostDB.cachedFunction((_: unknown) => load, options)
+    const cached = GhostDB.memoize("f", (_: unknown) => load, options)
     const store = GhostDB.forSchema(Schema.Number, { key: schema as Key, prefix: "s:", ttl: 60 })
     const through = (lookup: (key: unknown) => Effect.Effect<number, unknown, GhostDB>) =>
       Effect.forEach(keys, (key, at) => {
@@ -77,7 +77,11 @@ describe("keys that differ", () => {
   ]
   for (const [name, schema, keys, expected] of cases) {
     it.effect(`${name} have entries of their own, or are refused`, () =>
-      Effect.map(answers(schema, keys), (found) => expect(found).toEqual([expected, expected]))
+      Effect.map(answers(schema, keys), (found) => {
+        // A memoized function runs without the cache if its key is refused.
+        const ofFunction = expected.map((answer, at) => (typeof answer === "number" ? answer : at))
+        expect(found).toEqual([ofFunction, expected])
+      })
     )
   }
 
@@ -97,9 +101,9 @@ describe("keys that differ", () => {
   })
 
   it.effect("are refused with the name of what is lost, and without its value", () =>
-    Effect.map(answers(Company, [payroll]), ([[ofFunction], [ofStore]]) => {
-      expect([ofFunction, ofStore]).toEqual([expect.stringContaining("0.project"), expect.stringContaining("project")])
-      expect(`${ofFunction}${ofStore}`).not.toContain("payroll")
+    Effect.map(answers(Company, [payroll]), ([, [ofStore]]) => {
+      expect(ofStore).toContain("project")
+      expect(ofStore).not.toContain("payroll")
     })
   )
 })
@@ -153,7 +157,7 @@ describe("a key that is changed after the call", () => {
 
   /** Reads its argument late, as a query does that first waits for a connection. */
   const fetchPage = (query: typeof Query.Type) => Effect.map(Effect.yieldNow, () => query.page)
-  const pageOf = GhostDB.cachedFunction(fetchPage, { ...stale, args: Schema.Tuple([Query]), schema: Schema.Number })
+  const pageOf = GhostDB.memoize("f", fetchPage, { ...stale, args: Schema.Tuple([Query]), schema: Schema.Number })
 
   it.effect("does not reach the background load of a cached function", () =>
     Effect.map(reloaded(pageOf), (pages) => expect(pages).toEqual([1, 2, 3]))
@@ -177,7 +181,7 @@ describe("a key that is changed after the call", () => {
     }
     const options = { args: Schema.Tuple([Query]), schema: Schema.String, prefix: "shown:", ttl: 60 }
     const cursor = new Cursor()
-    const call = GhostDB.cachedFunction((query) => Effect.succeed(String(query)), options)(cursor)
+    const call = GhostDB.memoize("f", (query) => Effect.succeed(String(query)), options)(cursor)
     cursor.page++
     return Effect.map(Effect.provide(call, GhostDBTest), (text) => expect(text).toBe("page 1"))
   })
@@ -191,7 +195,8 @@ describe("a key that is changed after the call", () => {
   it.effect("by the function itself does not change the entry's tags, or the next run of the call", () =>
     Effect.gen(function* () {
       let loads = 0
-      const next = GhostDB.cachedFunction(
+      const next = GhostDB.memoize(
+        "f",
         (query) => Effect.sync(() => Object.assign(query, { page: query.page + 1 }).page + 10 * loads++),
         { ...stale, args: Schema.Tuple([Query]), schema: Schema.Number, tags: (_, [{ page }]) => [`page:${page}`] }
       )({ page: 1 })

@@ -410,13 +410,11 @@ it.effect("equivalent schemas created separately share a run; different ones do 
     const lookups = [() => Schema.Array(User), () => Schema.Array(Schema.Union([User, Schema.Never]))]
     for (const [at, schema] of lookups.entries()) {
       const { effect, state } = yield* counter
+      // Each caller has a separate schema.
       const user = () =>
-        Effect.as(effect, [new User({ id: 1 })]).pipe(
-          // A separate schema for each caller.
-          GhostDB.cached(`users:${at}`, {
-            schema: schema() as Schema.Codec<ReadonlyArray<User>, ReadonlyArray<{ readonly id: number }>>
-          })
-        )
+        GhostDB.forSchema(schema() as Schema.Codec<ReadonlyArray<User>, ReadonlyArray<{ readonly id: number }>>, {
+          prefix: ""
+        }).getOrElse(`users:${at}`, Effect.as(effect, [new User({ id: 1 })]))
       const found = yield* Effect.all(
         Array.from({ length: 100 }, () => Effect.suspend(user)),
         all
@@ -429,7 +427,7 @@ it.effect("equivalent schemas created separately share a run; different ones do 
     const { close, effect, open, state } = yield* counter
     yield* close
     const different = yield* Effect.forEach([Schema.Number, Schema.Int, Schema.Number], (schema) =>
-      Effect.forkChild(effect.pipe(GhostDB.cached("number", { schema })))
+      Effect.forkChild(GhostDB.forSchema(schema, { prefix: "" }).getOrElse("number", effect))
     )
     yield* settle
     expect(state.runs).toBe(2)

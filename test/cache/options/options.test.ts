@@ -45,7 +45,7 @@ describe("untyped code gets a defect that says why", () => {
   const plain = GhostDB.forSchema(schema, { prefix: "" })
   const exact = GhostDB.forSchema(schema, { prefix: "", expiry: "exact" })
   const [one, args] = [() => Effect.succeed(1), Schema.Tuple([Schema.Int])]
-  const cached = (options: object) => GhostDB.cachedFunction(one, { schema, args, prefix: "f:", ...options })
+  const cached = (options: object) => GhostDB.memoize("f", one, { schema, args, ttl: 60, ...options })
   const cases: Record<string, () => Effect.Effect<unknown, unknown, GhostDB>> = {
     "tags: only a store with expiry": () => plain.put("a", 1, { tags: ["a"] } as never),
     "absenceTtl: only a store with expiry": () => plain.getOrElse("a", one(), { absenceTtl: 1 } as never),
@@ -55,10 +55,10 @@ describe("untyped code gets a defect that says why", () => {
     "it is not made with clearable": () => exact.expireAll({ keepStale: true }),
     "a loader of rows is": () => exact.getOrElseMany(["a"], { rows: one } as never),
     "refresh takes an effect": () => exact.refresh("a", one as never),
-    "needs a prefix of its own": () => cached({ prefix: undefined })(1),
-    "args is a Schema.Tuple": () => cached({ args: schema })(1),
-    "a key does not fit its schema": () => cached({})(1.5),
-    "must encode it as JSON": () => cached({ args: Schema.Tuple([Schema.Unknown]) })(new Map() as never)
+    "needs a prefix of its own": () => cached({ prefix: "" })(1),
+    "args is the Schema of its argument": () => cached({ args: undefined })(1),
+    "a key does not fit its schema": () => cached({}).delete(1.5),
+    "must encode it as JSON": () => cached({ args: Schema.Tuple([Schema.Unknown]) }).delete(new Map() as never)
   }
   for (const [message, call] of Object.entries(cases)) {
     it.effect(message, () =>
@@ -84,11 +84,10 @@ it.effect("a load function that uses its argument as a string or number gets the
 it.effect("the index of Effect.forEach is neither an argument nor an option", () =>
   Effect.gen(function* () {
     let runs = 0
-    const count = GhostDB.cachedFunction(() => Effect.sync(() => ++runs), {
+    const count = GhostDB.memoize("f", () => Effect.sync(() => ++runs), {
       schema,
       args: Schema.Tuple([Schema.String]),
-      prefix: "f:",
-      expiry: "exact",
+      ttl: 60,
       tags: (_, [tag]) => [tag]
     })
     expect(yield* Effect.forEach(["a", "a"], count)).toEqual([1, 1])
@@ -102,7 +101,7 @@ it.effect("statistics group prefixes beyond the first 100 as other, and count ea
     for (let user = 0; user < 110; user++) {
       yield* GhostDB.forSchema(schema, { prefix: `of:${user}:` }).getOrElse("a", Effect.succeed(1))
     }
-    const read = Effect.succeed(1).pipe(GhostDB.cached("a", { schema, name: "chosen" }))
+    const read = GhostDB.forSchema(schema, { prefix: "", name: "chosen" }).getOrElse("a", Effect.succeed(1))
     for (let round = 0; round < 2; round++) yield* Effect.all([read, read, read], all)
     expect((yield* GhostDB.storeStats).slice(99)).toMatchObject([
       { store: "of:99", loads: 1 },

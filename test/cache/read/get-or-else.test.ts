@@ -66,19 +66,6 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.effect("cached, in a pipe, stores the value by its own options", () =>
-        Effect.gen(function* () {
-          const { effect, state } = yield* counter
-          const cached = effect.pipe(GhostDB.cached("piped", { schema: Schema.Number, ttl: 60 }))
-          expect(yield* Effect.all([cached, cached, cached], all)).toEqual([1, 1, 1])
-          expect(yield* cached).toBe(1)
-          expect(yield* GhostDB.get("piped")).toEqual(Option.some(1))
-          yield* (yield* Nodes).pass("61 seconds")
-          expect(yield* cached).toBe(2)
-          expect(state.runs).toBe(2)
-        })
-      )
-
       it.effect("a failure is not stored, by default", () =>
         Effect.gen(function* () {
           const nodes = yield* Nodes
@@ -681,7 +668,7 @@ describe("cache-aside: an outage", () => {
         yield* Effect.gen(function* () {
           yield* nodes.stop
           for (let i = 1; i <= 10; i++) expect(yield* numbers.getOrElse("outage", effect)).toBe(i)
-          expect(yield* effect.pipe(GhostDB.cached("outage", { schema: Schema.NumberFromString }))).toBe(11)
+          expect(yield* GhostDB.forSchema(Schema.NumberFromString, { prefix: "" }).getOrElse("outage", effect)).toBe(11)
           expect(state.runs).toBe(11)
           expect(ours()).toBe(1)
           yield* TestClock.adjust("1 minute")

@@ -33,22 +33,19 @@ let stores = 0
 /** The options of a store that shares nothing with those of other tests. */
 const exact = () => ({ prefix: `contract-${++stores}:`, ttl: 60, expiry: "exact" }) as const
 
-/** `GhostDB.store` and `memoize` take the prefix as their name, and keep their own defaults. */
+/** `GhostDB.store` takes the prefix as its name, and keeps its own defaults. */
 const named =
   (create: (name: string, subject: never, options: never) => unknown): unknown =>
   (subject: never, { expiry, prefix, name = prefix || "keys", ...options }: Record<string, string | undefined>) =>
     create(name, subject, options as never)
 
 /** The tests are written with the types of `forSchema`, whose errors include those of `GhostDB.store`. */
-const ofStore = {
-  make: named(GhostDB.store) as typeof GhostDB.forSchema,
-  makeFunction: named(GhostDB.memoize) as typeof GhostDB.cachedFunction
-}
+const ofStore = { make: named(GhostDB.store) as typeof GhostDB.forSchema }
 
 const outside = <A, E, R>(effect: Effect.Effect<A, E, R>) => effect
 
 const forms = {
-  forSchema: { make: GhostDB.forSchema, makeFunction: GhostDB.cachedFunction, enter: outside },
+  forSchema: { make: GhostDB.forSchema, enter: outside },
   "GhostDB.store": { ...ofStore, enter: outside },
   "GhostDB.store in a namespace": { ...ofStore, enter: GhostDB.withNamespace("tenant") }
 }
@@ -64,11 +61,7 @@ export const storeContract = <E>(
   for (const form of only) contract(`${form} on ${server}`, layer, forms[form])
 }
 
-const contract = <E>(
-  name: string,
-  layer: Layer.Layer<GhostDB, E>,
-  { enter, make, makeFunction }: (typeof forms)[Form]
-) =>
+const contract = <E>(name: string, layer: Layer.Layer<GhostDB, E>, { enter, make }: (typeof forms)[Form]) =>
   withLayer(layer, { timeout: "2 minutes" })(name, (it) => {
     const test = (title: string, body: () => Effect.Effect<void, unknown, GhostDB>) =>
       it.effect(title, () => enter(body()))
@@ -257,7 +250,11 @@ const contract = <E>(
       Effect.gen(function* () {
         const source = yield* counter
         const args = Schema.Tuple([Schema.String, Schema.Record(Schema.String, Schema.Number)])
-        const rate = yield* makeFunction(() => source.effect, { ...exact(), args, schema: Schema.Number }).bound
+        const rate = yield* GhostDB.memoize(exact().prefix, () => source.effect, {
+          ttl: 60,
+          args,
+          schema: Schema.Number
+        }).bound
         const [one, same] = [rate("a", { x: 1, y: 2 }), rate("a", { y: 2, x: 1 })]
         expect(yield* Effect.all([one, same, rate("a", {})])).toEqual([1, 1, 2])
         expect(yield* Effect.all([rate.refresh("a", {}), rate("a", {}), one])).toEqual([3, 3, 1])

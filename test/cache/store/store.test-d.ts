@@ -115,28 +115,11 @@ describe("a store", () => {
     // @ts-expect-error needs a store with expiry: "exact"
     users.getOrElse("1", fetchUser, { failure: { schema: NotFound, ttl: 5 } })
     // @ts-expect-error needs expiry: "exact"
-    fetchUser.pipe(GhostDB.cached("1", { schema: User, staleFor: "1 minute" }))
+    GhostDB.forSchema(User, { prefix: "", staleFor: "1 minute" })
     // @ts-expect-error no such option
     exact.getOrElse("1", fetchUser, { stalefor: "1 minute" })
     // @ts-expect-error no such option
     GhostDB.forSchema(User, { prefix: "", prefx: "user:", ttl: 5 })
-  })
-
-  it("cached, in a pipe, is getOrElse", () => {
-    expectTypeOf(fetchUser.pipe(GhostDB.cached("1", { schema: User }))).toEqualTypeOf(users.getOrElse("1", fetchUser))
-    expectTypeOf(
-      fetchUser.pipe(GhostDB.cached("1", { schema: User, onDecodeError: "miss", onOutage: "fail", lock: true, ttl: 5 }))
-    ).toEqualTypeOf(lenient.getOrElse("1", fetchUser, { onOutage: "fail" }))
-    expectTypeOf(
-      Effect.succeed(1).pipe(
-        GhostDB.cached("1", {
-          schema: Schema.Number,
-          expiry: "exact",
-          staleFor: "1 minute",
-          failure: { schema: NotFound, ttl: 5 }
-        })
-      )
-    ).toEqualTypeOf<Effect.Effect<number, NotFound | KeyError | Schema.SchemaError, GhostDB>>()
   })
 
   it("the encoded side of a schema must be JSON", () => {
@@ -179,7 +162,7 @@ describe("a store", () => {
     GhostDB.forSchema(Schema.ReadonlySet(Schema.BigInt), { prefix: "" })
     GhostDB.forSchema(Schema.Void, { prefix: "" })
     GhostDB.forSchema(Schema.Unknown, { prefix: "" })
-    GhostDB.cached("1", { schema: Schema.URL })
+    GhostDB.forSchema(Schema.URL, { prefix: "" })
     exact.getOrElse("1", fetchUser, { failure: { schema: Schema.URL, ttl: 5 } })
   })
 })
@@ -200,7 +183,6 @@ describe("a store of a Schema.Class", () => {
     users.getOrElse("1", Effect.die("a defect"))
     users.getOrElse("1", Effect.fail("no user"))
     users.getOrElseMany(["1"], (ids) => Effect.succeed(ids.map((id) => [id, new User({ id: Number(id) })] as const)))
-    fetchUser.pipe(GhostDB.cached("1", { schema: User }))
     expectTypeOf(users.get("1")).toEqualTypeOf<
       Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | Schema.SchemaError, GhostDB>
     >()
@@ -225,8 +207,6 @@ describe("a store of a Schema.Class", () => {
     users.getOrElse("1", () => Effect.succeed({ id: 1 }))
     // @ts-expect-error not an instance
     users.getOrElseMany(["1"], (ids) => Effect.succeed(ids.map((id) => [id, plain] as const)))
-    // @ts-expect-error not an instance
-    Effect.succeed(plain).pipe(GhostDB.cached("1", { schema: User }))
     class Point extends Schema.TaggedClass<Point>()("Point", { at: Schema.mutable(Schema.Array(Schema.Number)) }) {}
     const points = GhostDB.forSchema(Point, { prefix: "" })
     points.put("1", new Point({ at: [1, 2] }))

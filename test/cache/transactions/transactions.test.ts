@@ -413,8 +413,8 @@ describe("the rule covers", () => {
   test("cached functions", () =>
     Effect.gen(function* () {
       const { effect } = yield* counter
-      const f = GhostDB.cachedFunction((_: number) => effect, {
-        prefix: "f:",
+      const f = GhostDB.memoize("f", (_: number) => effect, {
+        ttl: 60,
         args: Schema.Tuple([Schema.Number]),
         schema: Schema.Number
       })
@@ -430,9 +430,9 @@ describe("the rule covers", () => {
     delete: GhostDB.delete("key"),
     deleteMany: GhostDB.deleteMany(["key"])
   })) {
-    test(`GhostDB.cached, whose key GhostDB.${name} removes at once and again afterwards`, () =>
+    test(`a store of plain JSON, whose key GhostDB.${name} removes at once and again afterwards`, () =>
       Effect.gen(function* () {
-        const read = GhostDB.cached("key", { schema: Schema.Number })((yield* counter).effect)
+        const read = GhostDB.forSchema(Schema.Number, { prefix: "" }).getOrElse("key", (yield* counter).effect)
         const transaction = around(
           Effect.all([read, Effect.as<unknown, unknown, GhostDB, number>(remove, 0), outside(read), outside(read)])
         )

@@ -125,8 +125,8 @@ const families = {
       "getOrElse with a lock": (key, load) => exact.getOrElse(`${key}`, load(key), { lock: true }),
       "getOrElse within a time": (key, load) => exact.getOrElse(`${key}`, load(key), { timeout: { hard: "30ms" } }),
       getOrElseMany: withSibling(exact.getOrElseMany),
-      cached: (key, load) =>
-        GhostDB.cached(`exact:${key}`, { schema: version, ttl: long, expiry: "exact", prefix: "" })(load(key)),
+      "getOrElse of the whole key": (key, load) =>
+        GhostDB.forSchema(version, { prefix: "", ttl: long, expiry: "exact" }).getOrElse(`exact:${key}`, load(key)),
       get: (key) => Effect.map(exact.get(`${key}`), Option.getOrUndefined),
       request: (key) => Effect.map(exact.request(`${key}`), Option.getOrUndefined)
     },

@@ -131,15 +131,7 @@ export type Action =
   Read | Write | Expire | Clear | Flush | Transaction | Pause | Fork | Odd | Trespass | Lost | UntrackedPut
 
 /** The ways that load what they miss. One that does not fit a store falls back to `getOrElse`. */
-export const loadingWays = [
-  "getOrElse",
-  "lookup",
-  "getOrElseMany",
-  "rows",
-  "cached",
-  "cachedFunction",
-  "resolver"
-] as const
+export const loadingWays = ["getOrElse", "lookup", "getOrElseMany", "rows", "wholeKey", "memoize", "resolver"] as const
 export const lookingWays = ["get", "getMany", "getSomes", "request"] as const
 export const writingWays = ["put", "putMany", "add", "addMany", "delete", "deleteMany", "expire"] as const
 

@@ -215,7 +215,7 @@ const read = (scene: Scene, action: Read): Act => {
       way: isLook ? "look" : way === "resolver" ? "resolve" : isMany ? "load many" : "load",
       fixedTags: [...fixedTagsOf(entry), ...callTags, ...(options.tags === "function" ? [tagOfKey(keys[at]!)] : [])],
       asked: entries,
-      storeName: options.name ?? (way === "cached" ? "" : `s${action.store}`),
+      storeName: options.name ?? (way === "wholeKey" ? "" : `s${action.store}`),
       isNested: scene.isNested === true,
       namespace: scene.namespace,
       hasOwnNamespace: action.namespace !== undefined,

@@ -60,7 +60,7 @@ const keySchemas = {
   arguments: Schema.Tuple([Schema.Number])
 }
 
-/** The number of a key in any of its forms. That of `GhostDB.cached` has the store's prefix in front. */
+/** The number of a key in any of its forms. That of the way `wholeKey` has the store's prefix in front. */
 const numberOf = (key: unknown) => Number(JSON.stringify(key).replace(/\D/g, "").slice(-1))
 
 const millis = (value: number | undefined) => (value === undefined ? undefined : Duration.millis(value))
@@ -153,8 +153,8 @@ export const make = (code: Code, at: number, program: Program, { client }: Calle
   const resolver = code.Resolver.cached(source, { store, key: ({ key }) => keyOf(key) })
 
   const wayOf: Store["wayOf"] = ({ do: way }) =>
-    (way === "cached" && (plan.key !== undefined || plan.clearable || plan.isNamed)) ||
-    (way === "cachedFunction" && plan.key !== "arguments")
+    (way === "wholeKey" && (plan.key !== undefined || plan.clearable || plan.isNamed)) ||
+    (way === "memoize" && (plan.key !== "arguments" || !plan.isNamed))
       ? "getOrElse"
       : way
 
@@ -185,18 +185,11 @@ export const make = (code: Code, at: number, program: Program, { client }: Calle
         )
       case "rows":
         return many(store.getOrElseMany(all, { rows, key: (thing) => keyOf(thing.key) }, ofCall))
-      case "cached":
-        return one(
-          code.GhostDB.cached(`${prefix}${first}`, { ...(others as object), schema: Thing, prefix: "" })(
-            only(load, first)
-          )
-        )
-      case "cachedFunction": {
+      case "wholeKey":
+        return one(typed(code, { ...others, prefix: "" }).getOrElse(`${prefix}${first}`, only(load, first)))
+      case "memoize": {
         const [f, schemas] = [(key: number) => only(load, key), { args: keySchemas.arguments, schema: Thing }]
-        const cached = plan.isNamed
-          ? code.GhostDB.memoize(`s${at}`, f, { ...named, ...schemas })
-          : code.GhostDB.cachedFunction(f, { ...({ ...others, clearable } as object), ...schemas, prefix })
-        return one(cached(first))
+        return one(code.GhostDB.memoize(`s${at}`, f, { ...named, ...schemas })(first))
       }
       case "resolver":
         return Effect.flatMap(code.GhostDB, (db) => {

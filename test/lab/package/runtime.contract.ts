@@ -117,7 +117,9 @@ const checks: { readonly [what: string]: Effect.Effect<boolean, unknown, GhostDB
     )
   }),
   "an effect that is cached": Effect.map(
-    Effect.forEach([1, 2], (n) => Effect.succeed(n).pipe(GhostDB.cached("cached", { schema: Schema.Number, ttl: 60 }))),
+    Effect.forEach([1, 2], (n) =>
+      GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 }).getOrElse("cached", Effect.succeed(n))
+    ),
     ([first, second]) => first === 1 && second === 1
   ),
   "a value that another schema wrote is a miss": Effect.map(
@@ -162,7 +164,7 @@ const withoutNodes: { readonly [what: string]: Effect.Effect<boolean, unknown, G
     (answers) => answers.every((answer) => Result.isFailure(answer) && answer.failure._tag === "NoMoreServers")
   ),
   "without nodes an effect that is cached runs": Effect.map(
-    Effect.succeed(1).pipe(GhostDB.cached("cached", { schema: Schema.Number })),
+    GhostDB.forSchema(Schema.Number, { prefix: "" }).getOrElse("cached", Effect.succeed(1)),
     (value) => value === 1
   )
 }
