@@ -55,7 +55,8 @@ const headings = {
   drivers: "a plain read",
   request: "five reads in a row",
   consistent: "consistent ÷ no near cache",
-  calls: "call"
+  calls: "call",
+  servers: "call and server"
 }
 
 describe.runIf(isInstalled && isLinux)("the benchmark", () => {

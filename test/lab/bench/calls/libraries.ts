@@ -2,7 +2,9 @@
 import { setTimeout } from "node:timers/promises"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
 import { type Caller, withEffect, withPromises } from "./loops.ts"
 import { host, optionsOfRedis } from "./Place.ts"
 import type { Library, Row } from "./rows.ts"
@@ -24,6 +26,7 @@ export interface Setup {
   readonly port: number
   /** All tags of the calls. Each is expired once beforehand, as in an application that has run for a while. */
   readonly tags: Array<string>
+  readonly calls: ReadonlyArray<Call>
 }
 
 const ttl = 600_000
@@ -59,7 +62,7 @@ const clientOf = async ({ port, row }: Setup) => {
 }
 
 const ghostdb = async (setup: Setup): Promise<Caller<Call>> => {
-  const { row, tags } = setup
+  const { calls, row, tags } = setup
   const { GhostDB, NearCache } = await import("effect-ghostdb")
   const client = await clientOf(setup)
   if (row.call === "limit") {
@@ -90,7 +93,20 @@ const ghostdb = async (setup: Setup): Promise<Caller<Call>> => {
       client,
       Effect.succeed(({ key, value }: Call) => store.put(key, value))
     )
+  if (row.call === "delete")
+    return withEffect(
+      client,
+      Effect.succeed(({ key }: Call) => store.delete(key))
+    )
   const read = ({ key, load }: Call) => store.getOrElse(key, Effect.sync(load))
+  if (row.nestedBatch !== undefined) {
+    const inner = GhostDB.store("inner", schema, { ttl: `${ttl} millis` })
+    const values = new Map(calls.map(({ key, value }) => [key, value]))
+    for (let at = values.size; at < row.nestedBatch; at++) values.set(`${calls[0]?.key}:${at}`, calls[0]?.value)
+    const batch = store.getOrElseMany(values.keys(), (keys) => inner.getOrElseMany(keys, () => Effect.succeed(values)))
+    // The batch is so large that the store warns of it.
+    return withEffect(client, Effect.as(Effect.provide(batch, Logger.layer([])), read))
+  }
   if (!row.readsFive) return withEffect(client, Effect.succeed(read))
   const readFive = ({ five }: Call) => Effect.map(Effect.forEach(five(), read), ([first]) => first)
   return withEffect(
@@ -99,18 +115,22 @@ const ghostdb = async (setup: Setup): Promise<Caller<Call>> => {
   )
 }
 
+/**
+ * Gives a library without schemas the checks that a store makes: a loaded value is encoded before it is stored, and
+ * what the library answers is decoded.
+ */
+const withSchema = ({ shape }: Row, read: (call: Call, load: () => unknown) => Promise<unknown>): Caller<Call> => {
+  const { schema }: Shape = shapes[shape]
+  const [encode, decode] = [Schema.encodeSync(schema), Schema.decodeUnknownSync(schema)]
+  return withPromises(async (call) => decode(await read(call, () => encode(call.load()))))
+}
+
 const cacheManager = async ({ port, row }: Setup): Promise<Caller<Call>> => {
   const { createCache } = await import("cache-manager")
   const { createKeyv, Keyv } = await import("@keyv/redis")
   const redis = createKeyv(`redis://${host}:${port}`, { namespace: "cache-manager" })
-  // cache-manager is written for Keyv 5, whose `get` could do what `getRaw` does in Keyv 6. Its `wrap` needs only these.
-  const stores = (row.call === "near" ? [new Keyv(), redis] : [redis]).map((keyv) => ({
-    get: (key: string) => keyv.getRaw(key),
-    set: (key: string, value: unknown, ttl: number) => keyv.set(key, value, ttl)
-  }))
-  const cache = createCache({ stores: stores as never, ttl })
-  const { revive }: Shape = shapes[row.shape]
-  return withPromises(async ({ key, load }) => revive(await cache.wrap(key, load)))
+  const cache = createCache({ stores: row.call === "near" ? [new Keyv(), redis] : [redis], ttl })
+  return withSchema(row, ({ key }, load) => cache.wrap(key, load))
 }
 
 const bentocache = async ({ port, row, tags }: Setup): Promise<Caller<Call>> => {
@@ -120,12 +140,11 @@ const bentocache = async ({ port, row, tags }: Setup): Promise<Caller<Call>> => 
   const first = row.call === "near" ? bentostore().useL1Layer(memoryDriver({ maxItems: capacity })) : bentostore()
   const store = first.useL2Layer(redisDriver({ connection: { host, port, enableAutoPipelining: true } }))
   const cache = new BentoCache({ default: "store", stores: { store }, ttl })
-  const { revive }: Shape = shapes[row.shape]
-  if (!row.hasTags) return withPromises(async ({ key, load }) => revive(await cache.getOrSet({ key, factory: load })))
+  if (!row.hasTags) return withSchema(row, ({ key }, factory) => cache.getOrSet({ key, factory }))
   await cache.deleteByTag({ tags })
   // It takes an entry of the same millisecond for an invalidated one.
   await setTimeout(5)
-  return withPromises(async ({ key, load, tags }) => revive(await cache.getOrSet({ key, factory: load, tags })))
+  return withSchema(row, ({ key, tags }, factory) => cache.getOrSet({ key, factory, tags }))
 }
 
 /** Effect's own store on Redis for a rate limit, and otherwise its `Cache`, which is for one process only. */

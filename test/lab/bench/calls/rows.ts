@@ -25,10 +25,12 @@ export interface Row extends Request {
    * A `near` call is a hit in the process's own memory, a `limit` calls a rate limiter, and a `write` is a `put`. A `get`
    * is the client's own, without a store.
    */
-  readonly call: "hit" | "miss" | "near" | "limit" | "write" | "get"
+  readonly call: "hit" | "miss" | "near" | "limit" | "write" | "delete" | "get"
   readonly shape: keyof typeof shapes
   readonly hasTags?: true
   readonly sharesValues?: true
+  /** The entries were loaded in one batch of so many keys, whose loader read as many keys of another store. */
+  readonly nestedBatch?: number
   /** The server is one of this package's nodes, in place of Redis. */
   readonly isOnNode?: boolean
   readonly beside: ReadonlyArray<(typeof others)[number]>
@@ -48,8 +50,9 @@ export interface ReadRow extends Request {
   readonly beside: ReadonlyArray<Reader>
 }
 
-/** The number of concurrent callers. The table of calls has one figure for a near hit, and that is of a lone caller. */
-export const inFlightOf = (row: Row | ReadRow): number => ("shape" in row && row.call === "near" ? 1 : 64)
+/** The number of concurrent callers. A near hit and a read of a nested batch are measured with a lone caller. */
+export const inFlightOf = (row: Row | ReadRow): number =>
+  "shape" in row && (row.call === "near" || row.nestedBatch !== undefined) ? 1 : 64
 
 export const rows: ReadonlyArray<Row> = [
   { label: "hit of a record", call: "hit", shape: "record", beside: ["cache-manager", "bentocache"] },
@@ -68,6 +71,16 @@ export const rows: ReadonlyArray<Row> = [
   },
   { label: "rate limit", call: "limit", shape: "record", beside: ["Effect"] }
 ]
+
+/** The calls that cost their server much, on Redis and on a node. */
+export const serverRows: ReadonlyArray<Row> = [false, true].flatMap((isOnNode): ReadonlyArray<Row> => {
+  const [on, common] = [isOnNode ? "on a node" : "on Redis", { shape: "text", isOnNode, beside: [] } as const]
+  return [
+    { ...common, label: `put, ${on}`, call: "write" },
+    { ...common, label: `delete, ${on}`, call: "delete" },
+    { ...common, label: `hit from a nested batch of 2,000, ${on}`, call: "hit", nestedBatch: 2000 }
+  ]
+})
 
 /** The further calls whose bytes are compared with those of the previous release. */
 export const byteRows: ReadonlyArray<Row> = [

@@ -7,7 +7,7 @@ import type { Start } from "./Workload.ts"
 
 export const make =
   (library: Library, row: Row): Start =>
-  async ({ redis: port }, keys = shapes[row.shape].keys) => {
+  async ({ redis: port }, keys = row.nestedBatch === undefined ? shapes[row.shape].keys : 2) => {
     const space = `${process.pid}:${port}`
     let loads = 0
     const values = Array.from({ length: keys }, (_, id) => shapes[row.shape].make(id))
@@ -25,7 +25,7 @@ export const make =
       })
     )
     const tags = [...new Set(calls.flatMap(({ tags }) => tags))]
-    const caller = await libraries[library]({ row, port, tags })
+    const caller = await libraries[library]({ row, port, tags, calls })
 
     let made = 0
     const make = (count: number, inFlight: number, onResult: (result: unknown) => void = () => {}) => {
@@ -40,7 +40,7 @@ export const make =
 
     // V8 decides early whether what a line allocates is short-lived, so the first calls are as concurrent as the later ones.
     for (let pass = 0; pass < 2; pass++) await make(keys, Math.min(inFlightOf(row), keys))
-    if (row.call !== "limit" && row.call !== "write")
+    if (row.call !== "limit" && row.call !== "write" && row.call !== "delete")
       await make(2, 1, (result) => deepStrictEqual(result, values[(made - 1) % keys]))
 
     return {

@@ -46,25 +46,19 @@ const order = (id: number): Order => ({
   }))
 })
 
-/** A library without schemas gives the date back as a string, which its user has to convert. */
-const withDate = (one: Order): Order =>
-  typeof one.createdAt === "string" ? { ...one, createdAt: new Date(one.createdAt) } : one
-
 export interface Shape {
   readonly schema: Schema.Codec<unknown, unknown>
   /** How many different values the calls go through. There are more than calls in flight, so that none share a read. */
   readonly keys: number
   readonly make: (id: number) => unknown
-  readonly revive: (value: unknown) => unknown
 }
 
 export const shapes = {
-  record: { schema: Order, keys: 256, make: order, revive: (one) => withDate(one as Order) },
+  record: { schema: Order, keys: 256, make: order },
   list: {
     schema: Schema.Array(Order),
     keys: 80,
-    make: (id) => Array.from({ length: 100 }, (_, at) => order(100 * id + at)),
-    revive: (list) => (list as ReadonlyArray<Order>).map(withDate)
+    make: (id) => Array.from({ length: 100 }, (_, at) => order(100 * id + at))
   },
-  text: { schema: Schema.String, keys: 256, make: (id) => String(id).padStart(40, "x"), revive: (text) => text }
+  text: { schema: Schema.String, keys: 256, make: (id) => String(id).padStart(40, "x") }
 } satisfies Record<string, Shape>

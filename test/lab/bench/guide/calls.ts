@@ -1,11 +1,11 @@
 /** The table of the calls that applications make, beside other libraries. */
 import { Effect } from "effect"
 import { fixedHeap } from "../calls/heap.ts"
-import { others, rows } from "../calls/rows.ts"
+import { others, rows, serverRows } from "../calls/rows.ts"
 import { table } from "../report.ts"
 import { besideOf, comparison, ratioOf, shown, type Tables, tripsOf } from "./cells.ts"
 import { type Contender, figureOf, measure, measureRow, type Options } from "./measure.ts"
-import { onRedis } from "./places.ts"
+import { onNode, onRedis } from "./places.ts"
 
 export const make = Effect.fnUntraced(function* (options: Options) {
   const measured = yield* Effect.forEach(rows, (row) => {
@@ -22,6 +22,23 @@ export const make = Effect.fnUntraced(function* (options: Options) {
     ])
   ])
   return { ofPage, more: comparison(measured) } satisfies Tables
+})
+
+/** The table of the calls that cost their server much. A node runs from this checkout, also beside another one. */
+export const ofServers = Effect.fnUntraced(function* (options: Options) {
+  const measured = yield* Effect.forEach(serverRows, (row) =>
+    measureRow({ row, library: "effect-ghostdb" }, [], row.isOnNode ? onNode(options.own) : onRedis, options)
+  )
+  const ofPage = table([
+    ["call and server", "round trips", "CPU µs", "server's CPU µs"],
+    ...measured.map(({ own, row }) => [
+      row.label,
+      tripsOf(own),
+      shown(figureOf(own, "micros")),
+      shown(figureOf(own, "redis"))
+    ])
+  ])
+  return { ofPage, more: comparison(measured, { "server's CPU": () => "redis" }) } satisfies Tables
 })
 
 /** A table of the plain hits: their CPU time with Effect's schema compiler, divided by that without. */

@@ -60,8 +60,9 @@ const isOtherReader = (calls: Calls) => "reader" in calls && calls.reader !== "e
  */
 export const warmUpCallsOf = ({ warmUpMillis }: Options): number => 16 * warmUpMillis
 
-/** Nearly all the time of a list goes into code that runs for each of its 100 records, so it needs fewer calls. */
-const warmUpShareOf = ({ row }: Calls) => ("shape" in row && row.shape === "list" ? 0.1 : 1)
+/** Nearly all the time of a list or a nested batch goes into code that runs for each item, so it needs fewer calls. */
+const warmUpShareOf = ({ row }: Calls) =>
+  "shape" in row ? (row.shape === "list" ? 0.1 : 1 / (row.nestedBatch ?? 1)) : 1
 
 const ask = <A>(from: Script, message: Message, answer: Schema.Codec<A>) =>
   Effect.map(from.ask(message), Schema.decodeUnknownSync(answer))
