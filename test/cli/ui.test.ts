@@ -206,16 +206,25 @@ describe("with a node down", () => {
     return { ghostdb, key, owner: owner!, post }
   })
 
-  live("a flush that finds it down says to flush again, which ends its entries", () =>
-    Effect.gen(function* () {
-      const { ghostdb, key, owner, post } = yield* outage()
-      const note = text(new RegExp(`^${owner.address} is down .* has kept its entries\\. Flush again`))
-      expect(yield* post("flush", {})).toEqual(saying({ result: "ERR_FLUSH", note }))
-      expect(yield* post("flush", {})).toEqual(saying({ result: "ERR_FLUSH", note: text(/drops its entries/) }))
-      yield* owner.start({ keep: true })
-      assert.strictEqual((yield* ghostdb(["get", key])).code, 1)
-    })
-  )
+  for (const keep of [true, false]) {
+    for (const by of ["page", "command"]) {
+      live(`one flush of the ${by} ends its entries and no later put, if it returns ${keep ? "full" : "empty"}`, () =>
+        Effect.gen(function* () {
+          const { ghostdb, key, owner, post } = yield* outage()
+          if (by === "page") {
+            const note = text(new RegExp(`^${owner.address} is down .* drops its entries before it serves again`))
+            expect(yield* post("flush", {})).toEqual(saying({ result: "ERR_FLUSH", note }))
+          } else assert.strictEqual((yield* ghostdb(["flush", "--yes"])).stdout, "ERR_FLUSH\n")
+          yield* owner.start({ keep })
+          assert.strictEqual((yield* ghostdb(["get", key])).code, 1)
+          yield* ghostdb(["put", key, '"later"'])
+          // This brings the page's own client back to the node.
+          yield* post("delete", { key: `${key}:other` })
+          assert.strictEqual((yield* ghostdb(["get", key])).stdout, '"later"\n')
+        })
+      )
+    }
+  }
 
   live("nothing is promised for a Go server, which returns with its old value", () =>
     Effect.gen(function* () {
@@ -438,6 +447,8 @@ it("the page leads with the hit rate of the stores, and gives that of the nodes 
     0.05,
     null
   ])
-  assert.deepStrictEqual(line(), ["1 of 1 live · 5 entries · 98.0 % of 100 gets found an entry in the last 60 seconds"])
+  assert.deepStrictEqual(line(), [
+    "1 of 1 live · 5 entries · 98.0 % of 100 gets found an entry in the last 60 seconds, reads of tags included"
+  ])
   assert.strictEqual(summary(nodes as never, undefined), "1 of 1 live · 5 entries")
 })

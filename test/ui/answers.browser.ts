@@ -94,7 +94,7 @@ describe("with a key's node ended", () => {
   )
 })
 
-live("the hit rate is that of a named period, without the page's own reads", () =>
+live("the hit rate is that of a named period, with one get for each ghostdb get and none for the page", () =>
   Effect.gen(function* () {
     // The nodes record their only row of metrics when the test sets their clock ahead.
     let ahead = 0
@@ -103,18 +103,21 @@ live("the hit rate is that of a named period, without the page's own reads", () 
       monotonic: () => process.hrtime.bigint(),
       sleep: () => Effect.never
     })
-    const { addresses, servers } = yield* Effect.provideService(cluster({ metricsInterval: "1h" }), Clock.Clock, clock)
+    const hourly = cluster({ metricsInterval: "1h" })
+    const { addresses, ghostdb, servers } = yield* Effect.provideService(hourly, Clock.Clock, clock)
     yield* Effect.gen(function* () {
       yield* GhostDB.put("there", 1)
       yield* Effect.forEach(Array.from({ length: 100 }), (_, at) => GhostDB.get(at < 75 ? "there" : `absent:${at}`))
     }).pipe(Effect.provide(clientOf(servers, patient)))
+    for (let at = 0; at < 8; at++) yield* ghostdb(["get", at < 6 ? "there" : `absent:${at}`])
     const { lookUp, page } = yield* visit(addresses)
     yield* see(page, "add Stats.layer()")
     // The row's time is in the future, so a later poll of the stores would seem to be counted in it.
     yield* run(() => page.route("**/stores", (route) => route.abort()))
     for (const key of ["there", "absent", "absent"]) yield* lookUp(key)
     ahead = 3_600_000
-    yield* see(page, "75.0 % of 100 gets found an entry since the nodes' start")
+    yield* see(page, "75.0 % of 108 gets found an entry since the nodes' start, reads of tags included")
+    yield* see(page, "1 entry ·")
     yield* see(page, "Gets found: since the nodes' start")
   })
 )
@@ -143,6 +146,45 @@ live("a late answer replaces no later one, but a write's is still shown", () =>
     yield* link.thaw
     assert.match(yield* answer, new RegExp(`^"${second}": Found .* value "second" (?!.*first).* "${first}": STORED$`))
     assert.match(yield* press("Look up"), new RegExp(`^"${second}": Found (?!.*STORED)`))
+  })
+)
+
+live("a second click on Delete leaves the removal in view, with the blanks of its key", () =>
+  Effect.gen(function* () {
+    const { addresses, ghostdb } = yield* cluster({ nodes: 1 })
+    const { answer, fill, page } = yield* visit(addresses)
+    const button = page.getByRole("button", { name: "Delete" })
+    const twoClicks = async () => {
+      await button.click()
+      await page.getByText("REMOVED").waitFor()
+      await button.click()
+    }
+    for (const [key, clicks] of [
+      [" a   b", () => button.dblclick()],
+      ["c  d ", twoClicks]
+    ] as const) {
+      yield* ghostdb(["put", key, "1"])
+      yield* fill("Key", key)
+      yield* run(clicks)
+      yield* answer
+      const lines = yield* run(() => page.locator("#answer p").allInnerTexts())
+      assert.sameMembers(lines, [`"${key}": REMOVED`, `"${key}": NOT_FOUND`])
+    }
+  })
+)
+
+live("the first screen links to the field for keys, and says what an empty node's memory is", () =>
+  Effect.gen(function* () {
+    const { addresses } = yield* cluster()
+    const { page } = yield* visit(addresses)
+    yield* see(page, /hash table, which takes a twentieth of its limit/)
+    for (const width of [360, 1280]) {
+      yield* run(() => page.setViewportSize({ width, height: 720 }))
+      yield* run(() => page.evaluate("scrollTo(0, 0)"))
+      yield* assertInView(page, "header a")
+      yield* run(() => page.getByRole("link", { name: "Look up a key" }).click())
+      yield* assertInView(page, "input[name=key]:focus")
+    }
   })
 )
 

@@ -2,30 +2,17 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Owners from "../../cache/context/Owners.ts"
-import { type Located, locate } from "../../client/operator/Locate.ts"
 import { GhostDB } from "../../GhostDB.ts"
-import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRedis } from "../connect/client.ts"
-import { ringOf, topologyNow, withConnections } from "../connect/nodeClient.ts"
+import { type CacheOptions, underPrefix } from "../connect/client.ts"
 import * as View from "../entries/EntryView.ts"
-import * as InspectEntry from "../entries/InspectEntry.ts"
 import { inspectKey } from "../entries/inspectKey.ts"
+import { type FindPlace, type Place, withPlaces } from "../entries/Place.ts"
 import * as QueryEntry from "../entries/QueryEntry.ts"
-import { routeOf } from "../entries/Route.ts"
 import { NegativeAnswer, UsageError } from "../terminal/exit.ts"
 import { escapeControls, print, toJson } from "../terminal/output.ts"
 
 const block = (lines: ReadonlyArray<View.Line>): string =>
   lines.flatMap(([name, text]) => (text === "" ? [] : `${name.padEnd(11)}${escapeControls(text)}`)).join("\n")
-
-/**
- * Where a key is stored. On Redis, `server` says where, and `node` is null. `standsInFor` is the dead owner of the key
- * if `node` is a fallback node.
- */
-interface Place extends Located {
-  readonly node: string | null
-  readonly replicated: boolean
-  readonly standsInFor: string | null
-}
 
 const nodeLine = ({ node, replicated, standsInFor }: Place): View.Line => {
   const standIn = standsInFor === null ? "" : `, in place of ${standsInFor}, which does not answer`
@@ -43,10 +30,10 @@ export const explain = Effect.fnUntraced(function* (
   if (!key.startsWith(clearable ?? "")) {
     return yield* new UsageError({ message: `KEY is the whole key, which begins with ${toJson(clearable)}` })
   }
-  const show = Effect.fnUntraced(function* (findPlace: (key: string) => Effect.Effect<Place, never, GhostDB>) {
+  const show = Effect.fnUntraced(function* (findPlace: FindPlace) {
     const inspected = yield* inspectKey(yield* GhostDB, owner, key, clearable, findPlace)
     const { now, ofQueries, ofStores } = inspected
-    const { keptFor: _, server = null, ...place } = inspected.place
+    const { isAbsent: _, keptFor: __, server = null, ...place } = inspected.place
     const found = Option.isSome(inspected.json)
     const entries = [...ofStores, ...ofQueries]
     const head: ReadonlyArray<View.Line> = [
@@ -63,20 +50,5 @@ export const explain = Effect.fnUntraced(function* (
     yield* print(json ? toJson({ key, found, ...place, server, entries }) : [head, ...blocks].map(block).join("\n\n"))
     if (!found) return yield* new NegativeAnswer({ message: "" })
   })
-  const store = redisUrlsOf(connection)
-  if (store !== undefined) {
-    const located = (key: string) => Effect.flatMap(GhostDB, (db) => InspectEntry.locateOnRedis(db, key))
-    const onRedis = (key: string) =>
-      Effect.map(located(key), (found) => ({ ...found, node: null, replicated: false, standsInFor: null }))
-    return yield* withRedis(connection, store, show(onRedis))
-  }
-  yield* refuseRedisOptions(connection)
-  yield* withConnections(connection, (connections, nodes) =>
-    show(
-      Effect.fnUntraced(function* (key) {
-        const { absent, node, replicated } = routeOf(yield* topologyNow, ringOf(connection, nodes), key)
-        return { node, replicated, standsInFor: absent[0]?.node ?? null, ...(yield* locate(connections, node, key)) }
-      })
-    )
-  )
+  yield* withPlaces(connection, show)
 })

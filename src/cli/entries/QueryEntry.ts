@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
+import type { Located } from "../../client/operator/Locate.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import type { Json } from "../../core/model/Json.ts"
@@ -29,18 +30,18 @@ const isEntry = (json: Json): json is Json & SharedEntry => hasFields(json) && "
 /**
  * Reads the entry of the query whose key is spelled like `storeKey`, which has its namespace in it. It may be on
  * another server than the store's, whose failure must not fail the lookup of a store's entry. The result has the key
- * under which the servers have the entry.
+ * under which the servers have the entry. `findPlace` is asked first, since a node would count a `get` in vain as a miss.
  */
-export const get = (db: GhostDBService, storeKey: string) => {
+export const get = Effect.fnUntraced(function* <R>(
+  db: GhostDBService,
+  storeKey: string,
+  findPlace: (key: string) => Effect.Effect<Located, never, R>
+) {
   const key = ReservedKeys.ofQuery(storeKey)
-  return Effect.match(db.get(key), {
-    onFailure: () => undefined,
-    onSuccess: (stored) => {
-      const entry = Option.getOrNull(stored)
-      return isEntry(entry) ? { key, entry } : undefined
-    }
-  })
-}
+  if ((yield* findPlace(key)).isAbsent) return undefined
+  const entry = Option.getOrNull(yield* Effect.orElseSucceed(db.get(key), Option.none))
+  return isEntry(entry) ? { key, entry } : undefined
+})
 
 /** An entry as `--json` prints it. It has the members of a store's entry, and the snapshot from before its load. */
 export const documentOf = ({ expiresAt, snapshot, tags, value, version }: SharedEntry, now: number) => ({

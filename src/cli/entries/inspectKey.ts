@@ -23,7 +23,7 @@ export const inspectKey = Effect.fnUntraced(function* <Place extends Located, R>
 ) {
   const own = keyOf(owner, key)
   const stored = yield* db.get(own)
-  const ofQuery = yield* QueryEntry.get(db, own)
+  const ofQuery = yield* QueryEntry.get(db, own, findPlace)
   const place = yield* findPlace(Option.isSome(stored) ? own : (ofQuery?.key ?? own))
   const explained = Option.isSome(stored) ? yield* InspectEntry.explain(db, owner, key, stored.value, clearable) : []
   const now = yield* Clock.currentTimeMillis

@@ -91,7 +91,12 @@ const flush = (env: Environment): Admin["flush"] =>
       const nodeOf = () => env.cluster.state.current.nodes.get(node ?? "")
       return (protocol) => new StampedRequest(env, write, nodeOf, protocol.flush)
     }
-    return broadcast(env, "flush", requestTo, true).pipe(
+    const flushLive = broadcast(env, "flush", requestTo, true)
+    const dead = () => ClusterState.deaths(env.cluster.state.current).map(({ node }) => node)
+    const deadBefore = new Set(dead())
+    return flushLive.pipe(
+      // A flush leaves a hint only for the nodes that it names as dead, so one that has found a node dead is repeated.
+      Effect.tap(() => (deadBefore.isSupersetOf(new Set(dead())) ? Effect.void : Effect.ignore(flushLive))),
       Effect.map(({ answered, complete }) => (complete && !hasMissedNode(env, answered) ? "FLUSHED" : "ERR_FLUSH")),
       Effect.ensuring(Effect.sync(() => writes.forEach((write) => void write.end())))
     )

@@ -1,6 +1,7 @@
 /** Asks a node of this package, or a gateway, how long it keeps an entry and which server holds it. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as Fence from "../../core/model/Fence.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { request } from "../cluster/request.ts"
 import { fromJson, ok } from "../protocol/Decode.ts"
@@ -11,6 +12,8 @@ import type { Connections } from "../transport/Transport.ts"
 export interface Located {
   /** The milliseconds until the server drops the entry; `Infinity` for never. */
   readonly keptFor?: number | undefined
+  /** Whether the server has no entry under the key. Only a node of this package tells that. */
+  readonly isAbsent?: boolean | undefined
   /** The key's server behind a gateway. */
   readonly server?: string | undefined
 }
@@ -18,7 +21,8 @@ export interface Located {
 const hasLifetime = Schema.is(Schema.Struct({ KeptFor: Schema.NullOr(Schema.Number) }))
 const hasServer = Schema.is(Schema.Struct({ Server: Schema.String }))
 
-const read = (document: unknown): Located => ({
+const read = (document: unknown, isGateway: boolean): Located => ({
+  isAbsent: !isGateway && !hasLifetime(document),
   keptFor: hasLifetime(document) ? (document.KeptFor ?? Infinity) : undefined,
   server: hasServer(document) ? document.Server : undefined
 })
@@ -27,11 +31,12 @@ export const locate = Effect.fnUntraced(
   function* (connections: Connections, node: string, key: string): Effect.fn.Return<Located, Fault> {
     // Only nodes of this package are asked, because a published raft server would write the unknown command into its
     // log.
-    if (!(yield* request(connections, node, greet)).replaces) return {}
+    const { fence, replaces } = yield* request(connections, node, greet)
+    if (!replaces) return {}
     return yield* request(connections, node, {
       command: "locate",
       encode: () => JSON.stringify({ Key: key }),
-      decode: fromJson((document) => ok(read(document)))
+      decode: fromJson((document) => ok(read(document, fence === Fence.byKey)))
     })
   },
   Effect.orElseSucceed((): Located => ({}))

@@ -69,8 +69,7 @@ for (const [dialect, configured] of [
           expect(values(yield* Effect.forEach(deleted, other.get))).toEqual(new Set())
           expect((yield* Effect.forEach(kept, other.get)).every(Option.isSome)).toBe(true)
           yield* cluster.stop(owner)
-          // The second flush knows that the node is down, and leaves it a hint.
-          expect([yield* other.flush, yield* other.flush]).toEqual(["ERR_FLUSH", "ERR_FLUSH"])
+          expect(yield* other.flush).toBe("ERR_FLUSH")
           yield* cluster.start(owner, { keep: true })
           expect(values(yield* getAll(yield* client))).toEqual(new Set())
         })

@@ -130,14 +130,8 @@ export const waysByKey: ReadonlyArray<Way> = Object.entries({
 /** The ways whose rows are loaded after a miss. */
 export const waysWithLoads = waysByKey.filter(({ copy }) => copy(0).fill === undefined)
 
-/** A flush that misses a node is `ERR_FLUSH`. The second one knows that the node is away, and leaves it a hint. */
-const flushTwice = Effect.filterOrElse(
-  gives("FLUSHED", GhostDB.flush),
-  (isDone) => isDone,
-  () => done(GhostDB.flush)
-)
-
-export const flush: Way = { name: "flush", copy: loaded(() => flushTwice), endsAll: true }
+/** A flush that misses a node is `ERR_FLUSH`, but leaves that node a hint. */
+export const flush: Way = { name: "flush", copy: loaded(() => done(GhostDB.flush)), endsAll: true }
 
 interface Options {
   /** The rows take these ways in turn. */

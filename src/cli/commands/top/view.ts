@@ -171,7 +171,7 @@ const totalsLine = (snapshot: Snapshot, paint: Paint, columns: number): string =
   const dead = nodes.filter(({ status }) => status === "dead").length
   const text = [
     paint(dead > 0 ? "red" : "green", `${live} of ${nodes.length} live`),
-    `${count(number(entries))} entries`,
+    `${count(number(entries))} ${entries === 1 ? "entry" : "entries"}`,
     `${rate(number(requestsPerSecond))} req/s`,
     hitRate === null ? "" : `${percent(hitRate)} hit`,
     milliseconds(number(medianMillis)),

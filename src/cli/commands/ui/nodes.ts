@@ -5,7 +5,6 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as NodesFile from "../../../client/discovery/NodesFile.ts"
-import { locate } from "../../../client/operator/Locate.ts"
 import type * as Monitor from "../../../client/operator/Monitor.ts"
 import type { GhostDBService } from "../../../core/model/GhostDBService.ts"
 import type { NodeList } from "../../../core/model/NodeList.ts"
@@ -18,6 +17,7 @@ import {
   topologyOf,
   type WatchedCluster
 } from "../../connect/nodeClient.ts"
+import { locateOn } from "../../entries/Place.ts"
 import { type Route, routeOf } from "../../entries/Route.ts"
 import { readMemories } from "../../reports/memories.ts"
 import { takeSnapshot } from "../../reports/takeSnapshot.ts"
@@ -64,7 +64,7 @@ export const make = Effect.fnUntraced(function* (
     placeOf: Effect.fnUntraced(function* (db: GhostDBService, key: string) {
       const route = routeOf(yield* topologyOf(db), ring(), key)
       const where = whereOf(route, Ring.owners(ring(), key), yield* monitor.state)
-      return { ...route, ...(yield* locate(connections, route.node, key)), where }
+      return { ...route, ...(yield* locateOn(connections, route, key)), where }
     }),
     kind: Effect.andThen(greetings.refresh, greetings.kind),
     hasOtherRing: Effect.map(Effect.andThen(greetings.refresh, greetings.otherRing), (text) => text !== undefined),

@@ -46,19 +46,11 @@ export const ofKey = (kind: ServerKind, command: keyof typeof meanings, { absent
 export const ofOthers = (kind: ServerKind, down: ReadonlyArray<NodeFailure>): string =>
   `${areDown(kind, down)}. That may be why this is a miss: the version of a tag, or a query's entry, can be on another server than the key`
 
-/** The note for a flush that was not whole, given the servers that its client counted as down before and after it. */
-export const ofFlush = (
-  kind: ServerKind,
-  before: ReadonlyArray<NodeFailure>,
-  down: ReadonlyArray<NodeFailure>
-): string => {
+/** The note for a flush that was not whole, given the servers that its client counts as down. */
+export const ofFlush = (kind: ServerKind, down: ReadonlyArray<NodeFailure>): string => {
   if (down.length === 0) return "Not every server has flushed, so entries may be left. Flush again"
-  // Only a client that knows of a node's death tells the others that the flush is also meant for that node.
-  const isHandedOn = down.every(({ node }) => before.some((known) => known.node === node))
   const meaning = {
-    node: isHandedOn
-      ? "A node that is down was not flushed, but drops its entries before it serves again"
-      : "A node that is down has kept its entries. Flush again, and it will drop them before it serves again",
+    node: "A node that is down was not flushed, but drops its entries before it serves again",
     go: "A node that is down was not flushed, and may return with its entries. Flush again then",
     gateway: "The other gateways flush the same data",
     redis: "A server that is down was not flushed. Flush again when it is back or replaced"

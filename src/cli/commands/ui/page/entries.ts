@@ -11,7 +11,8 @@ let lookups = new AbortController()
  * `what` is the key, tag or store that the request names, and `show` gets a heading that names it.
  *
  * Replies may come in any order, so each request has an element of its own. A new request removes those of earlier
- * ones, except for writes that are under way, whose outcome the user must still see.
+ * ones, except for writes that are under way or that it repeats, as a second click does. The user must still see their
+ * outcome.
  */
 const answer = async <A>(
   path: string,
@@ -24,9 +25,13 @@ const answer = async <A>(
   const heading = what === undefined ? "" : `${JSON.stringify(what)}${within}: `
   lookups.abort()
   lookups = new AbortController()
-  for (const earlier of document.querySelectorAll("#answer > :not(.write[aria-busy])")) earlier.remove()
   const isLookup = path === "lookup"
+  const request = `${path} ${heading}`
+  for (const earlier of document.querySelectorAll<HTMLElement>("#answer > :not(.write[aria-busy])")) {
+    if (isLookup || earlier.dataset.request !== request) earlier.remove()
+  }
   const own = element("div", isLookup ? "" : "write", element("p", "note", `${heading}Asking…`))
+  own.dataset.request = request
   own.ariaBusy = "true"
   byId("answer").prepend(own)
   own.scrollIntoView({ block: "nearest" })

@@ -88,7 +88,7 @@ export const showNodes = ({ gets, nodes, time }: NodesState, memories: ReadonlyM
     byId("gets-period"),
     gets === null
       ? "No live node has recorded its gets yet."
-      : `Gets found: ${period(gets, time)}, without this page's own reads.`
+      : `Gets found: ${period(gets, time)}, without this page's own reads. A store's read also gets each of its tags, so this is not its hit rate.`
   )
   nodes.toSorted(sickFirst).forEach((node, i) => {
     const row = rows.get(node.node) ?? makeRow(node.node)

@@ -16,9 +16,9 @@ export const summaryOnRedis = ({ silent }: RedisState, { isUnread, stores }: Sto
 const hitRateOfNodes = (gets: RecentGets, now: number): string => {
   const hits = gets.nodes.reduce((sum, node) => sum + node.hits, 0)
   const all = gets.nodes.reduce((sum, node) => sum + node.misses, hits)
-  const found =
-    all === 0 ? "no gets" : `${share(hits / all)} of ${count(all)} get${all === 1 ? "" : "s"} found an entry`
-  return `${found} ${period(gets, now)}`
+  if (all === 0) return `no gets ${period(gets, now)}`
+  const found = `${share(hits / all)} of ${count(all)} get${all === 1 ? "" : "s"} found an entry`
+  return `${found} ${period(gets, now)}, reads of tags included`
 }
 
 /**
@@ -34,8 +34,10 @@ export const summary = (
   return [
     ofStores,
     `${live} of ${nodes.length} live`,
-    `${count(entries)} entries`,
-    requestsPerSecond === null ? "" : `${count(requestsPerSecond)} requests a second`,
+    `${count(entries)} ${entries === 1 ? "entry" : "entries"}`,
+    requestsPerSecond === null
+      ? ""
+      : `${count(requestsPerSecond)} request${count(requestsPerSecond) === "1" ? "" : "s"} a second`,
     stores === undefined || ofStores !== "" || gets === null ? "" : hitRateOfNodes(gets, time),
     placement === "ring" ? "" : placement
   ]
