@@ -28,7 +28,7 @@ it("only the two set-ups make a pool of pg, and each listens to its errors", () 
   const pools = occurrences(
     /new (?:pg\.Client|(?:pg\.)?Pool)\(|(?:= drizzle|new PrismaPg)\((?!\{ client|Outbox|pool\))/g
   )
-  const pages = ["examples/guide/outbox-setup.md", "examples/guide/with-postgresql.md"]
+  const pages = ["examples/guide/outbox.md", "examples/guide/with-postgresql.md"]
   expect(pools).toEqual(pages.map((source) => ({ source, text: "new pg.Pool(" })))
   expect(occurrences(/^function discard.*?pool\.end\(\)\)$/gms)).toHaveLength(1)
   expect(occurrences(/\.on\("error", \(error\)/g).map(({ source }) => source)).toEqual(expect.arrayContaining(pages))

@@ -6,7 +6,7 @@ import { programWith, root } from "../docs/snippets.ts"
 import { bundling } from "../prebuilt.ts"
 import { buildCommand } from "./command.ts"
 
-const page = "examples/guide/outbox-setup.md"
+const page = "examples/guide/outbox.md"
 
 const onEffectSql = {
   library: "@effect/sql-pg",

@@ -249,7 +249,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       const { first, other, production } = yield* setUp
       yield* first.stop
       const later = yield* processOf(other)
-      const page = readFileSync(join(root, "examples/guide/outbox-administration.md"), "utf8")
+      const page = readFileSync(join(root, "examples/guide/outbox.md"), "utf8")
       yield* Effect.andThen(
         run(/^update ghostdb\.ghostdb_outbox_claims [^`]*/m.exec(page)![0].replace("todos", "members")),
         later(check)

@@ -1,4 +1,4 @@
-/** The figures of the guide's page "With PostgreSQL": the hit rate, and the round trips of a hit, a miss and a write. */
+/** The outbox's costs: the hit rate, and the round trips of a hit, a miss and a write. */
 
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Schema } from "effect"
@@ -80,7 +80,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect.skipIf(!RedisPrograms.isInstalled)("takes the round trips that the guide lists", () =>
+    it.effect.skipIf(!RedisPrograms.isInstalled)("takes the round trips that its page lists", () =>
       Effect.gen(function* () {
         const { port } = yield* Effect.flatMap(RedisServers.freePort, (port) => RedisServers.start(port))
         const cache = yield* CountingProxy.before({ port, url: `redis://127.0.0.1:${port}` })

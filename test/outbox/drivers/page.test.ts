@@ -13,7 +13,7 @@ import { program } from "../../support/program.ts"
 import { serverLayer } from "../support.ts"
 import { database, exec, pgClient, promised } from "./support.ts"
 
-const page = "examples/guide/outbox-setup.md"
+const page = "examples/guide/outbox.md"
 
 const [drizzle] = snippets
   .readme()

@@ -17,7 +17,7 @@ import * as Postgres from "../../support/postgres.ts"
 import { serverLayer } from "../support.ts"
 import { database, pgClient, promised } from "./support.ts"
 
-const page = "examples/guide/outbox-setup.md"
+const page = "examples/guide/outbox.md"
 
 /** The imports that tell the page's two programs apart. */
 const [onDrizzle, onEffectSql] = ["drizzle-orm", "@effect/sql-pg"]
