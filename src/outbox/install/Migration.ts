@@ -6,13 +6,13 @@ import * as TableTags from "../../tables/declare/TableTags.ts"
 import * as PlanFunction from "../../tables/derive/PlanFunction.ts"
 import { dataOf } from "../../tables/triggers/ChangedRows.ts"
 import * as LockRetries from "../../tables/triggers/LockRetries.ts"
+import * as Mistakes from "../../tables/triggers/Mistakes.ts"
 import * as Names from "../declare/Names.ts"
 import * as ClaimTables from "./ClaimTables.ts"
 import * as Compat from "./Compat.ts"
 import * as NotesTable from "./NotesTable.ts"
 import * as RuleTriggers from "./RuleTriggers.ts"
 import * as TriggerFunction from "./TriggerFunction.ts"
-import * as WrongNames from "./WrongNames.ts"
 
 const block = (code: string) =>
   `do ${dollarQuoted(`declare
@@ -79,12 +79,28 @@ const probe = (schema: string, rule: Rule) =>
 
 const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regclass;`
 
+/** The advice for a missing table whose name seems to include its schema. */
+const remedyForDot = ({ schema, table }: Rule) => {
+  const [, before, after] = /^([^.]+)\.([^.]+)$/.exec(table) ?? []
+  if (schema !== undefined || before === undefined) return undefined
+  return `Name the table ${JSON.stringify(after)}, and give ${JSON.stringify(before)} as the option schema`
+}
+
 /**
  * Checks a rule. A wrong column, or a missing right, fails the migration in its first step, when nothing is committed
  * yet.
  */
-const check = (schema: string, rule: Rule) =>
-  `${WrongNames.check(rule)}\n  execute ${literal(probe(schema, rule))};${RuleTriggers.check(schema, rule)}${RuleTriggers.checkIgnored(rule)}`
+const check = (schema: string, rule: Rule) => {
+  const who = `GhostDB outbox: ${rule.kinds ? "Outbox.table" : `the rule ${identifier(rule.name)}`}`
+  const subject = { who, table: literal(Names.table(rule)) }
+  return [
+    `\n  root := to_regclass(${subject.table});`,
+    Mistakes.checkTable(subject, remedyForDot(rule)),
+    Mistakes.checkColumns(subject, array(rule.columns, "name"), array(rule.ignoredColumns ?? [], "name")),
+    `\n  execute ${literal(probe(schema, rule))};`,
+    RuleTriggers.check(schema, rule)
+  ].join("")
+}
 
 /** Writes a note that invalidates all readers of a declared table. */
 const noteAllRows = (schema: string, name: string) =>

@@ -2,7 +2,6 @@
 import { quoted } from "../../core/model/shown.ts"
 import { array, literal } from "../../tables/declare/Quote.ts"
 import { describe, type Rule } from "../../tables/declare/Rule.ts"
-import * as Mistakes from "../../tables/triggers/Mistakes.ts"
 import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
 import * as Triggers from "../../tables/triggers/Triggers.ts"
 import { canUseStatementTriggers, membersOf } from "../../tables/triggers/Triggers.ts"
@@ -79,42 +78,23 @@ export const replaceOthers = (schema: string, rule: Rule): string => {
   end loop;`
 }
 
-/** Fails the migration for a rule whose notes could not be written, or would be wrong. */
+/** Fails the migration if the rule's function also serves a table that lacks one of its columns. */
 export const check = (schema: string, rule: Rule): string => {
   const subject = describe(rule)
   const columns = array(rule.columns, "name")
   const removal = `run the SQL of Outbox.removal(${quoted(rule.name)}) first`
-  const [conflict, remedy, verb] =
+  const [conflict, remedy] =
     rule.kinds === undefined
-      ? ["is also installed on", `give the rule another name, or ${removal}`, "names"]
-      : ["shares its trigger function with", removal, "is declared with"]
+      ? ["is also installed on", `give the rule another name, or ${removal}`]
+      : ["shares its trigger function with", removal]
   const before = literal(`${subject} ${conflict} the table `)
   const after = literal(`, which lacks one of its columns: ${remedy}`)
   return `
-  for step in ${Mistakes.virtualColumns(columns)} loop
-    raise exception using message = ${literal(`${subject} ${verb} the virtual column `)} || quote_ident(step.attname)
-      || ', which is null in a trigger: make it stored, or name the columns that it is made of';
-  end loop;
   -- All triggers of a rule's name share one function.
   for step in select distinct tgrelid::regclass as other from pg_trigger
   where tgfoid in (to_regprocedure(${literal(Names.triggerFunction(schema, rule.name))}), to_regprocedure(${literal(Compat.triggerFunction(schema, rule.name))})) loop
     if not ${columns} <@ array(select attname from pg_attribute where attrelid = step.other) then
       raise exception using message = ${before} || step.other || ${after};
     end if;
-  end loop;`
-}
-
-/**
- * The PL/pgSQL that fails the migration if a virtual column is computed from an ignored one, and is not ignored itself.
- * A trigger sees it as null, and so would miss its change. It uses the variables `root` and `step`.
- */
-export const checkIgnored = (rule: Rule): string => {
-  if (rule.ignoredColumns === undefined) return ""
-  const ignored = array(rule.ignoredColumns, "name")
-  return `
-  for step in ${Mistakes.computedFrom(ignored)}
-  loop
-    raise exception using message = 'GhostDB outbox: the virtual column "' || step.attname
-      || ${literal(`" of ${Names.table(rule)} is computed from one of its ignoredColumns. Ignore both columns, or neither`)};
   end loop;`
 }

@@ -57,26 +57,37 @@ begin
   end if;
   root := to_regclass('"users"');
   if root is null then
-    raise undefined_table using message = 'GhostDB outbox: the rule "names" names the table "users", which does not exist. Create it before this migration. Name it as PostgreSQL does, without quotes and in its exact case, and give the option schema if the search_path does not find it';
+    raise undefined_table using message = 'GhostDB outbox: the rule "names" names the table ' || '"users"'
+      || ', which does not exist. Create it before this migration. Name it as PostgreSQL does, without quotes and in its exact case, and give the option schema if the search_path does not find it';
   end if;
   for step in select name, (select min(attname::text) from pg_attribute
       where attrelid = root and lower(replace(attname, '_', '')) = lower(replace(name, '_', ''))) as meant
-    from unnest(array['id']::text[]) as name
+    from unnest(array['id']::name[] || array[]::name[]) as name
     where not exists (select from pg_attribute where attrelid = root and attname = name)
   loop
-    raise undefined_column using message = 'GhostDB outbox: the rule "names" names the column "' || step.name
-      || '", which the table "users" lacks. Name it as PostgreSQL does, without quotes and in its exact case' || coalesce(': "' || step.meant || '"', '');
+    raise undefined_column using message = 'GhostDB outbox: the rule "names" names the column "' || step.name || '", which the table '
+      || '"users"' || ' lacks. Name it as PostgreSQL does, without quotes and in its exact case' || coalesce(': "' || step.meant || '"', '');
   end loop;
-  execute 'with unused as (select jsonb_build_object(''id'', to_jsonb(r."id") #>> ''{}'') from "users" as r)
-  insert into "ghostdb"."ghostdb_outbox" (data) select null where false';
   for step in select attname from (with recursive tree (member) as (select root union select inhrelid::regclass from tree, lateral (select inhrelid
     from pg_inherits where inhparent = member and (select relpersistence from pg_class where oid = inhrelid) <> 't' offset 0) as children
   ) select member from tree) as members, lateral (select attname from pg_attribute
     where attrelid = member and attname = any (array['id']::name[]) and attgenerated = 'v' offset 0) as virtual
   where cardinality(array['id']::name[]::name[]) > 0 and current_setting('server_version_num')::int >= 180000 loop
-    raise exception using message = 'the rule "names" names the virtual column ' || quote_ident(step.attname)
-      || ', which is null in a trigger: make it stored, or name the columns that it is made of';
+    raise exception using message = 'GhostDB outbox: the rule "names" names the virtual column "' || step.attname || '" of ' || '"users"'
+      || ', which is null in a trigger. Make it stored, or name the columns that it is made of';
   end loop;
+  for step in select computed.attname from pg_attribute as computed
+    join pg_attrdef on (adrelid, adnum) = (computed.attrelid, computed.attnum)
+    join pg_depend on classid = 'pg_attrdef'::regclass and objid = pg_attrdef.oid and refclassid = 'pg_class'::regclass
+    join pg_attribute as source on (source.attrelid, source.attnum) = (refobjid, refobjsubid)
+    where cardinality(array[]::name[]::name[]) > 0 and current_setting('server_version_num')::int >= 180000 and computed.attrelid = root and computed.attgenerated = 'v'
+      and source.attname = any (array[]::name[]) and computed.attname <> all (array[]::name[])
+  loop
+    raise exception using message = 'GhostDB outbox: the rule "names" ignores a column of ' || '"users"'
+      || ' from which the virtual column "' || step.attname || '" is computed. Put both into ignoredColumns, or neither';
+  end loop;
+  execute 'with unused as (select jsonb_build_object(''id'', to_jsonb(r."id") #>> ''{}'') from "users" as r)
+  insert into "ghostdb"."ghostdb_outbox" (data) select null where false';
   -- All triggers of a rule's name share one function.
   for step in select distinct tgrelid::regclass as other from pg_trigger
   where tgfoid in (to_regprocedure('"ghostdb"."ghostdb_note_names"()'), to_regprocedure('"ghostdb"."ghostdb_outbox_names"()')) loop

@@ -154,7 +154,7 @@ suite("a layer with migrate", (test) => {
     yield* w.sql(`create view shown as select 1; ${createItems("wrong")}`)
     const app = yield* migrating(w, ["absent", "shown", PgCache.table("wrong", { nothing: "text" }), "items"])
     yield* Effect.all([app.warm(sum), warned(app, "it does not exist")])
-    for (const part of ["absent", "shown", "lacks the column"]) assert.lengthOf(app.warnings(part), 1, part)
+    for (const part of ["absent", "shown", "names the column"]) assert.lengthOf(app.warnings(part), 1, part)
   })
 
   for (const [what, text] of [

@@ -116,10 +116,10 @@ suite("the log's migration", (test) => {
     const w = yield* bare
     const before = yield* names(w)
     for (const [table, message] of [
-      [PgCache.table("Items"), /PgCache: the table "Items" does not exist/],
-      [PgCache.table("items", {}, { schema: "other" }), /the table "other"."items" does not exist/],
-      [PgCache.table("items", { Grp: "integer" }), /the table "items" lacks the column "Grp".*: "grp"/],
-      [PgCache.table("items", {}, { ignoredColumns: ["seen"] }), /lacks the column "seen"/]
+      [PgCache.table("Items"), /PgCache: a declaration names the table "Items", which does not exist/],
+      [PgCache.table("items", {}, { schema: "other" }), /the table "other"."items", which does not exist/],
+      [PgCache.table("items", { Grp: "integer" }), /the column "Grp", which the table "items" lacks.*: "grp"/],
+      [PgCache.table("items", {}, { ignoredColumns: ["seen"] }), /names the column "seen"/]
     ] as const) {
       assert.match((yield* Effect.flip(w.sql(PgCache.migration([items, table])))).message, message)
       assert.deepStrictEqual(yield* names(w), before)

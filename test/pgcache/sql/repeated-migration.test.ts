@@ -99,6 +99,6 @@ suite("a repeated migration", (test) => {
     yield* Effect.andThen(asOwner(PgCache.migration([items])), sql(`revoke insert on ${log} from ${owner}`))
     assert.match(yield* refusal, /may not write to the log/)
     yield* sql(`grant insert on ${log} to ${owner}; alter table items drop grp`)
-    assert.match(yield* refusal, /lacks the column "grp"/)
+    assert.match(yield* refusal, /names the column "grp"/)
   })
 })
