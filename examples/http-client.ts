@@ -1,6 +1,19 @@
 /**
- * An `HttpClient` that caches the responses to `GET` requests by their `Cache-Control`, and shares them among
- * all your processes. It is not a complete HTTP cache: the guide's page "Recipes" lists its limits.
+ * An `HttpClient` that caches the responses to `GET` requests by their `Cache-Control`, and shares them among your
+ * processes unless they are private. It serves a stale response while the web server is down, and removes one after
+ * a 404. Its load is a function of the previous value, by which it sends the ETag.
+ *
+ * Each process runs three downloads at once, of which `maxReloads` keeps one for misses. For several APIs, give each
+ * its own store and semaphore. A download becomes a 504 after ten seconds, and callers who share a refused one get
+ * its status and `Retry-After` without a body.
+ *
+ * - All headers of a request are part of its key, so add credentials on top of the caching client. A header such as
+ *   a request id prevents all hits.
+ * - While two responses are being reloaded, other expired ones are served for up to `staleFor`.
+ * - A cacheable body is read into memory in full, and other bodies do not count towards the three downloads.
+ * - A redirect is cached for as long as its target, so use another client for URLs such as `/latest`.
+ * - It is not a complete HTTP cache. It ignores `Expires`, `s-maxage`, `must-revalidate`, and a request's `Cache-
+ *   Control`. It does not update `Age`, and a `POST` invalidates nothing.
  */
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"

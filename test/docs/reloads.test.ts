@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { createViteServer, type Vite } from "vitest/node"
 import { programWith, root } from "./snippets.ts"
 
-const recipe = programWith("examples/guide/recipes.md", "appRuntime")
+const recipe = programWith("examples/recipes/development-server.ts", "appRuntime")
   .code.replace(/^import .* "effect-ghostdb"$/m, "")
   .replace(/^const Live = .*/m, 'import { Live } from "./live.ts"')
 

@@ -1,4 +1,4 @@
-/** The code in the documentation: TypeScript blocks of the documents and the examples of doc comments. */
+/** The code in the documentation: TypeScript blocks of the documents, the recipes, and the examples of doc comments. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -44,9 +44,15 @@ const comments = (): ReadonlyArray<Snippet> =>
 /** Whether the example of a doc comment starts by itself, and so needs a process of its own. */
 export const isProgram = ({ code }: Snippet): boolean => code.includes("runMain")
 
+const recipes = (): ReadonlyArray<Snippet> =>
+  below("examples/recipes")
+    .filter((file) => file.endsWith(".ts"))
+    .map((file) => ({ source: `${file}:1`, code: readFileSync(join(root, file), "utf8") }))
+
 /** An example is named without its line. */
 const programs = (): ReadonlyArray<Snippet> => [
   ...inDocuments(programsOf)(),
+  ...recipes(),
   ...comments()
     .filter(isProgram)
     .map(({ code, source }) => ({ code, source: source.replace(/:\d+$/, "") }))
@@ -70,7 +76,7 @@ export const write = (
   })
 }
 
-/** The first program of a document that contains a text. */
+/** The first program of a document or a recipe that contains a text. */
 export const programWith = (document: string, text: string): Snippet => {
   const found = programs().find(({ code, source }) => source.startsWith(`${document}:`) && code.includes(text))
   if (found === undefined) throw new Error(`${document} has no program with ${text}`)

@@ -19,7 +19,7 @@ interface User {
   readonly id: number
 }
 
-/** The page's exports, and `execute`, which runs a statement on the service's pool. */
+/** The recipe's exports, and `execute`, which runs a statement on the service's pool. */
 interface Service {
   readonly Live: Layer.Layer<SqlClient.SqlClient, unknown, GhostDB>
   /** The layer of `PgCache` migrates by itself. */
@@ -38,13 +38,19 @@ const edited = (code: string, edits: ReadonlyArray<Edit>) =>
     return text.replace(part, () => replacement)
   }, code)
 
-const asPasted = programWith(page, "export const Live").code
+const recipe = "examples/recipes/row-level-security"
 
-/** The example with the outbox in place of `PgCache`, as the page describes it. */
+/** The recipe, and the page's function for Drizzle. */
+const asPasted = [
+  programWith(`${recipe}.ts`, "export const Live").code,
+  /^import \{ sql \}.*/ms.exec(programWith(page, "queryAs").code)![0].replace(/^type User .*/m, "")
+].join("\n")
+
+/** The example with the outbox in place of `PgCache`, as the recipe describes it. */
 const example = edited(asPasted.replaceAll("PgCache", "Outbox"), [
   [/^/, 'import { Transactions } from "effect-ghostdb"\n'],
   [
-    /^export const Live.*?^\)$/ms,
+    /^export const Live.*/m,
     `const pool = (maxConnections) => PgClient.layer({ url, maxConnections, connectTimeout: "1 minute" })
     export const migrate = Effect.provide(PgClient.PgClient.use((sql) => sql.unsafe(Outbox.migration(tables))), pool(1))
     export const Live = Outbox.layer(tables).pipe(
@@ -62,7 +68,7 @@ const patient: Edit = [/\{ url \}/, '{ url, connectTimeout: "1 minute" }']
 
 /** The pool and `Db` of the outbox's set-up with a driver. */
 const wrappedPool = /^function discard.*?^const Database = .*?$/ms.exec(
-  programWith("examples/guide/outbox-setup.md", "export const Live").code
+  programWith("examples/guide/outbox.md", "export const Live").code
 )![0]
 
 /** Each service has one connection, so that a setting which outlives its transaction meets the next statement. */
@@ -144,7 +150,7 @@ const serving = (
     yield* Effect.acquireRelease(
       outside(`create role service login createrole;
         grant create on database ${admin.database} to service; grant create on schema public to service;
-        set role service; ${/^```sql\n(.*?)^```$/ms.exec(readFileSync(page, "utf8"))![1]} reset role;
+        set role service; ${readFileSync(`${recipe}.sql`, "utf8")} reset role;
         insert into memberships values (1, 'acme'), (2, 'acme'), (1, 'globex'), (2, 'globex');
         insert into drafts select tenant_id, user_id, tenant_id || ' ' || user_id from memberships`),
       () => outside("drop owned by service cascade; drop role app_user, service")
@@ -153,7 +159,7 @@ const serving = (
     const [written] = write(`policies-${copies++}`, [{ source: page, code: edited(code, [[/process\.env/, env]]) }])
     const service: Service = yield* promised(() => import(written!.file))
     yield* service.migrate ?? Effect.void
-    const hasOutbox = code.includes("Outbox")
+    const hasOutbox = code.includes("Outbox.layer")
     // A poll that applied the migration's notes late would cost a test its hits.
     if (hasOutbox) yield* outside("delete from ghostdb.ghostdb_outbox")
     const readAll = Effect.forEach(users, service.listDrafts, { concurrency: "unbounded" })

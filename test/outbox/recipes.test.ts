@@ -1,4 +1,4 @@
-/** The guide's repository with its view counter, and its login session, with `PgCache` and with the outbox. */
+/** The recipes of a repository with a view counter, and of a login session, with `PgCache` and with the outbox. */
 
 import { PgClient } from "@effect/sql-pg"
 import { describe, expect, layer } from "@effect/vitest"
@@ -33,7 +33,7 @@ let copies = 0
 
 /** Imports a recipe after these changes to its text. */
 const imported = <Module>(way: Way, name: string, changes: Readonly<Record<string, string>> = {}) => {
-  const recipe = programWith("examples/guide/recipes.md", name)
+  const recipe = programWith(`examples/recipes/${name}.ts`, "PgCache.query")
   const code = Object.entries(changes).reduce((code, [from, to]) => {
     expect(code).toContain(from)
     return code.replace(from, to)
@@ -83,7 +83,7 @@ const withPosts = <E>(
     const all = { '"10 seconds"': '"1 day"', ...changes }
     const { makePosts, posts } = yield* imported<{ makePosts: Effect.Effect<Posts>; posts: Outbox.Rule }>(
       way,
-      "makePosts",
+      "cache-per-user",
       all
     )
     const create = `create table posts as select id, 3 as board, 8 as author, id < 22 as is_public, null::text as title,
@@ -149,7 +149,7 @@ describe.skipIf(!Postgres.isInstalled)("the guide's recipes", () => {
           const { makeSessions, sessionRows } = yield* imported<{
             makeSessions: Effect.Effect<Sessions>
             sessionRows: Outbox.Rule
-          }>(way, "makeSessions")
+          }>(way, "login-session")
           const create = "create table sessions (token text, user_id int, expires_at timestamptz)"
           yield* audited(way, sessionRows, create, (loads) =>
             Effect.gen(function* () {
