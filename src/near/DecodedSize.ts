@@ -15,6 +15,9 @@ const mostFastMembers = 19
 /** V8 takes two bytes for each character of a text that is not all Latin-1. */
 export const ofText = (text: string): number => (/[\u0100-\uffff]/.test(text) ? 2 * text.length : text.length)
 
+/** An equal text that keeps no other alive. An excerpt would keep its whole string, but V8 makes none of a short one. */
+export const detached = (text: string): string => (text.length < 13 ? text : ` ${text}`.slice(1))
+
 /**
  * The bytes that a decoded value counts. `jsonBytes` are those of its entry. All values share the names that their schema
  * has declared, but not others, such as the keys of a record.

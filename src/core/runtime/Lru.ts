@@ -24,6 +24,8 @@ export class Lru<K, V> {
    * Whether the least recently used entry counts as used instead of being evicted. It must not say so twice in a row.
    */
   private readonly getsSecondChance: (value: V) => boolean
+  /** The size of what the entries hold in common. It counts towards `maxTotal`, and `onEvict` may lower it. */
+  private readonly commonSize: () => number
   // The order is a list of its own, because V8 finds a Map's first entry by stepping over all that were deleted before.
   readonly #entries = new Map<K, Link<K, V>>()
   #oldest: Link<K, V> | undefined
@@ -36,13 +38,15 @@ export class Lru<K, V> {
     maxTotal = Infinity,
     sizeOf: (key: K, value: V) => number = () => 0,
     onEvict: (key: K, value: V) => void = () => {},
-    getsSecondChance: (value: V) => boolean = () => false
+    getsSecondChance: (value: V) => boolean = () => false,
+    commonSize: () => number = () => 0
   ) {
     this.capacity = capacity
     this.maxTotal = maxTotal
     this.sizeOf = sizeOf
     this.onEvict = onEvict
     this.getsSecondChance = getsSecondChance
+    this.commonSize = commonSize
   }
 
   /** The number of entries. */
@@ -89,7 +93,7 @@ export class Lru<K, V> {
     const link = { key, value, older: undefined, newer: undefined }
     this.#entries.set(key, link)
     this.#append(link)
-    while (this.#oldest !== undefined && (this.#entries.size > this.capacity || this.#total > this.maxTotal)) {
+    while (this.#oldest !== undefined && this.#isOverfull()) {
       const { key: oldest, value } = this.#oldest
       if (this.getsSecondChance(value)) {
         this.use(oldest)
@@ -122,6 +126,10 @@ export class Lru<K, V> {
    */
   *[Symbol.iterator](): IterableIterator<[K, V]> {
     for (let link = this.#oldest; link !== undefined; link = link.newer) yield [link.key, link.value]
+  }
+
+  #isOverfull(): boolean {
+    return this.#entries.size > this.capacity || this.#total + this.commonSize() > this.maxTotal
   }
 
   #append(link: Link<K, V>): void {

@@ -34,11 +34,6 @@ export class TagIndex {
     )
   }
 
-  /** Whether a value has this tag, and it is not marked. */
-  has(tagKey: string): boolean {
-    return this.#tags.has(tagKey)
-  }
-
   written(tagKey: string): void {
     const tag = this.#tags.get(tagKey)
     if (tag === undefined) return
@@ -107,11 +102,6 @@ export class IndexedTags {
     for (const slot of this.#slots) if (marks[slot] === 1) return true
     this.#checkedAt = writes
     return false
-  }
-
-  /** The key of a tag that has been marked. */
-  written(): string | undefined {
-    return this.keys[this.#slots?.findIndex((slot) => this.#index.marks[slot] === 1) ?? -1]
   }
 
   /** Must be called when the value leaves memory. */

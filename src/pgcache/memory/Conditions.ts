@@ -26,25 +26,30 @@ const maxValues = 10
 /** The room for the names of read columns, in characters. */
 const room = 1_000_000
 
-/** Where a tag's condition begins and ends, if it has one. The names of tables and columns are escaped in a tag. */
-const spanOf = (tag: string): readonly [start: number, end: number] | undefined => {
+/** The condition of a tag, as `/?3fa0&org=7`, or else the empty text. The names of tables and columns are escaped in a tag. */
+export const conditionOf = (tag: string): string => {
   const start = tag.indexOf("/")
-  if (start < 0 || tag[start + 1] !== "?") return undefined
+  if (start < 0 || tag[start + 1] !== "?") return ""
   const end = tag.indexOf("/", start + 1)
-  return [start, end < 0 ? tag.length : end]
+  return tag.slice(start, end < 0 ? undefined : end)
 }
 
 /** A tag without its condition. */
 export const plainOf = (tag: string): string => {
-  const span = spanOf(tag)
-  return span === undefined ? tag : tag.slice(0, span[0]) + tag.slice(span[1])
+  const { length } = conditionOf(tag)
+  const start = tag.indexOf("/")
+  return length === 0 ? tag : tag.slice(0, start) + tag.slice(start + length)
+}
+
+/** The reverse of {@link plainOf} and {@link conditionOf}. */
+export const withCondition = (plain: string, condition: string): string => {
+  if (condition === "") return plain
+  const at = plain.indexOf("/")
+  return at < 0 ? plain + condition : plain.slice(0, at) + condition + plain.slice(at)
 }
 
 /** The id of the read columns, which may be empty, and then each further column with its values. */
-const partsOf = (tag: string): ReadonlyArray<string> => {
-  const span = spanOf(tag)
-  return span === undefined ? [] : tag.slice(span[0] + 2, span[1]).split("&")
-}
+const partsOf = (tag: string): ReadonlyArray<string> => conditionOf(tag).slice(2).split("&")
 
 /** The column and the value of a plain tag, if it has a value. */
 const pairOf = (tag: string): readonly [column: string, value: string] | undefined => {
@@ -77,12 +82,9 @@ export class Conditions {
         condition += `&${pairs[0][0]}=${pairs.map(([, value]) => value)}`
     }
     if (condition === "") return tags
-    return tags.map((tag) => {
-      const at = tag.indexOf("/")
-      if (at < 0) return `${tag}/?${condition}`
-      // The tags for unknown rows and unknown values stay plain.
-      return tag.includes("=") ? `${tag.slice(0, at)}/?${condition}${tag.slice(at)}` : tag
-    })
+    const text = `/?${condition}`
+    // The tags for unknown rows and unknown values stay plain.
+    return tags.map((tag) => (tag.includes("/") && !tag.includes("=") ? tag : withCondition(tag, text)))
   }
 
   /** Whether an update has kept all columns that a tag's reader has read. */
@@ -90,7 +92,7 @@ export class Conditions {
     return kept !== undefined && this.#names.get(partsOf(tag)[0] ?? "")?.every((name) => kept.has(name)) === true
   }
 
-  /** Whether a tag ends with one of these rows, which all expire its plain tag. */
+  /** Whether a tag, or just its condition, ends with one of these rows, which all expire its plain tag. */
   ends(tag: string, rows: ReadonlyArray<ChangedRow>): boolean {
     const further = partsOf(tag).slice(1)
     return rows.some((row) => !this.spares(tag, row.kept) && further.every((part) => mayHave(row, part)))

@@ -4,6 +4,7 @@ import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Copies from "../../cache/codec/Copies.ts"
 import { maxDepth } from "../../core/model/JsonLosses.ts"
+import { detached } from "../../near/DecodedSize.ts"
 import * as Kinds from "./Kinds.ts"
 
 type Copy = (part: unknown) => unknown
@@ -54,13 +55,10 @@ const withParts = (whole: object, copy: Copy): object | undefined => {
 /** A caller's own form of what {@link ofLoaded} has given. */
 export const handOut: Copy = (value) => (isObject(value) ? withParts(value, handOut) : value)
 
-/** An excerpt would keep its whole string alive. V8 makes none of a short string. */
-const ofString = (text: string) => (text.length < 13 ? text : ` ${text}`.slice(1))
-
 /** A copy of a value that a schema has decoded, and that therefore has no cycle and hides nothing. */
 export const ofData = <A>(value: A): A =>
   // The copy has the shape of the original.
-  (typeof value === "string" ? ofString(value) : isObject(value) ? (withParts(value, ofData) ?? value) : value) as A
+  (typeof value === "string" ? detached(value) : isObject(value) ? (withParts(value, ofData) ?? value) : value) as A
 
 /** Whether a copy would lack some members. */
 const hidesMembers = (value: object): boolean =>
@@ -73,7 +71,7 @@ const hidesMembers = (value: object): boolean =>
 export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
   let [unfit, depth] = [undefined as string | undefined, 0]
   const copy: Copy = (value) => {
-    if (typeof value === "string") return ofString(value)
+    if (typeof value === "string") return detached(value)
     if (typeof value === "function") unfit ??= "a function"
     if (!isObject(value) || unfit !== undefined) return value
     if (++depth > maxDepth) unfit = "a cycle"

@@ -44,7 +44,7 @@ const probe = Effect.fnUntraced(function* (
   const isUnchanged = () => {
     const changed = probed.find((tag) => !memory.history.isUnchangedSince(asOf, [tag]))
     tally.onEnded(changed)
-    return changed === undefined && !entry.tags.isWritten() && memory.find(slot) === entry
+    return changed === undefined && entry.tags.changed === undefined && memory.find(slot) === entry
   }
   if (!isUnchanged() || !(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchanged()) return undefined
   memory.keep(slot, entry.content, tags)

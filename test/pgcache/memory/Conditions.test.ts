@@ -51,7 +51,8 @@ it("an entry ends if, and only if, a row has all its values and has not kept its
     for (let ticket = 2; ticket < 8; ticket++) {
       write(ticket)
       for (const { endedAt, key, tags, touchedAt } of readers) {
-        assert.strictEqual(memory.find(key)?.tags.isWritten(), endedAt > 0, `seed ${seed}: ${tags}`)
+        assert.deepStrictEqual(memory.find(key)?.tags.keys, tags)
+        assert.strictEqual(memory.find(key)?.tags.changed !== undefined, endedAt > 0, `seed ${seed}: ${tags}`)
         assert.strictEqual(memory.history.isUnchangedSince(1, tags), touchedAt === 0, `seed ${seed}: ${tags}`)
       }
     }

@@ -129,7 +129,7 @@ export const processOn = (
           )
         const holds = Effect.gen(function* () {
           const entry = memory.find(slot)
-          if (entry === undefined || entry.tags.isWritten()) return false
+          if (entry === undefined || entry.tags.changed !== undefined) return false
           return !isInDoubt(entry) || (yield* Probing.narrow({ cache, slot, tally }, entry)) !== undefined
         })
         return {
