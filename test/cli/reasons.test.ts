@@ -1,4 +1,5 @@
 /** What `ghostdb stores` tells of why stores load, on nodes and on Redis. */
+
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Layer, References } from "effect"
 import { GhostDB, Stats } from "effect-ghostdb"
@@ -11,6 +12,7 @@ import { isInstalled } from "../redis/programs.ts"
 import { shared } from "../redis/shared.ts"
 import { clientOf } from "../support/clients.ts"
 import { type Cause, causes, sixStores, traffic } from "./causes.ts"
+import { noCounts } from "./noCounts.ts"
 import { cliFor, cluster, live } from "./scene.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
@@ -112,13 +114,13 @@ describe.skipIf(!isInstalled)("without reports", () => {
   )
 })
 
-const usual = { hits: 900, misses: 100, loads: 100, loadMillis: 900, savedMillis: 0, reloads: 0, unchanged: 0 }
+const usual = { ...noCounts, hits: 900, misses: 100, loads: 100, loadMillis: 900 }
 
-live("a report of release 0.4.0 is summed with those that have reasons, and names stay text", () =>
+live("the reasons of several processes are summed, and names stay text", () =>
   Effect.gen(function* () {
     const store = "a\u001b[2J"
     const { context, ghostdb } = yield* reported(onNodes, { [store]: causes.failingLoad })
-    const stores = [{ store, ...usual, audited: 0, outdated: 0 }]
+    const stores = [{ store, ...usual, missReasons: { expired: 100 } }]
     const backend = backendOf(yield* Effect.provide(GhostDB, context))
     yield* backend.put([
       { key: ReservedKeys.report("earlier"), value: { process: "earlier", until: 2 ** 52, stores }, ttl: 3600 },
@@ -127,18 +129,16 @@ live("a report of release 0.4.0 is summed with those that have reasons, and name
     const { stderr } = yield* Effect.repeat(ghostdb(["stores"]), {
       until: ({ stdout }) => stdout.includes(" 130 ")
     })
-    assert.match(stderr, /^a\\u001b\[2J +reads +hit 900 .*, unknown 100 .*, absent 30 /m)
-    assert.match(stderr, /^a\\u001b\[2J +loads +unknown 100 .*, failed 30 /m)
+    assert.match(stderr, /^a\\u001b\[2J +reads +hit 900 .*, expired 100 .*, absent 30 /m)
+    assert.match(stderr, /^a\\u001b\[2J +loads +stored 100 .*, failed 30 /m)
     assert.deepInclude(JSON.parse((yield* ghostdb(["stores", "--json"])).stdout).stores[0], {
       misses: 130,
       processes: 2,
-      missReasons: { absent: 30 },
-      notStored: { failed: 30 },
-      unexplained: { misses: 100, loads: 100 }
+      missReasons: { absent: 30, expired: 100 },
+      notStored: { failed: 30 }
     })
     const { stdout } = yield* ghostdb(["stores", "--prometheus"])
     assert.match(stdout, /^ghostdb_client_store_not_stored_total\{.*,reason="failed"\} 30$/m)
-    assert.notMatch(stdout, /(reasons|gets|failed_audits)_total.*"earlier"/)
   })
 )
 
@@ -153,7 +153,6 @@ it.each<readonly [Partial<ReportedStore>, RegExp]>([
   [{ unchangedAfterInvalidation: 40 }, /^$/],
   [{ audited: 9, outdated: 1 }, /^An invalidation is missing/],
   [{ audited: 9, failedAudits: 30 }, /^Most audits checked nothing/],
-  [{ hits: 10 }, /^Most misses were in processes that report no reasons/],
   [{ ...often, notStored: { failed: 40 } }, /^Most lookups found no entry/],
   [{ ...often, notStored: { failed: 40, unfit: 40 } }, /^$/],
   [{ hits: 10, missReasons: { absent: 34, expired: 33, outage: 33 } }, /^$/],
@@ -163,7 +162,7 @@ it.each<readonly [Partial<ReportedStore>, RegExp]>([
   [{ reloads: 3, unchanged: 3 }, /^$/],
   [{ hits: 0, misses: 0 }, /^$/]
 ])("concludes from %j", (numbers, conclusion) => {
-  const stores = [{ store: "a", ...usual, audited: 0, outdated: 0, ...numbers }]
+  const stores = [{ store: "a", ...usual, ...numbers }]
   assert.match(summarize([{ process: "p", until: 0, stores }])[0]!.conclusion, conclusion)
 })
 
@@ -171,7 +170,7 @@ it.each<readonly [Partial<ReportedStore>, RegExp]>([
 it.each<Partial<ReportedStore>>([{ unchangedAfterInvalidation: 60 }, { hits: 10, missReasons: { invalidated: 100 } }])(
   "the advice for %j suits a program without declared tables",
   (numbers) => {
-    const stores = [{ store: "a", ...usual, audited: 0, outdated: 0, ...numbers }]
+    const stores = [{ store: "a", ...usual, ...numbers }]
     const { conclusion } = summarize([{ process: "p", until: 0, stores }])[0]!
     assert.include(conclusion, "tags")
     assert.notMatch(conclusion, /column|table|outbox/i)

@@ -12,6 +12,7 @@ import { isInstalled } from "../redis/programs.ts"
 import { shared } from "../redis/shared.ts"
 import { clientOf } from "../support/clients.ts"
 import * as TestClock from "../support/TestClock.ts"
+import { noCounts } from "./noCounts.ts"
 import { cliFor, cluster, expectEnd, live } from "./scene.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
@@ -108,10 +109,10 @@ for (const [name, start, isSkipped] of kinds) {
   })
 }
 
-live("stores shows what audits have found, beside a report of release 0.3.0, which has no such numbers", () =>
+live("stores shows what audits have found, beside the report of a process without audits", () =>
   Effect.gen(function* () {
     const { client, ghostdb } = yield* onNodes({})
-    const numbers = { hits: 10, misses: 0, loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0 }
+    const numbers = { ...noCounts, hits: 10 }
     const earlier = { process: "earlier", until: Number.MAX_SAFE_INTEGER, stores: [{ store: "user", ...numbers }] }
     const reads = Effect.forEach([1, 1, 2], (row) => users.getOrElse("1", Effect.succeed(row)))
     const context = yield* Layer.build(client)

@@ -1,4 +1,5 @@
 /** What the server of `ghostdb ui` answers; its page is tested in a browser, by `npm run test:ui`. */
+import { noCounts } from "./noCounts.ts"
 import { appendFileSync } from "node:fs"
 import { type RequestOptions, request } from "node:http"
 import { afterAll, assert, beforeAll, describe, expect, it } from "@effect/vitest"
@@ -436,8 +437,7 @@ it("the page leads with the hit rate of the stores, and gives that of the nodes 
   const gets = { nodes: [{ node: "a", hits: 98, misses: 2 }], period: 60_000, until: 0 }
   const nodes = { entries: 5, gets, time: 0, live: 1, nodes: [{}], placement: "ring", requestsPerSecond: null }
   const line = (...stores: ReadonlyArray<readonly [store: string, hits: number, misses: number]>) => {
-    const rest = { loads: 0, loadMillis: 0, savedMillis: 0, reloads: 0, unchanged: 0, audited: 0, outdated: 0 }
-    const numbers = stores.map(([store, hits, misses]) => ({ store, hits, misses, ...rest }))
+    const numbers = stores.map(([store, hits, misses]) => ({ ...noCounts, store, hits, misses }))
     const summaries = summarize([{ process: "p", until: 0, stores: numbers }])
     return [summary(nodes as never, summaries), ...summaries.map(({ hitRate }) => hitRate)]
   }

@@ -15,8 +15,11 @@ import { type Entry, fixture, nodes, type Place, redis, since, storedBy } from "
 /** The entries of each kind. */
 type Entries = Readonly<Record<string, ReadonlyArray<Entry>>>
 
+/** A report lasts about a minute, so those of releases before 0.5.0 are not read. */
+const unread = ["a report of stores", "a report with audits"]
+
 const recordOf = (release: string): { readonly at: number; readonly nodes?: Entries; readonly redis?: Entries } =>
-  JSON.parse(fixture(`${release}/entries.json`))
+  JSON.parse(fixture(`${release}/entries.json`), (name, part) => (unread.includes(name) ? undefined : part))
 
 const releases = globSync(`${import.meta.dirname}/fixtures/*/entries.json`).map((file) => basename(dirname(file)))
 
@@ -110,8 +113,7 @@ const changes = {
     ["keys that are instances of a class", '"x":1,"y":2', '"y":2,"x":1'],
     ["results of a function with a string", '["a"]', "a"],
     ["the count of a fixed window", "tokens", "taken"],
-    ["the count of a token bucket", ":bucket:", ":buckets:"],
-    ["a report of stores", "savedMillis", "saved"]
+    ["the count of a token bucket", ":bucket:", ":buckets:"]
   ],
   "0.3.0-7b125c3": [
     ["a tag version with a TTL, which a longer-lived entry extends", '"until"', '"expiresAt"'],
@@ -127,8 +129,7 @@ const changes = {
     ["values of tenants whose names are escaped", "%002a", "%2a"],
     ["values after a tenant's delete", "tag:\u0001namespace:*:", "tag:\u0001common:"],
     ["values after a tenant's expireTags", "tag:\u0001namespace:", "tag:\u0001tenant:"],
-    ["values after a tenant's clear", "prefix:\u0001namespace:", "prefix:\u0001tenant:"],
-    ["a report with audits", '"audited"', '"checked"']
+    ["values after a tenant's clear", "prefix:\u0001namespace:", "prefix:\u0001tenant:"]
   ],
   "0.5.0-1e3acdd": [
     ["the failures of a batch and of one key", '"loader"', '"batch"'],

@@ -418,21 +418,7 @@ const since7e3bb5f: Kinds = {
     expected: ["user 1", "user 2"]
   },
   "the count of a fixed window": rateLimit("fixed-window"),
-  "the count of a token bucket": rateLimit("token-bucket"),
-  "a report of stores": {
-    // The layer writes a report when it ends.
-    write: () =>
-      GhostDB.forSchema(User, { prefix: "reported:" })
-        .getOrElse("1", Effect.succeed(ann))
-        .pipe(Effect.repeat({ times: 2 }), Effect.provide(Stats.layer({ interval: "1 hour" }))),
-    read: () =>
-      Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
-        reports.flatMap(({ stores }) =>
-          stores.map(({ hits, loads, misses, store }) => ({ store, hits, misses, loads }))
-        )
-      ),
-    expected: [{ store: "reported", hits: 2, misses: 1, loads: 1 }]
-  }
+  "the count of a token bucket": rateLimit("token-bucket")
 }
 
 const since8f2ed6e: Kinds = {
@@ -534,23 +520,6 @@ const since7b125c3: Kinds = {
     end: () => takeOfMany(1),
     read: () => takeOfMany(0),
     expected: 1
-  }
-}
-
-const since65f182a: Kinds = {
-  ...ofNamedStores,
-  "a report with audits": {
-    write: () =>
-      GhostDB.store("reported", User, { ttl: "1 hour", version: 1, readTimeout: "1 minute" })
-        .getOrElse("1", Effect.succeed(ann))
-        .pipe(Effect.repeat({ times: 2 }), GhostDB.auditAll, Effect.provide(Stats.layer({ interval: "1 hour" }))),
-    read: () =>
-      Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
-        reports.flatMap(({ stores }) =>
-          stores.map(Struct.pick(["store", "hits", "misses", "loads", "audited", "outdated"]))
-        )
-      ),
-    expected: [{ store: "reported", hits: 2, misses: 1, loads: 1, audited: 2, outdated: 0 }]
   }
 }
 
@@ -887,7 +856,7 @@ export const kinds: Kinds = {
   ...since7e3bb5f,
   ...since8f2ed6e,
   ...since7b125c3,
-  ...since65f182a,
+  ...ofNamedStores,
   ...since1e3acdd,
   ...sinceF53ebfb,
   ...sinceC0bb0de,

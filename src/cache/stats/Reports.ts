@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import * as SchemaGetter from "effect/SchemaGetter"
 import type * as Scope from "effect/Scope"
 import type { Backend, Read } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
@@ -18,19 +17,13 @@ import * as Service from "../../core/backend/Service.ts"
 import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import { perOwner } from "../../core/model/perProcess.ts"
+import type { ReadStats } from "./ReadCounts.ts"
 import * as StoreStats from "./StoreStats.ts"
 
-/**
- * The numbers of one store in a report. The reasons are any strings, because a later release may count more of them.
- *
- * COMPAT(0.4.0, data): The reports of that release lack the optional members.
- */
-export interface ReportedStore extends StoreStats.StoreStats, StoreStats.AuditStats {
-  readonly getHits?: number | undefined
-  readonly getMisses?: number | undefined
-  readonly failedAudits?: number | undefined
-  readonly missReasons?: Readonly<Record<string, number>> | undefined
-  readonly notStored?: Readonly<Record<string, number>> | undefined
+/** The numbers of one store in a report. The reasons are any strings, because a later release may count more of them. */
+export interface ReportedStore extends StoreStats.StoreStats, StoreStats.AuditStats, ReadStats {
+  readonly missReasons: Readonly<Record<string, number>>
+  readonly notStored: Readonly<Record<string, number>>
 }
 
 /** The numbers of one process, since its start. */
@@ -44,15 +37,6 @@ export interface Report {
   readonly stores: ReadonlyArray<ReportedStore>
 }
 
-/** COMPAT(0.3.0, data): A count of audits, which is 0 for the reports of that release. */
-const countOrNone = Schema.optional(Schema.NullOr(Schema.Finite)).pipe(
-  Schema.decodeTo(Schema.Finite, {
-    decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)),
-    encode: SchemaGetter.passthroughSubtype()
-  }),
-  Schema.withConstructorDefault(Effect.sync(() => 0))
-)
-
 const Reasons = Schema.Record(Schema.String, Schema.Finite)
 
 const Numbers = Schema.Struct({
@@ -65,13 +49,13 @@ const Numbers = Schema.Struct({
   reloads: Schema.Finite,
   unchanged: Schema.Finite,
   unchangedAfterInvalidation: Schema.optional(Schema.Finite),
-  audited: countOrNone,
-  outdated: countOrNone,
-  getHits: Schema.optional(Schema.Finite),
-  getMisses: Schema.optional(Schema.Finite),
-  failedAudits: Schema.optional(Schema.Finite),
-  missReasons: Schema.optional(Reasons),
-  notStored: Schema.optional(Reasons)
+  audited: Schema.Finite,
+  outdated: Schema.Finite,
+  getHits: Schema.Finite,
+  getMisses: Schema.Finite,
+  failedAudits: Schema.Finite,
+  missReasons: Reasons,
+  notStored: Reasons
 })
 
 const decodeReport = Schema.decodeUnknownOption(

@@ -50,7 +50,7 @@ const outcomesOf = (one: StoreSummary): ReadonlyArray<ReadonlyArray<string>> =>
     reads: listed(readParts(one)),
     loads: listed(loadParts(one)),
     invalidations: one.unchangedAfterInvalidation ? `value unchanged ${count(one.unchangedAfterInvalidation)}` : "",
-    audits: (one.failedAudits ?? 0) > 0 ? `failed ${count(one.failedAudits ?? 0)}` : ""
+    audits: one.failedAudits > 0 ? `failed ${count(one.failedAudits)}` : ""
   })
     .filter(([, outcomes]) => outcomes !== "")
     .map((row) => [one.store, ...row])

@@ -5,9 +5,7 @@
 import type { MissReason, NotStoredReason } from "../../cache/stats/Reasons.ts"
 import type { StoreSummary } from "./StoreSummary.ts"
 
-const unknown = "the process reports no reasons, as before release 0.5.0" // COMPAT(0.4.0, data): Its reports have none.
-
-const ofReads: Readonly<Record<"hit" | MissReason | "unknown", string>> = {
+const ofReads: Readonly<Record<"hit" | MissReason, string>> = {
   hit: "the cache has answered",
   absent: "there was no entry: none was stored, or it was deleted, evicted, or dropped after its TTL",
   expired: "the entry's TTL had passed",
@@ -20,11 +18,10 @@ const ofReads: Readonly<Record<"hit" | MissReason | "unknown", string>> = {
   unapplied: "the outbox had not applied the invalidations of a table that the entry had read",
   negative: "the entry was a cached failure or absence for another method",
   namespace: "the caller might work for several tenants, or had no namespace",
-  off: "the cache was turned off",
-  unknown
+  off: "the cache was turned off"
 }
 
-const ofLoads: Readonly<Record<"stored" | NotStoredReason | "unknown", string>> = {
+const ofLoads: Readonly<Record<"stored" | NotStoredReason, string>> = {
   stored: "the load has left an entry",
   absent: "the loader left the key out",
   ttl: "the value's TTL was 0",
@@ -37,8 +34,7 @@ const ofLoads: Readonly<Record<"stored" | NotStoredReason | "unknown", string>> 
   interrupted: "the load was interrupted",
   inner:
     "the load read a table that no outbox watches, used a cached value that was stale or a tenant's, or gained unknown or too many tags",
-  refused: "the server or a wrapper did not take the entry",
-  unknown
+  refused: "the server or a wrapper did not take the entry"
 }
 
 /** One outcome of a store's reads or loads, such as `hit` or `expired`, and how often it occurred. */
@@ -56,7 +52,7 @@ export interface Part {
   readonly look: number
 }
 
-export const total = (counts: Readonly<Record<string, number>>): number =>
+const total = (counts: Readonly<Record<string, number>>): number =>
   Object.values(counts).reduce((sum, count) => sum + count, 0)
 
 /**
@@ -74,26 +70,26 @@ const partsOf = (
     .filter(([, count]) => count > 0)
     .map(([name, count]) => {
       const look = names.indexOf(name)
-      const known = look < 0 ? { meaning: undefined, look: names.length - 1 } : { meaning: meanings[name], look }
+      const known = look < 0 ? { meaning: undefined, look: names.length } : { meaning: meanings[name], look }
       return { name, count, share: count / all, ...known }
     })
 }
 
-type Counts = Pick<StoreSummary, "hits" | "getHits" | "missReasons" | "loads" | "notStored" | "unexplained">
+type Counts = Pick<StoreSummary, "hits" | "getHits" | "missReasons" | "loads" | "notStored">
 
 /** Breaks all reads of a store, those of `get` included, down into hits and the reasons for misses. */
-export const readParts = ({ getHits, hits, missReasons, unexplained }: Counts): ReadonlyArray<Part> =>
-  partsOf(ofReads, ["hit", hits + (getHits ?? 0)], { ...missReasons, unknown: unexplained.misses })
+export const readParts = ({ getHits, hits, missReasons }: Counts): ReadonlyArray<Part> =>
+  partsOf(ofReads, ["hit", hits + getHits], missReasons)
 
 /**
  * Breaks all loads of a store down into those that stored an entry and the reasons why the others did not. The list is
  * empty if no load is known to have stored nothing.
  */
-export const loadParts = ({ loads, notStored, unexplained }: Counts): ReadonlyArray<Part> => {
+export const loadParts = ({ loads, notStored }: Counts): ReadonlyArray<Part> => {
   if (total(notStored) === 0) return []
   // The count `loads` lacks the interrupted loads and the failures of `refresh`.
-  const stored = loads + (notStored.interrupted ?? 0) - unexplained.loads - total(notStored)
-  return partsOf(ofLoads, ["stored", Math.max(stored, 0)], { ...notStored, unknown: unexplained.loads })
+  const stored = loads + (notStored.interrupted ?? 0) - total(notStored)
+  return partsOf(ofLoads, ["stored", Math.max(stored, 0)], notStored)
 }
 
 /** The distinct reasons among `parts` that have a known meaning, for a legend. Hits and stored loads are left out. */

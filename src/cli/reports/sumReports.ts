@@ -1,23 +1,19 @@
 /** Sums the processes' reports for each store. Pure. */
 import type { Report, ReportedStore } from "../../cache/stats/Reports.ts"
 import { conclusionOf } from "./conclusion.ts"
-import { total } from "./reasons.ts"
 import type { StoreSummary } from "./StoreSummary.ts"
 
-const byReason = (all: ReadonlyArray<Readonly<Record<string, number>> | undefined>): Record<string, number> => {
+const byReason = (all: ReadonlyArray<Readonly<Record<string, number>>>): Record<string, number> => {
   const sums = new Map<string, number>()
-  for (const [reason, count] of all.flatMap((counts) => Object.entries(counts ?? {}))) {
+  for (const [reason, count] of all.flatMap((counts) => Object.entries(counts))) {
     sums.set(reason, (sums.get(reason) ?? 0) + count)
   }
   return Object.fromEntries(sums)
 }
 
 const summaryOf = (store: string, own: ReadonlyArray<ReportedStore>): StoreSummary => {
-  const sumBy = (count: (one: ReportedStore) => number) => own.reduce((sum, one) => sum + count(one), 0)
   const sum = (name: Exclude<keyof ReportedStore, "store" | "missReasons" | "notStored">) =>
-    sumBy((one) => one[name] ?? 0)
-  const ifReported = (name: "getHits" | "getMisses" | "failedAudits" | "unchangedAfterInvalidation") =>
-    own.some((one) => one[name] !== undefined) ? sum(name) : null
+    own.reduce((sum, one) => sum + (one[name] ?? 0), 0)
   const [hits, misses] = [sum("hits"), sum("misses")]
   const numbers = {
     store,
@@ -28,22 +24,16 @@ const summaryOf = (store: string, own: ReadonlyArray<ReportedStore>): StoreSumma
     savedMillis: sum("savedMillis"),
     reloads: sum("reloads"),
     unchanged: sum("unchanged"),
-    unchangedAfterInvalidation: ifReported("unchangedAfterInvalidation") ?? undefined,
+    unchangedAfterInvalidation: sum("unchangedAfterInvalidation") || undefined,
     audited: sum("audited"),
     outdated: sum("outdated"),
     hitRate: hits + misses === 0 ? null : hits / (hits + misses),
     processes: own.length,
-    getHits: ifReported("getHits"),
-    getMisses: ifReported("getMisses"),
-    failedAudits: ifReported("failedAudits"),
+    getHits: sum("getHits"),
+    getMisses: sum("getMisses"),
+    failedAudits: sum("failedAudits"),
     missReasons: byReason(own.map(({ missReasons }) => missReasons)),
-    notStored: byReason(own.map(({ notStored }) => notStored)),
-    unexplained: {
-      misses: sumBy(({ getMisses = 0, misses, missReasons = {} }) =>
-        Math.max(misses + getMisses - total(missReasons), 0)
-      ),
-      loads: sumBy(({ loads, notStored }) => (notStored === undefined ? loads : 0))
-    }
+    notStored: byReason(own.map(({ notStored }) => notStored))
   }
   return { ...numbers, conclusion: conclusionOf(numbers) }
 }
