@@ -1,5 +1,5 @@
 /** What the server of `ghostdb ui` answers; its page is tested in a browser, by `npm run test:ui`. */
-import { noCounts } from "./noCounts.ts"
+
 import { appendFileSync } from "node:fs"
 import { type RequestOptions, request } from "node:http"
 import { afterAll, assert, beforeAll, describe, expect, it } from "@effect/vitest"
@@ -19,6 +19,7 @@ import * as Ring from "../../src/core/ring/Ring.ts"
 import { clientOf } from "../support/clients.ts"
 import { patient } from "../support/patient.ts"
 import { until } from "../support/until.ts"
+import { noCounts } from "./noCounts.ts"
 import { cliFor, cluster, evenFileOf, fileOf, keyOn, live } from "./scene.ts"
 import { database, userOf } from "./sharedQueries.ts"
 import { build, start } from "./support.ts"

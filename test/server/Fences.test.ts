@@ -199,14 +199,14 @@ describe("a node that evicts a tag version", () => {
 })
 
 for (const dialect of ["v1", "v2"] as const) {
-  it.effect(`a ${dialect} node keeps the later of two tag versions, whichever arrives last`, () =>
+  it.effect(`a ${dialect} node makes a later tag version for a put whose sender's clock is behind`, () =>
     Effect.gen(function* () {
       const node = yield* CacheNode.make({ dialect })
       const put = (at: number) => node.handle("put", bodyOf(dialect, "\u0001tag:a", { at, id: "a" }))
       const entries = () => Effect.map(node.entries, (entries) => entries.map(({ value }) => JSON.parse(value).at))
       for (const [sent, kept] of [
         [5, 5],
-        [3, 5],
+        [3, 6],
         [7, 7]
       ] as const) {
         expect((yield* put(sent)).status).toBe(200)

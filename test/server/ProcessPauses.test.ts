@@ -1,6 +1,7 @@
 import { afterEach, expect, it, vi } from "@effect/vitest"
 import { Effect } from "effect"
 import { standalone } from "../support/standalone.ts"
+import { handoverBy } from "./handover.ts"
 
 afterEach(() => void vi.useRealTimers())
 
@@ -18,7 +19,7 @@ it.live("a node whose process has paused asks for a handoff before it serves aga
       vi.setSystemTime(Date.now() + millis)
       return post("get", { Gobj: { Key: "a" }, Fence: "" })
     }
-    yield* post("handover", { Known: 0 })
+    yield* handoverBy((message) => post("handover", message))({ Known: 0, Kept: {} })
     expect(yield* getAfter(300)).toContain("CACHE_MISS")
     expect(yield* getAfter(2000)).toContain('"Returned":""')
   })

@@ -11,6 +11,7 @@ import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.ts"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
 import * as Machine from "../support/Machine.ts"
 import * as TestClock from "../support/TestClock.ts"
+import { handoverBy } from "./handover.ts"
 
 let machine: Machine.Machine
 beforeEach(() => {
@@ -45,11 +46,13 @@ const start = (folder: string) =>
     const send = (command: string, Key: string, Value?: unknown) =>
       node.handle(command, JSON.stringify({ Gobj: { Key, Value, TTL: -1 } }))
     const keys = Effect.map(node.entries, (entries) => entries.map(({ key, value }) => [key, JSON.parse(value)]).sort())
-    const handover = (body: object) =>
-      Effect.map(node.handle("handover", JSON.stringify(body)), (reply) => JSON.parse(reply.body))
+    const tell = handoverBy((message) =>
+      Effect.map(node.handle("handover", JSON.stringify(message)), ({ body }) => body)
+    )
+    const handover = (message: object) => Effect.map(tell(message), (body) => JSON.parse(body))
     const deleteFor = (owner: string, Key: string) =>
       Effect.andThen(
-        handover({ Known: Number.MAX_SAFE_INTEGER }),
+        handover({ Known: 0, Kept: { other: Number.MAX_SAFE_INTEGER } }),
         Effect.flatMap(handover({ Owner: owner, IsBack: true }), ({ Term }) =>
           node.handle("delete", JSON.stringify({ Gobj: { Key }, Fence: "", Absent: `${owner} ${Term}` }))
         )
@@ -247,7 +250,7 @@ describe("a node that restarts", () => {
     Effect.gen(function* () {
       yield* TestClock.adjust("1 minute")
       const node = yield* start(yield* ended(entries))
-      yield* node.handover({ Known: 10_000, Away: 30_000 })
+      yield* node.handover({ Known: 0, Kept: { other: 10_000 }, Away: 30_000 })
       expect(yield* node.keys).toEqual([])
     })
   )

@@ -7,6 +7,7 @@ import { Effect, type Scope } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import { type Line, recorder } from "../support/recorder.ts"
 import { standalone } from "../support/standalone.ts"
+import { handoverBy } from "./handover.ts"
 
 // The clock stands still, since a node takes a pause of a busy machine for an absence, and logs that too.
 beforeEach(() => void vi.useFakeTimers({ toFake: ["Date"] }))
@@ -17,6 +18,8 @@ const post = (address: string, command: string, body: object) =>
     const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) }
     return (await fetch(`http://${address}/${command}`, request)).text()
   })
+
+const tell = (address: string, message: object) => handoverBy((body) => post(address, "handover", body))(message)
 
 const fill = (address: string) =>
   Effect.forEach(["a", "b", "c"], (Key) => post(address, "put", { Gobj: { Key, Value: 1, TTL: -1 } }))
@@ -51,12 +54,12 @@ describe("a node logs and counts the entries that it drops", () => {
   for (const [reason, handover, entries] of [
     ["written_while_away", { Written: ["a", "b", "never stored", "\u0001tag:a"] }, 2],
     ["all_written_while_away", { Written: null }, 3],
-    ["stand_in_lost", { Known: 0 }, 3]
+    ["stand_in_lost", { Known: 0, Kept: { other: 0 } }, 3]
   ] as const) {
     test(`in a handoff: ${reason}`, (lines) =>
       Effect.gen(function* () {
         const { address } = yield* standalone({ snapshot: yield* saved })
-        yield* post(address, "handover", handover)
+        yield* tell(address, handover)
         expect(yield* counted(address)).toEqual({ [reason]: entries })
         expect(logged(lines)).toEqual([{ node: address, reason, entries }])
         expect(lines.at(-1)?.text).toMatch(new RegExp(`dropped ${entries} entries: \\w+`))
@@ -75,7 +78,7 @@ describe("a node logs and counts the entries that it drops", () => {
   test("but logs nothing for evictions, deletes, flushes, or a handoff without writes", (lines) =>
     Effect.gen(function* () {
       const { address } = yield* standalone({ snapshot: yield* saved, entries: 2 })
-      yield* post(address, "handover", { Known: Number.MAX_SAFE_INTEGER })
+      yield* tell(address, { Known: 0, Kept: { other: Number.MAX_SAFE_INTEGER } })
       yield* fill(address)
       yield* post(address, "delete", { Gobj: { Key: "c" } })
       yield* post(address, "flush", {})

@@ -4,6 +4,7 @@ import { CacheNode } from "effect-ghostdb"
 import { HintStore } from "../../src/server/handoff/HintStore.ts"
 import { madeAt } from "../../src/server/node/TagVersions.ts"
 import * as TestClock from "../support/TestClock.ts"
+import { handoverBy } from "./handover.ts"
 
 const put = (Key: string, Value: unknown) => JSON.stringify({ Gobj: { Key, Value, TTL: -1 } })
 
@@ -44,7 +45,9 @@ describe("the hints of a fallback node take bounded memory", () => {
           Effect.map(node.handle("get", JSON.stringify({ Gobj: { Key } })), ({ body }) => !body.includes("CACHE_MISS"))
         yield* node.handle("put", put("hidden", 1))
         yield* TestClock.adjust("1 second")
-        yield* node.handle("handover", JSON.stringify({ Known: 0, Away: 500, Kept: {}, Unreached: { other: 0 } }))
+        yield* handoverBy((message) =>
+          Effect.map(node.handle("handover", JSON.stringify(message)), ({ body }) => body)
+        )({ Known: 0, Away: 500, Kept: {}, Unreached: { other: 0 } })
         for (let at = 0; at < 10; at++) yield* node.handle("put", put(long(at), 1))
         expect([yield* isServed(long(0)), yield* isServed(long(9)), yield* node.size]).toEqual([false, true, 11])
         yield* TestClock.adjust("11 minutes")
@@ -62,7 +65,9 @@ describe("the hints of a fallback node take bounded memory", () => {
         // The first read may be answered with the request to try the awaited node.
         const epoch = Effect.map(Effect.andThen(get, get), ({ body }) => JSON.parse(body).Fence.split("-")[3])
         yield* TestClock.adjust("1 second")
-        yield* node.handle("handover", JSON.stringify({ Known: 0, Away: 500, Kept: {}, Unreached: { other: 0 } }))
+        yield* handoverBy((message) =>
+          Effect.map(node.handle("handover", JSON.stringify(message)), ({ body }) => body)
+        )({ Known: 0, Away: 500, Kept: {}, Unreached: { other: 0 } })
         const before = yield* epoch
         yield* node.handle("put", put(Key, { at: 1, id: "a" }))
         for (let at = 0; at < 10; at++) yield* node.handle("put", put(`${at}${"k".repeat(500_000)}`, 1))

@@ -1,4 +1,4 @@
-/** The requests that clients, also those of earlier releases, and operators' tools send to a node or a gateway. */
+/** The requests that clients and operators' tools send to a node or a gateway. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import type { Dialect } from "effect-ghostdb"
@@ -29,7 +29,8 @@ const stored = { v1: '"Value":"1"', v2: '"Message":"STORED"' }
 
 /** What nodes add to GhostDB's protocol: fences, the list of writes, and the handover. */
 const added = (dialect: OwnDialect): ReadonlyArray<Route> => [
-  ["handover", { Known: 60_000 }, '"IsBehind":false'],
+  ["handover", {}, '"Incarnation":"'],
+  ["handover", { Known: 0, Kept: { "other.example:7991": 60_000 } }, '"IsBehind":false'],
   ["ping", { Replaces: true }, '"Replaces":true'],
   ["ping", { Replaces: true, Fence: "" }, '"Fence":"'],
   ["get", entry(dialect, "b", { Fence: "" }), '"Fence":"'],
@@ -225,18 +226,22 @@ export const gateway: typeof production = {
 export const expectAnswers = (url: string, routes: ReadonlyArray<Route>, token?: string): Effect.Effect<void> =>
   Effect.promise(async () => {
     const login = token === undefined ? {} : { authorization: `Bearer ${token}` }
+    let Incarnation: string | undefined
     for (const [path, request, answer] of routes) {
+      // A report on peers names the incarnation that the node has last told.
+      const body = request !== "GET" && "Kept" in request ? { Incarnation, ...request } : request
       const response = await fetch(
         url + path,
         request === "GET"
           ? { headers: login }
-          : { method: "POST", headers: { ...login, "content-type": "application/json" }, body: JSON.stringify(request) }
+          : { method: "POST", headers: { ...login, "content-type": "application/json" }, body: JSON.stringify(body) }
       )
       let text = [...response.headers].map(([name, value]) => `${name}: ${value}\n`).join("")
       for await (const part of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
         text += part
         if (text.includes(answer)) break
       }
+      Incarnation = /"Incarnation":"(.*?)"/.exec(text)?.[1] ?? Incarnation
       const asked = `/${path} ${JSON.stringify(request)}`
       assert.isTrue(response.ok, `${asked}: ${response.status} ${text}`)
       assert.include(text, answer, asked)

@@ -57,7 +57,6 @@ export const encodeSeen = (sightings: ReadonlyArray<Sighting>): string =>
     .map(({ isDown, sinceHeard, sinceLost }) => `${Math.ceil(sinceHeard)} ${Math.ceil(sinceLost)} ${Number(isDown)}`)
     .join(",")
 
-/** COMPAT(0.1.0, requests): The request's member `Seen` is optional, because clients of that release send none. */
 export const decodeSeen = (text: string | undefined): ReadonlyArray<Sighting> =>
   (text?.split(",", maxOwners) ?? []).map((one) => {
     const [heard, lost, down] = one.split(" ", 3)

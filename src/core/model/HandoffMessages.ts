@@ -140,12 +140,9 @@ export const encode = (message: Message): Document => {
       return { Overtaken: message.writes }
     case "Confirm":
       return { Told: message.owner, Id: message.id }
-    case "Settle": {
-      // COMPAT(0.1.0, programs): `Known` marks the message. Only nodes of that release read its value, as one age for
-      // all peers.
-      const Known = Math.min(Number.MAX_SAFE_INTEGER, ...message.peers.map(({ age }) => age))
-      return { Known, Away: message.away, Incarnation: message.incarnation, ...agesOf(message.peers) }
-    }
+    case "Settle":
+      // `Known` tells this message from the next. Its value is not read.
+      return { Known: 0, Away: message.away, Incarnation: message.incarnation, ...agesOf(message.peers) }
     case "Report":
       return { Incarnation: message.incarnation, ...agesOf(message.peers) }
     case "TakeFences":
@@ -177,13 +174,10 @@ export const decode = (document: unknown): Message | Malformed => {
     return { _tag: "Invalidate", keys: Written, times: document.Times, renewsVersions: document.Renews }
   }
   if (document.Overtaken !== undefined) return { _tag: "Overtake", writes: document.Overtaken }
-  if (Known !== undefined) {
-    // COMPAT(0.1.0, requests): A client of that release sends no list of peers, but one age for all of them. It does
-    // not say which peers it has reached, so they count as a single peer that was reached.
-    const peers = Kept === undefined ? [{ node: "", isReached: true, age: Known }] : peersOf(document)
-    return { _tag: "Settle", peers, away, incarnation: document.Incarnation }
+  if (Kept !== undefined) {
+    const report = { peers: peersOf(document), incarnation: document.Incarnation }
+    return Known === undefined ? { _tag: "Report", ...report } : { _tag: "Settle", ...report, away }
   }
-  if (Kept !== undefined) return { _tag: "Report", peers: peersOf(document), incarnation: document.Incarnation }
   if (Keys !== undefined)
     return {
       _tag: "TakeFences",
@@ -201,11 +195,7 @@ export interface Status {
   readonly isBehind: boolean
   /** The peers whose hints (keys written in this node's absence) the node still awaits. A gateway names none. */
   readonly awaits: ReadonlyArray<string> | undefined
-  /**
-   * A name that changes with each start of the node, and each pause that it notices. A gateway has none.
-   *
-   * COMPAT(0.7.0, programs): Nodes of that release have none either.
-   */
+  /** A name that changes with each start of the node, and each pause that it notices. A gateway has none. */
   readonly incarnation?: string | undefined
   /** The time of the node's monotonic clock, in milliseconds. A gateway has none, nor has a node before its handoff. */
   readonly clock?: number | undefined
@@ -271,8 +261,7 @@ const isHints = Schema.is(HintsDocument)
 export const encodeHints = (hints: Hints | typeof busy): typeof HintsDocument.Type => {
   if (hints === busy) return { Busy: true }
   const { age, awaits, clock, filter, id, incarnation, keys, term, times } = hints
-  // COMPAT(0.1.0, requests): That release's clients know of no filter, so `Written: null` tells them that all keys were
-  // written.
+  // Beside a filter, the listed keys are in `Listed`, and `Written` is null.
   const written = filter === undefined ? { Written: keys } : { Written: null, Listed: keys, Filter: filter }
   const timed = { Times: times, Clock: clock, Incarnation: incarnation }
   return { Term: term, Id: id, Known: age, ...written, ...timed, Awaits: awaits }

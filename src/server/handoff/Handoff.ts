@@ -139,11 +139,11 @@ export class Handoff {
         this.#invalidateAll(now)
         break
       case "Settle":
-        if (this.#isOfOtherIncarnation(message)) break
+        if (message.incarnation !== this.#incarnation) break
         this.#apply(HandoffState.settled(this.#state, reportsOf(message.peers, now), lostAt, now), now)
         break
       case "Report":
-        if (this.#isOfOtherIncarnation(message)) break
+        if (message.incarnation !== this.#incarnation) break
         this.#apply(HandoffState.reported(this.#state, reportsOf(message.peers, now)), now)
         break
       case "Status":
@@ -157,11 +157,6 @@ export class Handoff {
       incarnation: this.#incarnation,
       clock: this.#state._tag === "Returning" ? undefined : this.node.monotonic()
     })
-  }
-
-  #isOfOtherIncarnation({ incarnation }: { readonly incarnation?: string | undefined }): boolean {
-    // COMPAT(0.7.0, requests): That release's clients name no incarnation.
-    return incarnation !== undefined && incarnation !== this.#incarnation
   }
 
   // What the node's commands ask before they run.

@@ -3,8 +3,8 @@
  * version. An epoch tells the two apart: it is a name for the missing version, which the node changes after each
  * possible loss. Entries of releases up to 0.2.0 have recorded it, and are valid for as long as it stays the same.
  *
- * COMPAT(0.2.0, requests): The clients of those releases read it from the fence of a miss. Later clients copy it into
- * the id of a tag's first version, but tell versions apart by their tokens.
+ * Clients read it from the fence of a miss, and copy it into the id of a tag's first version. They tell versions apart
+ * by their tokens.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { KeyHash } from "./KeyHash.ts"

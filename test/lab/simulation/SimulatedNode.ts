@@ -36,6 +36,8 @@ interface Handover {
   readonly Written?: ReadonlyArray<string> | null
   readonly IsBack?: boolean
   readonly Known?: number
+  readonly Kept?: Readonly<Record<string, number>>
+  readonly Unreached?: Readonly<Record<string, number>>
 }
 
 /** A request that a node received while it was frozen, or that it answered with garbage. */

@@ -7,7 +7,7 @@ const hintsLookTooYoung = ({ executions, scenario }: History, owner: string): bo
   const faults = scenario.faults.filter((fault) => "node" in fault && fault.node === owner)
   return executions.some(({ handover, node, process, time }) => {
     if (node !== owner || handover?.Known === undefined) return false
-    const hintsBegin = time - handover.Known
+    const hintsBegin = time - Math.min(...Object.values({ ...handover.Kept, ...handover.Unreached }))
     const wasHeld = faults
       .filter((fault) => fault._tag === "cut" && fault.client === process && fault.directions.includes("request"))
       .some(({ until }) => until <= time && time < until + instant)
