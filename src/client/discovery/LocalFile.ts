@@ -2,7 +2,6 @@
  * Watches a local nodes file with `node:fs`, which Bun and Deno have too. Effect's `FileSystem` is not used, because
  * its package for one platform would have to be installed on all platforms.
  */
-import { Buffer } from "node:buffer"
 import { watch } from "node:fs"
 import * as fs from "node:fs/promises"
 import * as path from "node:path"
@@ -42,11 +41,11 @@ const readBytes = async (file: string, signal: AbortSignal): Promise<Uint8Array>
   const handle = await fs.open(file)
   try {
     const chunk = new Uint8Array(64 * 1024)
-    const parts: Array<Uint8Array> = []
+    const parts: Array<Uint8Array<ArrayBuffer>> = []
     for (let size = 0; size <= maxFileBytes;) {
       signal.throwIfAborted()
       const { bytesRead } = await handle.read(chunk, 0, chunk.length, null)
-      if (bytesRead === 0) return Buffer.concat(parts)
+      if (bytesRead === 0) return new Blob(parts).bytes()
       parts.push(chunk.slice(0, bytesRead))
       size += bytesRead
     }
