@@ -1,4 +1,4 @@
-/** What the last inspection has found of the layer's tables. It holds for as long as the stamps stay the same. */
+/** What the last inspection has found of the layer's tables. It holds for as long as their catalog versions stay the same. */
 
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import type { Json } from "../../core/model/Json.ts"
@@ -15,10 +15,10 @@ import type { Answer, Inspected, Stamped } from "./Queries.ts"
 export class Catalog {
   readonly inspected: Omit<Inspected, "notes">
   /**
-   * The tokens that were made before a query found its stamps unchanged. Where one comes again, no DDL has touched the
-   * tables since. A pooler has a token for each of its backends.
+   * The DDL markers that were made before a query found the catalog versions unchanged. Where one comes again, there has
+   * been no DDL since. A pooler has markers for each of its backends.
    */
-  readonly tokens = new Lru<string, true>(1000)
+  readonly #markers = new Lru<string, true>(1000)
   /** The declarations for which a write may leave no note. */
   readonly broken: ReadonlyArray<Rule>
   /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
@@ -52,6 +52,14 @@ export class Catalog {
       const hash = Sha256.hex([epoch, ...stamped.sort()].join()).slice(0, 16)
       for (const table of declarations.tablesOf(rule.name)) this.#epochs.set(TableTagPrefix.tableOf(table), hash)
     }
+  }
+
+  trust(marker: string): void {
+    this.#markers.set(marker, true)
+  }
+
+  trusts(marker: string): boolean {
+    return this.#markers.use(marker) === true
   }
 
   isOfEpoch({ epoch }: Answer): boolean {

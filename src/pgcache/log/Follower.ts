@@ -1,4 +1,10 @@
-/** Follows the log: each confirmation brings memory up to its snapshot. */
+/**
+ * Follows the log: each confirmation brings memory up to its snapshot.
+ *
+ * Reading catalog versions is expensive, so that is done only after a new DDL marker. Each confirmation has the marker
+ * of the declared tables (rule 3). Once a second, it follows a query for the marker of all definitions, which covers
+ * the triggers' functions and what derived rows rely on (rule 10).
+ */
 import * as Effect from "effect/Effect"
 import { isTag as isDefinition } from "../../tables/catalog/Catalog.ts"
 import { hasCode } from "../../tables/connection/Pool.ts"
@@ -16,10 +22,10 @@ import { Drops } from "./Drops.ts"
 import type { Meter } from "./Meter.ts"
 import type { Answer, Inspected, Note, Queries, Stamped } from "./Queries.ts"
 
-/** Whether a note may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
+/** Whether a change record may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
 const isOfNote = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
 
-/** What the notes of one confirmation say of a tag. */
+/** What the change records of one confirmation say of a tag. */
 interface Changed {
   readonly xids: Array<number>
   readonly rows: Array<ChangedRow>
@@ -30,97 +36,106 @@ export class Follower {
   private readonly declarations: Declarations
   private readonly memory: Memory
   private readonly deriver: Deriver
-  private readonly stampInterval: number
+  private readonly checkInterval: number
   /** The last confirmation that was applied. Memory is right as of its snapshot. */
   position: Position | undefined
   catalog: Catalog | undefined
-  /** Whether confirmations can have tokens. Otherwise each has the stamps. */
+  /** Whether there are DDL markers. Otherwise each confirmation has the catalog versions. */
   mayWatch = true
   readonly #drops: Drops
-  /** When the last confirmation with stamps was sent, by the monotonic clock. */
-  #stampedAt = -Infinity
-  /** The same for the stamp of the definitions that derived rows rely on. */
-  #refreshedAt = -Infinity
+  /** When the last check of all definitions began, by the monotonic clock. A failure resets it. */
+  #checkedAt = -Infinity
 
-  /** The stamps also cover the triggers' functions, which no token does. So they expire, after `stampInterval` milliseconds. */
+  /** All definitions are checked again after `checkInterval` milliseconds. */
   constructor(
     queries: Queries,
     declarations: Declarations,
     memory: Memory,
     deriver: Deriver,
     meter: Meter,
-    stampInterval: number
+    checkInterval: number
   ) {
     this.queries = queries
     this.declarations = declarations
     this.memory = memory
     this.deriver = deriver
-    this.stampInterval = stampInterval
+    this.checkInterval = checkInterval
     this.#drops = new Drops(declarations, memory, meter)
   }
 
   /** Sends a confirmation and applies its answer. A failure changes nothing, so the next one covers the gap (rule 8). */
   advance(ticket: number): Session.Query<Answer> {
-    const answered = Effect.catch(this.#ask(this.position?.snapshot.text), (error) => {
-      // The stamps may have changed before an inspection failed, or the function for tokens may be gone.
-      this.#stampedAt = -Infinity
-      // Such a note would fail each later confirmation too. Without a snapshot there are no notes, and all is dropped.
-      return isOfNote(error) ? this.#stamping(this.queries.inspect(undefined)) : Effect.fail(error)
-    })
-    return Effect.map(
-      Effect.flatMapEager(answered, (answer) => this.#refreshing(answer)),
-      (answer) => {
-        this.#apply(answer, { ticket, snapshot: Snapshot.parse(answer.snapshot) })
-        return answer
+    const [sentAt, { catalog, deriver }] = [RealTime.now(), this]
+    if (sentAt - this.#checkedAt < this.checkInterval) return this.#advance(ticket, sentAt, false)
+    const version = deriver.version()
+    if (catalog === undefined || version === undefined || !this.mayWatch || this.#checkedAt === -Infinity)
+      return this.#advance(ticket, sentAt, true)
+    return Effect.flatMap(this.queries.markerOfAll(), (marker) => {
+      // A definition may return to an earlier state, so a marker counts only beside the version that it was checked for.
+      const checked = `${version} ${marker}`
+      if (catalog.trusts(checked)) {
+        this.#checkedAt = sentAt
+        deriver.renew(sentAt)
+        return this.#advance(ticket, sentAt, false)
       }
-    )
-  }
-
-  /** Rule 10: passes an answer on when the views and functions have been checked, if that is due. */
-  #refreshing(answer: Answer | Inspected): Session.Query<Answer | Inspected> {
-    const sentAt = RealTime.now()
-    if (!("working" in answer) && sentAt - this.#refreshedAt < this.stampInterval) return Effect.succeed(answer)
-    // After a failure, the answer is not applied, although its stamps may have changed.
-    const stampedAt = this.#stampedAt
-    this.#stampedAt = -Infinity
-    return Effect.map(this.deriver.refresh, () => {
-      this.#stampedAt = stampedAt
-      this.#refreshedAt = sentAt
-      return answer
+      return Effect.map(this.#advance(ticket, sentAt, true), (answer) => {
+        if (marker !== undefined && deriver.version() === version) catalog.trust(checked)
+        return answer
+      })
     })
   }
 
-  #ask(seen: string | undefined): Session.Query<Answer | Inspected> {
-    const { catalog, queries } = this
-    if (catalog === undefined || seen === undefined) return this.#stamping(queries.inspect(seen))
-    if (!this.mayWatch || RealTime.now() - this.#stampedAt >= this.stampInterval) return this.#compare(catalog, seen)
-    return Effect.flatMap(queries.confirm(seen, catalog.inspected.members), (answer) => {
-      if (!catalog.isOfEpoch(answer)) return this.#stamping(queries.inspect(seen))
-      // A new token may be younger than its answer's snapshot, so the stamps need a query of their own.
-      return catalog.tokens.use(answer.token) ? Effect.succeed(answer) : this.#compare(catalog, seen, answer.token)
+  /** If it `checksAll`, it reads the catalog versions whatever the marker is, and then checks the views and functions. */
+  #advance(ticket: number, sentAt: number, checksAll: boolean): Session.Query<Answer> {
+    return Effect.matchEffect(this.#ask(checksAll), {
+      onSuccess: (answer) => this.#finish(answer, ticket, sentAt, checksAll),
+      onFailure: (error) => {
+        // The function for markers may be gone. And an answered marker would make the session drop the server's timeout.
+        this.#checkedAt = -Infinity
+        if (!isOfNote(error)) return Effect.fail(error)
+        // Such a record would fail each later confirmation too. Without a snapshot there are none, and all is dropped.
+        return Effect.flatMap(this.queries.inspect(undefined), (answer) => this.#finish(answer, ticket, sentAt, true))
+      }
     })
   }
 
-  /** Confirms with the stamps, and inspects the triggers if those have changed. Otherwise they vouch for the token. */
-  #compare(catalog: Catalog, seen: string, token?: string): Session.Query<Answer | Inspected> {
-    return Effect.flatMap(this.#stamping(this.queries.stamp(seen)), (answer) => {
-      if (!catalog.holdsFor(answer)) return this.#stamping(this.queries.inspect(seen))
-      if (token !== undefined) catalog.tokens.set(token, true)
+  #ask(checksAll: boolean): Session.Query<Answer | Inspected> {
+    const [{ catalog, queries }, seen] = [this, this.position?.snapshot.text]
+    if (catalog === undefined || seen === undefined) return queries.inspect(seen)
+    if (checksAll || !this.mayWatch) return this.#compare(catalog, seen)
+    const { epoch, members } = catalog.inspected
+    return Effect.flatMap(queries.confirm(seen, members), ({ answer, marker }) => {
+      if (answer !== undefined && !catalog.isOfEpoch(answer)) return queries.inspect(seen)
+      // A new marker may be younger than its answer's snapshot, so the versions need a query of their own.
+      if (!catalog.trusts(marker)) return this.#compare(catalog, seen, marker)
+      return Effect.succeed(answer ?? { epoch, snapshot: seen, notes: [], due: false })
+    })
+  }
+
+  /** Confirms with the catalog versions, and inspects the triggers if those have changed. Otherwise it trusts the marker. */
+  #compare(catalog: Catalog, seen: string, marker?: string): Session.Query<Answer | Inspected> {
+    return Effect.flatMap(this.queries.stamp(seen), (answer) => {
+      if (!catalog.holdsFor(answer)) return this.queries.inspect(seen)
+      if (marker !== undefined) catalog.trust(marker)
       return Effect.succeed(answer)
     })
   }
 
-  #stamping<A extends Stamped>(query: Session.Query<A>): Session.Query<A> {
-    const sentAt = RealTime.now()
-    return Effect.map(query, (answer) => {
-      this.#stampedAt = sentAt
-      this.mayWatch = answer.mayWatch
+  #finish(answer: Answer | Inspected, ticket: number, sentAt: number, checksAll: boolean): Session.Query<Answer> {
+    const apply = () => {
+      this.#apply(answer, { ticket, snapshot: Snapshot.parse(answer.snapshot) })
       return answer
+    }
+    if (!checksAll && !("working" in answer)) return Effect.succeed(apply())
+    return Effect.map(this.deriver.refresh, () => {
+      this.#checkedAt = sentAt
+      return apply()
     })
   }
 
-  #apply(answer: Answer | Inspected, position: Position): void {
+  #apply(answer: Answer | Stamped | Inspected, position: Position): void {
     const before = this.catalog
+    if ("mayWatch" in answer) this.mayWatch = answer.mayWatch
     if ("working" in answer) {
       this.catalog = new Catalog(this.declarations, answer)
       if (before?.isOfEpoch(answer)) this.deriver.checkPlans()
@@ -143,7 +158,7 @@ export class Follower {
     return epoch !== undefined && tags.some((tag) => plainOf(tag) !== tag) ? `${epoch} conditions` : epoch
   }
 
-  /** The plain tags that some notes expire. The notes of other declarations concern no entry here. */
+  /** The plain tags that some change records expire. Those of other declarations concern no entry here. */
   #tagsOf(notes: ReadonlyArray<Note>): ReadonlyMap<string, Changed> {
     const changed = new Map<string, Changed>()
     for (const [rule, xid, data] of notes) {

@@ -84,3 +84,19 @@ export const stamp = `(select concat_ws(' ', ${[
   hashOf("pg_attribute where attrelid = any (watched)"),
   hashOf("pg_index where indrelid = any (watched)")
 ].join(",\n  ")}) from (${lists}) as lists)`
+
+/**
+ * A cheap substitute for the stamp, which changes at least as often as a definition does. Most of the stamp's rows are
+ * the columns, indexes and triggers of relations, and PostgreSQL invalidates a relation's cached plans with each change
+ * of those. `markerOf` gives an expression that changes then, or with the list of the relations' oids.
+ */
+export const withMarker = (markerOf: (oids: string) => string): string =>
+  `concat_ws(' ', ${[
+    markerOf(`array(select oid from pg_class where ${isOwn()} and (${isRelation} or relkind = 'c') order by 1)::text`),
+    unnamed,
+    hashOf(`pg_proc where ${isOwn()}`),
+    hashOf(`pg_namespace where nspname !~ '^pg_'`),
+    hashOf(`pg_type where ${isOwn()} and typelem = 0 and typrelid = 0`),
+    hashOf(`pg_constraint where ${isOwn("contypid")}`),
+    hashOf("pg_inherits")
+  ].join(", ")})`

@@ -108,6 +108,10 @@ export interface Deriver {
   readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
   /** Compares the stamp, and reads the catalog if that has changed. A load that begins before the first call is refused. */
   readonly refresh: Session.Query<void>
+  /** The version of the catalog that it has read, if it has. */
+  readonly version: () => string | undefined
+  /** Stands in for a `refresh` at a time of the monotonic clock, if the caller knows that this version was current then. */
+  readonly renew: (time: number) => void
   /** Call it when `columnsOf` has changed. Only the statements that read a changed table are planned again. */
   readonly checkPlans: () => void
   /** Plans each statement again, since something may have changed that the catalog does not show. */
@@ -312,6 +316,10 @@ export const make = ({
         })
       }),
     refresh: oneAtATime(readCatalog),
+    version: () => planner?.catalog.answer.stamp,
+    renew: (time) => {
+      checkedAt = Math.max(checkedAt, time)
+    },
     checkPlans: () => {
       planner &&= new Planner(planner.catalog, listed, requests, planner)
     },

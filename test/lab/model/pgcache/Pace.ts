@@ -4,10 +4,20 @@ import { Effect } from "effect"
 export class Pace {
   isRunning = true
   #reads = 0
+  #isPaused = false
   #waiting: Array<{ readonly until: number; readonly resume: () => void }> = []
 
   onRead(): void {
-    this.#release(++this.#reads)
+    if (!this.#isPaused) this.#release(++this.#reads)
+  }
+
+  /** Counts no read while an effect runs. */
+  whilePaused(effect: Effect.Effect<void>): Effect.Effect<void> {
+    const pause = (isPaused: boolean) =>
+      Effect.sync(() => {
+        this.#isPaused = isPaused
+      })
+    return Effect.ensuring(Effect.andThen(pause(true), effect), pause(false))
   }
 
   /** Waits for so many further reads, or for the end of the run. */

@@ -56,6 +56,19 @@ const afterProbes = <R>(planted: Effect.Effect<void, never, R>) =>
 
 const hasProbed = () => probers.has(Object(Fiber.getCurrent()))
 
+/** The marker of the declared tables has only a backend and a time, and that of all definitions many hashes too. */
+const mostWordsOfTables = 6
+
+const trustingMarkers = (isTrusted: (words: number) => boolean) =>
+  replacing(
+    Catalog.prototype,
+    "trusts",
+    (trusts) =>
+      function (this: Catalog, marker) {
+        return isTrusted(marker.split(" ").length) || trusts.call(this, marker)
+      }
+  )
+
 const departed = new WeakSet<object>()
 
 /** Each fault has the rule by which it must be found. */
@@ -188,17 +201,13 @@ export const faults = {
       replacing(Patience.prototype, "attempts", () => (send) => send())
     )
   },
-  "each token of the catalog passes for known": {
+  "each DDL marker of the declared tables passes for known": {
     rule: "a value from before DDL",
-    planted: replacing(
-      Catalog.prototype,
-      "isOfEpoch",
-      (isOfEpoch) =>
-        function (this: Catalog, answer) {
-          if ("token" in answer) this.tokens.set(String(answer.token), true)
-          return isOfEpoch.call(this, answer)
-        }
-    )
+    planted: trustingMarkers((words) => words <= mostWordsOfTables)
+  },
+  "each DDL marker of all definitions passes for known": {
+    rule: "a value from before DDL",
+    planted: trustingMarkers((words) => words > mostWordsOfTables)
   },
   "no confirmation follows a probe": {
     rule: "an old value",

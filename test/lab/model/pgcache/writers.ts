@@ -39,6 +39,20 @@ export const alter = (url: string, { hasDdl, seed }: Program, history: History) 
     }
   }).pipe(Effect.scoped)
 
+/** Changes the table's trigger function, which only the marker of all definitions shows. That may take a second. */
+export const alterFunction = (url: string, { seed }: Program, history: History) =>
+  Effect.gen(function* () {
+    if (seed % 6 !== 5) return
+    const run = yield* connect(url)
+    yield* history.pace.after(Random.make(seed, "function").int(100, 300))
+    const span = history.open()
+    history.definitions.push(span)
+    yield* run(`alter function ${Names.defaultSchema}."${Names.functionPrefix}${items.name}" cost 101`)
+    // No commit ends the entries meanwhile, since the writers go by the reads.
+    yield* history.pace.whilePaused(Effect.sleep("1010 millis"))
+    span.ended = history.now()
+  }).pipe(Effect.scoped)
+
 /** Changes a listed table that no query reads. The judges are not told, since that excuses no load. */
 export const alterUnread = (url: string, { seed }: Program, { pace }: History) =>
   Effect.gen(function* () {
