@@ -51,7 +51,7 @@ export class Audited {
  * The audited clients and the running tests, shared by all copies of the package. A fiber's test is looked up by the
  * array of findings that the fiber carries.
  */
-const { audited, running } = perProcess("Auditing/1/tests", () => ({
+const { audited, running } = perProcess("Auditing/tests", () => ({
   audited: new Map<ClientContext, Audited>(),
   running: new Map<Test["findings"], Test>()
 }))

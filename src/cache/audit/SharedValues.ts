@@ -24,7 +24,7 @@ import * as Snapshot from "./Snapshot.ts"
 type Check = () => ReadonlyArray<Error>
 
 /** The checks of the last values that a test has got. A client has those that were read while no test ran. */
-const checksOf = perOwner("Auditing/1/shared values", () => new Lru<object, Check>(10_000))
+const checksOf = perOwner("Auditing/shared values", () => new Lru<object, Check>(10_000))
 
 const findingsOf = (owner: Audited.Test | Audited.Audited) => [...checksOf(owner)].flatMap(([, check]) => check())
 

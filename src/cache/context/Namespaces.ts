@@ -28,7 +28,7 @@ export const ambiguousWrite = (what: string): Error =>
 export const isLeft = ({ isChosen }: Namespace): boolean => isChosen === true
 
 /** Whether any copy of the package has entered a tenant's namespace in this process. Only tests set it back. */
-export const tenants = perProcess("Namespaces/1/tenants", () => ({ exist: false }))
+export const tenants = perProcess("Namespaces/tenants", () => ({ exist: false }))
 
 /**
  * Whether a caller may have lost its namespace, as the body of a streamed response and a `runPromise` do. It is outside

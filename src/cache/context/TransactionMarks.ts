@@ -9,7 +9,7 @@
 import { perProcess } from "../../core/model/perProcess.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 
-const storage = perProcess("TransactionMarks/1", () => AsyncContext.ownStorage<Mark>())
+const storage = perProcess("TransactionMarks", () => AsyncContext.ownStorage<Mark>())
 
 const firstLive = (from: Mark | undefined): Mark | undefined => {
   let mark = from

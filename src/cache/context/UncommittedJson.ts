@@ -22,10 +22,10 @@ const maxKeys = 10_000
 /** A key has several puts, since one may fail, and behind a user's wrapper a key may stand for several entries. */
 const maxPutsOfKey = 8
 
-const ofClient = perOwner<ClientContext, { puts?: Lru<string, ReadonlyArray<Put>> }>("UncommittedJson/1", () => ({}))
+const ofClient = perOwner<ClientContext, { puts?: Lru<string, ReadonlyArray<Put>> }>("UncommittedJson", () => ({}))
 
 /** Whether any client has such puts. It spares the hits of other programs a lookup. */
-const inProcess = perProcess("UncommittedJson/1/inProcess", () => ({ exist: false }))
+const inProcess = perProcess("UncommittedJson/inProcess", () => ({ exist: false }))
 
 const putsOf = (context: ClientContext) => (inProcess.exist ? ofClient(context).puts : undefined)
 

@@ -2,7 +2,7 @@
 import type * as Clock from "effect/Clock"
 import { perOwner } from "../../core/model/perProcess.ts"
 
-const latestOf = perOwner<Clock.Clock, { time: number }>("WriteTimes/1", () => ({ time: 0 }))
+const latestOf = perOwner<Clock.Clock, { time: number }>("WriteTimes", () => ({ time: 0 }))
 
 /**
  * The time in milliseconds since 1970, and always above 0. Each call gives a later one, so that the events of a process

@@ -25,7 +25,7 @@ export interface Database {
 export type Ids = Readonly<Record<string, string>>
 
 /** The databases of a client's running outboxes. */
-export const of: (context: ClientContext) => Set<Database> = perOwner("Databases/1", () => new Set())
+export const of: (context: ClientContext) => Set<Database> = perOwner("Databases", () => new Set())
 
 const withTable = (all: ReadonlySet<Database>, table: string) => [...all].filter(({ tables }) => tables.has(table))
 

@@ -7,7 +7,7 @@ import { perProcess } from "../../core/model/perProcess.ts"
 import { type Joined, owned, wake } from "./Flight.ts"
 import * as FlightState from "./FlightState.ts"
 
-const shared = perProcess("Flight/1/stuckPools", () => ({ reports: 0, waits: new Set<() => void>() }))
+const shared = perProcess("Flight/stuckPools", () => ({ reports: 0, waits: new Set<() => void>() }))
 
 /**
  * How often a pool has been stuck. No caller joins a load from before the last time, since the transactions that get

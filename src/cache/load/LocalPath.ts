@@ -44,7 +44,7 @@ export interface LocalPath {
   remove<A, R>(use: Use<A, R>, key: string): void
 }
 
-const paths = perProcess("LocalPath/1", () => new WeakMap<Memory, LocalPath>())
+const paths = perProcess("LocalPath", () => new WeakMap<Memory, LocalPath>())
 
 export const provide = (memory: Memory, path: LocalPath): void => void paths.set(memory, path)
 

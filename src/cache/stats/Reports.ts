@@ -113,7 +113,7 @@ const write = Effect.fnUntraced(function* (
 /**
  * The reporter of each client. All writers report a client's numbers under one name, or the numbers would count twice.
  */
-const reporters = perOwner("reporters/1", () => ({
+const reporters = perOwner("reporters", () => ({
   process: crypto.randomUUID().slice(-12),
   writers: new Set<{ readonly lifetime: number }>()
 }))

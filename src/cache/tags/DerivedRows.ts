@@ -38,7 +38,7 @@ export type Observer = <A, E, R>(
   effect: Effect.Effect<A, E, R>
 ) => Effect.Effect<A, E, R>
 
-export const { observers, seen } = perProcess("DerivedRows/1", () => ({
+export const { observers, seen } = perProcess("DerivedRows", () => ({
   /** By the context of each client that has an outbox with declared tables. */
   observers: new WeakMap<object, Observer>(),
   /** It has only the loads of audited clients. */

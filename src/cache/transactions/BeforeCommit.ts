@@ -20,7 +20,7 @@ export type Step = Effect.Effect<AfterEnd | undefined, unknown>
  * The steps of each SQL client. All copies of the package share them, since one copy may track a client and another
  * copy add its steps.
  */
-const steps = perProcess("Transaction/1/steps", () => new WeakMap<object, ReadonlyArray<Step>>())
+const steps = perProcess("Transaction/steps", () => new WeakMap<object, ReadonlyArray<Step>>())
 
 /** The steps of an SQL client, whether they were added to it or to its proxy. */
 export const of = (client: object): ReadonlyArray<Step> =>

@@ -35,7 +35,7 @@ export interface Puts extends Around {
   isCommitted: boolean
 }
 
-const ofOwner = perOwner<object, { all: ReadonlyArray<Puts> }>("Uncommitted/1/puts", () => ({ all: [] }))
+const ofOwner = perOwner<object, { all: ReadonlyArray<Puts> }>("Uncommitted/puts", () => ({ all: [] }))
 
 /** The puts of a transaction and its savepoints, which in Effect SQL share only their connection. */
 const putsBeside = ({ driver, sql }: Around) =>
@@ -45,10 +45,10 @@ const isOpen = ({ driver, sql }: Around): boolean =>
   (sql === undefined || EffectInternals.isOpen(sql)) && (driver === undefined || DriverTransactions.open.has(driver))
 
 /** The latest marks whose transactions are known to have committed. Entries that still have them are served. */
-const committed = perProcess("Uncommitted/1/committed", () => new Lru<string, true>(10_000))
+const committed = perProcess("Uncommitted/committed", () => new Lru<string, true>(10_000))
 
 /** The marks that wait only for drivers' transactions. The code after such a commit may run before this file hears of it. */
-const awaited = perProcess("Uncommitted/1/awaited", () => new Map<string, ReadonlyArray<DriverTransactions.Open>>())
+const awaited = perProcess("Uncommitted/awaited", () => new Map<string, ReadonlyArray<DriverTransactions.Open>>())
 
 /** The drivers' transactions that the calling code may be in, given that it may be in this one. */
 const candidatesOf = (driver: Around["driver"]): ReadonlyArray<DriverTransactions.Open> => {

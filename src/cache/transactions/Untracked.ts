@@ -23,7 +23,7 @@ interface Removed {
 }
 
 /** By connection, which is all that a transaction visibly shares with its savepoints. */
-const removedOn = perProcess("Untracked/1/removed", () => new WeakMap<object, Removed>())
+const removedOn = perProcess("Untracked/removed", () => new WeakMap<object, Removed>())
 
 /**
  * The keys and tags that a transaction has removed so far. After a rollback, they stay with the connection until another
@@ -47,7 +47,7 @@ const noteChanges = (id: object, removals: ReadonlyArray<Removal>): void => {
 }
 
 /** The repeats that wait for the commit, by the `id` of a transaction or savepoint. They share one callback. */
-const repeatsOf = perOwner<object, Array<Removal>>("Untracked/1/repeats", () => [])
+const repeatsOf = perOwner<object, Array<Removal>>("Untracked/repeats", () => [])
 
 /**
  * Has removals that were just sent repeated after the commit of each SQL transaction that the caller is in, since the

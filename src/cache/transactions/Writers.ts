@@ -5,7 +5,7 @@
 import { perProcess } from "../../core/model/perProcess.ts"
 import type { Writer } from "./Outboxes.ts"
 
-export const all = perProcess("Outbox/1/writers", () => new Set<WeakRef<Writer>>())
+export const all = perProcess("Outbox/writers", () => new Set<WeakRef<Writer>>())
 
 let collected: FinalizationRegistry<WeakRef<Writer>> | undefined
 

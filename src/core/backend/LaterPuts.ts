@@ -15,7 +15,7 @@ interface Watched {
   keys?: Lru<string, { isPut: boolean }>
 }
 
-const watchedBy = perOwner<ClientContext, Watched>("LaterPuts/1", () => ({}))
+const watchedBy = perOwner<ClientContext, Watched>("LaterPuts", () => ({}))
 
 /** Begins to watch keys that have just been removed. */
 export const watch = ({ context }: Backend, keys: ReadonlyArray<string>): void => {

@@ -59,7 +59,7 @@ export type AfterWrite = <A extends string>(
 
 /** A client gets `afterWrite` from its first store that writes, so that plain programs lack its code. */
 export const hooksOf: (context: ClientContext) => { afterWrite?: AfterWrite | undefined } = perOwner(
-  "Middleware/1/hooks",
+  "Middleware/hooks",
   () => ({})
 )
 

@@ -101,7 +101,7 @@ const replacing = (backend: Backend, keys: ReadonlyArray<string>, put: Results<W
     return OldValues.remove(backend, keys, left, results)
   })
 
-const adapters = perProcess(`${version}/adapters`, () => new WeakMap<GhostDBService, Backend>())
+const adapters = perProcess("Service/adapters", () => new WeakMap<GhostDBService, Backend>())
 
 /**
  * Finds the back end of a service. If a user has written or replaced any member, the original back end would bypass

@@ -24,7 +24,7 @@ import * as SharedBatches from "../../tables/observe/SharedBatches.ts"
 import * as Names from "./Names.ts"
 
 /** For each client, the functions by which its outboxes begin a derivation. */
-const outboxesOf = perOwner<ClientContext, Set<() => Derive.Finish>>("Outbox/1/derivations", () => new Set())
+const outboxesOf = perOwner<ClientContext, Set<() => Derive.Finish>>("Outbox/derivations", () => new Set())
 
 /** These refusals leave no doubt of the tables. */
 const certain = ["unlisted", "changed", "writes", "locks"]

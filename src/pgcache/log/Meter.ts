@@ -74,7 +74,7 @@ interface Sized {
 }
 
 /** The memories of the layers that share a series, by its registry and its further attributes. */
-const memories = perOwner("PgCache/memories/1", () => new Map<string, Set<Sized>>())
+const memories = perOwner("PgCache/memories", () => new Map<string, Set<Sized>>())
 
 /** Adds a layer's memory to the gauge until the scope closes. The gauge is computed when it is read, so no load pays for it. */
 export const showBytes = (registry: Registry, memory: Sized): Effect.Effect<void, never, Scope.Scope> =>

@@ -16,7 +16,7 @@ export interface Namesakes {
 /** A name is never forgotten, or its next definition would pass for the only one. So only this many are remembered. */
 const mostNames = 10_000
 
-export const registry = perProcess("PgCache/1/namesakes", () => ({
+export const registry = perProcess("PgCache/namesakes", () => ({
   byName: new Map<string, Namesakes>(),
   /** Stands for all further names, none of which counts as unique. */
   others: { count: 1 }

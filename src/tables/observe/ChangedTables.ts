@@ -13,7 +13,7 @@ import * as Settings from "../text/Settings.ts"
  */
 export type WrittenBy = (text: string, hasWritten: boolean) => ReadonlyArray<string> | undefined
 
-const catalogs = perProcess("Observe/1/catalogs", () => new Set<WrittenBy>())
+const catalogs = perProcess("Observe/catalogs", () => new Set<WrittenBy>())
 
 /** Lists a layer's catalog until the scope closes. */
 export const addCatalog = (writtenBy: WrittenBy): Effect.Effect<void, never, Scope.Scope> =>

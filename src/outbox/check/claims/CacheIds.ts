@@ -36,7 +36,7 @@ const ofProcess: CacheIds = {
 }
 
 /** All layers on one `GhostDBMemory` have the same id for it. */
-const memoryIdOf = perOwner("CacheIds/1", TagIds.random)
+const memoryIdOf = perOwner("CacheIds", TagIds.random)
 
 /** `backend` must not fail open, since an outage would then look like another cache. */
 export const make = (backend: Backend): CacheIds => {

@@ -5,6 +5,12 @@ import type * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
 import { perProcess } from "../../../../src/core/model/perProcess.ts"
 
+/** A registry of transactions in the process, and that of the previous release if its code is loaded. */
+export const registriesOf = <A extends object>(name: string, make: () => A): ReadonlyArray<A> => {
+  const ofReleased: A | undefined = Reflect.get(globalThis, Symbol.for(`effect-ghostdb/Transaction/1/${name}`))
+  return [perProcess(`Transaction/${name}`, make), ...(ofReleased === undefined ? [] : [ofReleased])]
+}
+
 /** The pools of a process and of its layer. Each has two connections, so that waiting writers often fill one. */
 export const poolsOf = (wrap: typeof Outbox.driver, stream: () => Duplex, hasOwnPool: boolean) => {
   const open = () => new pg.Pool({ stream, user: "postgres", max: 2 })
@@ -12,7 +18,7 @@ export const poolsOf = (wrap: typeof Outbox.driver, stream: () => Duplex, hasOwn
   const ofLayer = hasOwnPool ? open() : pool
   // All processes run in one, so a writer would wait for the layers of all. It takes this pair for two names of one
   // pool.
-  perProcess("Transaction/1/proxies", () => new WeakMap()).set(pool, [pool, ofLayer])
+  for (const pairs of registriesOf("proxies", () => new WeakMap())) pairs.set(pool, [pool, ofLayer])
   return { driver: wrap(pool), ofLayer }
 }
 

@@ -3,7 +3,6 @@ import { hrtime } from "node:process"
 import { Cause, type Context, Effect, Exit, Fiber, Layer, Predicate, Scope } from "effect"
 import type { SqlClient } from "effect/sql"
 import { type GhostDB, GhostDBOff } from "effect-ghostdb"
-import { perProcess } from "../../../../src/core/model/perProcess.ts"
 import type { Process } from "../../simulation/Process.ts"
 import { phase } from "../../simulation/VirtualTime.ts"
 import { Loop } from "../Loop.ts"
@@ -12,6 +11,7 @@ import { redis } from "../redis.ts"
 import type { Servers } from "../Servers.ts"
 import * as Calls from "./calls.ts"
 import * as Database from "./Database.ts"
+import { registriesOf } from "./driver.ts"
 import type { History, Life } from "./History.ts"
 import { type Action, type Call, type Program, schemaOf, type Trouble } from "./Program.ts"
 import type { Server } from "./Server.ts"
@@ -216,7 +216,7 @@ export const run = async (program: Program, equipment: Equipment, isTraced = fal
   const { postgres, redisPort, released } = equipment
   const { processes, seed, server, steps } = program
   // The layers of earlier programs were never closed, and all processes of all programs share this list.
-  perProcess("Transaction/1/outboxes", () => new Set()).clear()
+  for (const outboxes of registriesOf("outboxes", () => new Set())) outboxes.clear()
   const troubles = program.troubles.map((trouble) => ({ ...trouble, process: trouble.process % processes.length }))
   const history: History = {
     program,
