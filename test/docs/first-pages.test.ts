@@ -6,9 +6,9 @@ import { published, root } from "./snippets.ts"
 
 const text = (file: string) => readFileSync(join(root, file), "utf8")
 
-it("the README's first program is the file that a clone runs", () => {
-  const [, first = ""] = /^```ts\n(.*?)^```$/ms.exec(text("README.md")) ?? []
-  expect(first).toBe(text("examples/greeting.ts"))
+it("the README's first effect is the one that a clone runs on nodes", () => {
+  const greetingIn = (file: string) => /^const greeting = .*?^\)$/ms.exec(text(file))?.[0] ?? `none in ${file}`
+  expect(greetingIn("README.md")).toBe(greetingIn("examples/greeting.ts"))
 })
 
 it("no page has TypeScript in a block that the tests do not run", () => {
