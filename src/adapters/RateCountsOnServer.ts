@@ -2,9 +2,9 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
+import { newSender } from "../core/model/IdempotencyKey.ts"
 import { type Found, shifted, type Take } from "../core/model/RateCount.ts"
 import { type Counter, type CountRequest, onServer } from "../core/model/RateLimitProtocol.ts"
-import { newSender } from "../core/model/Stamp.ts"
 import { headOf, type RateCounts } from "./RateCounts.ts"
 
 /**

@@ -39,7 +39,7 @@ export const ofOthers = (node: string, own: string, others: string): Effect.Effe
   )
 
 /** Warns that a node's host name leads to more than one node. `mistake` describes what was found. */
-export const ofNamesakes = (node: string, mistake: string): Effect.Effect<void> =>
+export const ofSharedName = (node: string, mistake: string): Effect.Effect<void> =>
   once(
     `${node} ${mistake}`,
     Effect.annotateLogs(Effect.logWarning(`GhostDB: the name ${node} ${mistake}. ${SharedHostName.advice}`), { node })

@@ -4,9 +4,9 @@ import { Clock, Effect, Layer, Logger, Option, Queue, type Scope, Stream } from 
 import { Client, GhostDB, NodeServer, Ring, SocketTransport, TestCluster } from "effect-ghostdb"
 import * as Clocks from "../support/Clocks.ts"
 import * as NameServer from "../support/NameServer.ts"
-import { nodesOn } from "../support/namesakes.ts"
 import { patient } from "../support/patient.ts"
 import { shop } from "../support/prices.ts"
+import { nodesOn } from "../support/sharedHostName.ts"
 import { isLinux } from "../support/tools.ts"
 import { poll } from "../support/until.ts"
 

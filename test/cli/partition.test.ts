@@ -3,7 +3,7 @@ import { afterAll, assert, beforeAll, describe } from "@effect/vitest"
 import { Effect, Layer, Logger, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
-import { rollCallKey } from "../../src/core/model/Fallback.ts"
+import { gossipKey } from "../../src/core/model/Fallback.ts"
 import * as Ring from "../../src/core/ring/Ring.ts"
 import { clientOf } from "../support/clients.ts"
 import * as FakeTransport from "../support/FakeTransport.ts"
@@ -26,7 +26,7 @@ const cutOffFrom = Effect.fnUntraced(function* (key: string) {
       ? Effect.fail({ reason: "Refused", detail: "" })
       : Effect.promise(async () => {
           const response = await fetch(`http://${node}/${command}`, { method: "POST", body })
-          if (command === "put" && body.includes(JSON.stringify(rollCallKey))) claimedOn.add(node)
+          if (command === "put" && body.includes(JSON.stringify(gossipKey))) claimedOn.add(node)
           return { status: response.status, body: await response.text() }
         })
   )

@@ -8,7 +8,7 @@ import { Command } from "ioredis"
 import * as TagVersions from "../../src/cache/tags/TagVersions.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import { backendOf } from "../../src/core/backend/Service.ts"
-import { stamped } from "../../src/redis/commands/Receipts.ts"
+import { idempotent } from "../../src/redis/commands/Receipts.ts"
 import * as Scripts from "../../src/redis/connection/ClaimScripts.ts"
 import { listening } from "../support/listening.ts"
 import * as TestClock from "../support/TestClock.ts"
@@ -30,7 +30,7 @@ const keyOf = (tag: string) => `ghostdb:${ReservedKeys.tag(tag)}`
 
 type Words = ReadonlyArray<string>
 
-const putting = stamped(Scripts.put)
+const putting = idempotent(Scripts.put)
 
 /** The name of a command, or "put" for the script of a plain write. */
 const nameOf = ([name = "", script]: Words) => (script === putting.hash || script === putting.text ? "put" : name)

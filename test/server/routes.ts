@@ -88,7 +88,7 @@ const ringsAndRenewals: ReadonlyArray<Route> = [
 ]
 
 /** A node passes on that a client has found another node behind its name. */
-const namesakes: ReadonlyArray<Route> = [
+const sharedNames: ReadonlyArray<Route> = [
   ["ping", { Replaces: true, Namesake: true }, '"Namesake":true'],
   ["ping", { Replaces: true, Namesake: false }, '"Namesake":true']
 ]
@@ -147,7 +147,7 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...awaiting,
     ...fencedAdd("v1"),
     ...ringsAndRenewals,
-    ...namesakes,
+    ...sharedNames,
     ...confirming,
     ...incarnations,
     ...operatorPages
@@ -160,7 +160,7 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...awaiting,
     ...fencedAdd("v2"),
     ...ringsAndRenewals,
-    ...namesakes,
+    ...sharedNames,
     ...confirming,
     ...incarnations,
     ...operatorPages
@@ -197,7 +197,7 @@ export const production: { readonly open: ReadonlyArray<Route>; readonly token: 
     ...awaiting,
     ...fencedAdd("v2"),
     ...ringsAndRenewals,
-    ...namesakes,
+    ...sharedNames,
     ...confirming,
     ...incarnations,
     ...["bytes", "maxBytes", "maxEntries", "evictions"].map((name): Route => ["ping", { Memory: true }, `"${name}":`])

@@ -6,7 +6,7 @@ import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type { Nodes } from "../../core/backend/Nodes.ts"
-import { rollCallKey } from "../../core/model/Fallback.ts"
+import { gossipKey } from "../../core/model/Fallback.ts"
 import * as Ring from "../../core/ring/Ring.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
@@ -148,7 +148,7 @@ export class Claims {
         if (hasTwo || awaited.size === 0) Later.complete(enough, Effect.void)
         if (awaited.size === 0) Later.complete(all, Effect.void)
       }
-      const note = Effect.map(nodes.get(node, rollCallKey), (read) => Note.of(read._tag === "Hit" && read.value))
+      const note = Effect.map(nodes.get(node, gossipKey), (read) => Note.of(read._tag === "Hit" && read.value))
       return [Effect.match(note, { onFailure: () => end(undefined), onSuccess: end })]
     })
     for (const request of requests) fork(request)
@@ -221,7 +221,7 @@ export class Claims {
     const { note } = this
     const addresses = Ring.nodes(this.#view.ring)
     if (Note.isSame(Note.merge(addresses, peer.note), Note.merge(addresses, peer.note, note))) return Effect.void
-    return Effect.match(this.host.nodes.put(node, rollCallKey, note), {
+    return Effect.match(this.host.nodes.put(node, gossipKey, note), {
       onFailure: () => {},
       onSuccess: (written) => {
         if (written === "STORED") peer.note = note

@@ -5,7 +5,7 @@ import { Forwarding } from "../../cache/partitions/Forwarding.ts"
 import * as Note from "../../cache/partitions/Note.ts"
 import * as RollCall from "../../cache/partitions/RollCall.ts"
 import * as Service from "../../core/backend/Service.ts"
-import { rollCallKey } from "../../core/model/Fallback.ts"
+import { gossipKey } from "../../core/model/Fallback.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 
 /**
@@ -27,7 +27,7 @@ export const forwarded = Effect.fnUntraced(function* <A, E, R>(db: GhostDBServic
   const view = nodes.state.current
   if (!RollCall.isNeededIn(view)) return result
   const sendTo = Effect.fnUntraced(function* (node: string, writes: ReadonlyMap<string, number>) {
-    const read = yield* nodes.get(node, rollCallKey)
+    const read = yield* nodes.get(node, gossipKey)
     yield* forwarding.send(writes, Note.of(read._tag === "Hit" && read.value), [node])
   })
   const writes = forwarding.take()

@@ -82,7 +82,7 @@ export const make = Effect.fnUntraced(function* (
   const { connections, delay } = yield* RetryDelays.make(transport)
   const rings = yield* RingCheck.make(ref, connections, role)
   const ringChanges = RingReports.make(ref)
-  const namesakes = yield* SharedHostName.make(connections, role.onNamesakes)
+  const nameChecks = yield* SharedHostName.make(connections, role.onSharedName)
   const handshake = yield* Handshake.make(ref, rings, connections, settings)
   const absences = AbsentOwners.make(ref, settings, clock)
   yield* Heartbeats.start(ref, absences, connections, settings)
@@ -94,12 +94,12 @@ export const make = Effect.fnUntraced(function* (
     state: ref,
     ring,
     ringChanges,
-    names: namesakes,
+    names: nameChecks,
     ...handshake,
     answered: (node, startedAt) => {
       absences.answered(node, startedAt)
       rings.used(startedAt)
-      namesakes.used(node, startedAt)
+      nameChecks.used(node, startedAt)
     },
     protocolFor: absences.protocolFor,
     deliver: handoff.deliver,
@@ -119,7 +119,7 @@ export const make = Effect.fnUntraced(function* (
       ringChanges.reloaded(before.ring, after.ring)
       rings.reloaded()
       for (const node of after.nodes.removedSince(before.nodes)) {
-        namesakes.forget(node)
+        nameChecks.forget(node)
         yield* connections.release(node)
       }
     }),

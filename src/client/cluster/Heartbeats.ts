@@ -6,7 +6,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { rollCallKey } from "../../core/model/Fallback.ts"
+import { gossipKey } from "../../core/model/Fallback.ts"
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { protocolOf } from "../protocol/Dialects.ts"
@@ -42,7 +42,7 @@ export const start = Effect.fnUntraced(function* (
       const { death, dialect, fences, fencesByKey } = ref.current.nodes.get(node) ?? {}
       const keepsTerms = fences !== false && fencesByKey !== true && dialect !== undefined && dialect !== "raft"
       if (death !== undefined || !keepsTerms) return Effect.void
-      const beat = absences.inPlaceOf([owner], protocolOf(dialect, fences), node).get(rollCallKey)
+      const beat = absences.inPlaceOf([owner], protocolOf(dialect, fences), node).get(gossipKey)
       return Effect.ignore(request(connections, node, beat, Fibers.now(clock) + attemptTimeout))
     })
 

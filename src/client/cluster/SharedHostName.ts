@@ -97,7 +97,7 @@ export const survey = Effect.fnUntraced(function* (
   // identities, but not in both rounds.
   const mistake = mistakeIn(voices) && mistakeIn(yield* ask(false))
   if (mistake !== undefined && reports) yield* ask(true)
-  return { mistake, isReported: voices.some(({ greeting }) => greeting.hasNamesake) }
+  return { mistake, isReported: voices.some(({ greeting }) => greeting.hasSharedName) }
 })
 
 /** The part of the warning that says what goes wrong when one name leads to several nodes, and how to fix it. */
@@ -114,7 +114,7 @@ interface Watched {
   addresses?: string | undefined
 }
 
-export interface Namesakes extends NameFaults {
+export interface NameChecks extends NameFaults {
   /**
    * Records that the node has answered a command that began at `at`, and checks the node's host name if that is due.
    * Commands trigger the checks instead of a timer, so that an idle client sends nothing.
@@ -127,7 +127,7 @@ export interface Namesakes extends NameFaults {
 export const make = Effect.fnUntraced(function* (
   connections: Connections,
   onMistake: ((node: string, mistake: string) => Effect.Effect<void>) | undefined
-): Effect.fn.Return<Namesakes, never, Scope.Scope> {
+): Effect.fn.Return<NameChecks, never, Scope.Scope> {
   const { names } = connections
   const [shared, listeners] = [new Set<string>(), names?.onMisled ?? new Set<(node: string) => void>()]
   if (names === undefined || onMistake === undefined) return { shared, listeners, used: () => {}, forget: () => {} }

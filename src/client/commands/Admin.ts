@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type { Admin } from "../../core/backend/Backend.ts"
-import { StampedWrite } from "../../core/backend/Stamps.ts"
+import { IdempotentWrite } from "../../core/backend/IdempotentWrite.ts"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import type { FlushResult } from "../../core/model/GhostDBService.ts"
 import type { Metrics } from "../../core/model/Metrics.ts"
@@ -13,7 +13,7 @@ import * as Routing from "../cluster/Routing.ts"
 import { entriesOf } from "../protocol/Protocol.ts"
 import { type Environment, handshake, noMoreServers, now, type ToRequest } from "./Command.ts"
 import { runOn, runUnkeyed } from "./Execute.ts"
-import { StampedRequest } from "./Stamped.ts"
+import { IdempotentRequest } from "./IdempotentRequest.ts"
 
 /**
  * Runs a command on all live nodes at once. Returns their answers in the order of the nodes file. With `wantsLeader`,
@@ -84,12 +84,12 @@ const hasMissedNode = ({ cluster }: Environment, answered: ReadonlyArray<{ reado
 
 const flush = (env: Environment): Admin["flush"] =>
   Effect.suspend(() => {
-    const writes: Array<StampedWrite> = []
+    const writes: Array<IdempotentWrite> = []
     const requestTo = (node: string | undefined): ToRequest<FlushResult> => {
-      const write = new StampedWrite(env.stamps, undefined)
+      const write = new IdempotentWrite(env.writeSequence, undefined)
       writes.push(write)
       const nodeOf = () => env.cluster.state.current.nodes.get(node ?? "")
-      return (protocol) => new StampedRequest(env, write, nodeOf, protocol.flush)
+      return (protocol) => new IdempotentRequest(env, write, nodeOf, protocol.flush)
     }
     const flushLive = broadcast(env, "flush", requestTo, true)
     const dead = () => ClusterState.deaths(env.cluster.state.current).map(({ node }) => node)

@@ -4,8 +4,8 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as CircuitBreaker from "../../core/backend/CircuitBreaker.ts"
+import type { WriteSequence } from "../../core/backend/IdempotentWrite.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
-import type { Stamps } from "../../core/backend/Stamps.ts"
 import type { Dialect } from "../../core/model/Dialect.ts"
 import type * as GhostDBConfig from "../../core/model/GhostDBConfig.ts"
 import { type Fault, type KeyError, type NodeFailure, NoMoreServers } from "../../core/model/GhostDBError.ts"
@@ -40,7 +40,7 @@ export interface Environment {
   readonly requestLimit?: RequestLimit.RequestLimit | undefined
   readonly clock: Clock.Clock
   readonly deadlines: Deadlines
-  readonly stamps: Stamps
+  readonly writeSequence: WriteSequence
   /** The registry of the client's metrics; undefined if metrics are off. */
   readonly registry: Registry | undefined
   readonly attempts: Telemetry.Attempts

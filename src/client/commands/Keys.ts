@@ -20,7 +20,7 @@ import { type OwnRequest, send, takeFences } from "../protocol/HandoffRequests.t
 import { type ManyCommand, runMany } from "./Batches.ts"
 import { type Environment, now } from "./Command.ts"
 import { routeKey, runKeyed } from "./Execute.ts"
-import { stamping } from "./Stamped.ts"
+import { withIdempotencyKeys } from "./IdempotentRequest.ts"
 import { leavingHints } from "./UnreachableOwners.ts"
 
 /** Makes the function that gives an entry's value each time that its request is written. */
@@ -70,11 +70,12 @@ export const commands = (
   const write = <A>(env: Environment, command: ManyCommand<A>, options: WriteOptions | undefined): Results<A> => {
     const isLoaded = command.operation === "put" && options?.fill === "load"
     // The repeat of a loaded value changes nothing that its fence does not refuse.
-    if (isLoaded && options.stamp === undefined) return run(env, command)
-    const stamped = (env: Environment) => stamping(env, command, options?.stamp, (own) => run(env, own))
+    if (isLoaded && options.idempotencyKey === undefined) return run(env, command)
+    const idempotent = (env: Environment) =>
+      withIdempotencyKeys(env, command, options?.idempotencyKey, (own) => run(env, own))
     // Only a write that replaces a value must leave a hint for an unreachable owner. An `add`, or the storing of a
     // loaded value, does not make the owner's entry outdated.
-    return isLoaded || command.operation === "add" ? stamped(env) : leavingHints(env, command.keys, stamped)
+    return isLoaded || command.operation === "add" ? idempotent(env) : leavingHints(env, command.keys, idempotent)
   }
 
   const forWrite = (key: string, fence: Fence.Fence, purpose: Fence.Purpose | undefined) => {

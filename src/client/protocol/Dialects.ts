@@ -4,7 +4,7 @@ import type { Dialect } from "../../core/model/Dialect.ts"
 import { parse } from "../../core/model/JsonCodec.ts"
 import type { Claim } from "../../core/model/RingId.ts"
 import { bad, notOk, ok } from "./Decode.ts"
-import { hasFence, hasNamesake, hasRing, replacesEntries } from "./Extensions.ts"
+import { hasFence, hasRing, hasSharedName, replacesEntries } from "./Extensions.ts"
 import { envelopes, gobj } from "./Gobj.ts"
 import type { Protocol, Request } from "./Protocol.ts"
 import { fencedV1, v1 } from "./V1.ts"
@@ -48,7 +48,7 @@ export interface Greeting {
    */
   readonly ring: string | undefined
   /** Set if the node was asked, and a client has lately found another node behind the same host name. */
-  readonly hasNamesake?: true
+  readonly hasSharedName?: true
 }
 
 /**
@@ -72,7 +72,7 @@ export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
           replaces,
           fence: hasFence(parsed) ? parsed.Fence : undefined,
           ring: hasRing(parsed) ? parsed.Ring : undefined,
-          ...(hasNamesake(parsed) ? { hasNamesake: true as const } : {})
+          ...(hasSharedName(parsed) ? { hasSharedName: true as const } : {})
         })
   }
 }

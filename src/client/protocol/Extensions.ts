@@ -24,4 +24,4 @@ export const replacesEntries = Schema.is(Schema.Struct({ Replaces: Schema.Litera
 export const hasRing = Schema.is(Schema.Struct({ Ring: Schema.declare(isIdOrEmpty) }))
 
 /** A client has found another node behind this node's host name. */
-export const hasNamesake = Schema.is(Schema.Struct({ Namesake: Schema.Literal(true) }))
+export const hasSharedName = Schema.is(Schema.Struct({ Namesake: Schema.Literal(true) }))

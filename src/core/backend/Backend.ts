@@ -10,9 +10,9 @@ import type * as Answer from "../model/Answer.ts"
 import type { Fence, Purpose } from "../model/Fence.ts"
 import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.ts"
 import type { DataCommands, DeleteResult, GhostDBService } from "../model/GhostDBService.ts"
+import type { IdempotencyKey } from "../model/IdempotencyKey.ts"
 import type { Json } from "../model/Json.ts"
 import type { Counter } from "../model/RateLimitProtocol.ts"
-import type { Stamp } from "../model/Stamp.ts"
 import type { Ttl } from "../model/Ttl.ts"
 import type { Reply } from "../model/Wire.ts"
 import type { ClientContext } from "./ClientContext.ts"
@@ -21,7 +21,7 @@ import type { ClientContext } from "./ClientContext.ts"
  * The name under which all copies of the package in a process find a service's back end. A change of the interface takes
  * the next number, so that another release treats the service as one that a user has written.
  */
-export const version = "Backend/2"
+export const version = "Backend/3"
 
 /**
  * The commands of a back end that take keys. A command on many keys gives one result for each key, in the order of the
@@ -234,10 +234,10 @@ export interface WriteOptions extends Options {
   /** Called if a back end that `keepsOrder` may have stored an entry of a `put` after a later one, as with a retry. */
   readonly onReordered?: (() => void) | undefined
   /**
-   * The stamp with which a gateway has got the write of one key, so that the server recognizes the repeats of that
+   * The idempotency key with which a gateway has got the write of one key, so that the server recognizes the repeats of that
    * gateway's client. Its time is that of this process.
    */
-  readonly stamp?: Stamp | undefined
+  readonly idempotencyKey?: IdempotencyKey | undefined
   /** Gives the value to send in the place of an entry's own, once an earlier attempt may have stored that.
    * A server that recognizes the repeat keeps the earlier value. */
   readonly valueForRetry?: ((value: unknown) => unknown) | undefined

@@ -7,16 +7,16 @@
  * numbers there. So those clients go on from the server's count, their next change replaces that very entry, and the
  * odd number tells the server that it has to take their count over.
  *
- * Requests are numbered like writes (`Stamp.ts`), with the count's key as their lane, so none is counted twice. Their
+ * Requests are numbered like writes (`IdempotencyKey.ts`), with the count's key as their lane, so none is counted twice. Their
  * receipts move and are saved with the count: a few lie in its entry. With more senders, each has an entry of its
  * own, so that a call does not read and write the receipts of all other senders. A receipt under the sender name
  * {@link elsewhere} then says until when there may be such entries.
  */
 import type * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "./GhostDBError.ts"
+import { isSender, type Numbered } from "./IdempotencyKey.ts"
 import { isRecord } from "./JsonCodec.ts"
 import { type Found, isTake, isVersion, type Take, type Version } from "./RateCount.ts"
-import { isSender, type Numbered } from "./Stamp.ts"
 
 /** Calls on one key, which the server counts in their order. A limiter has one request at a time for a key. */
 export interface CountRequest extends Numbered {

@@ -15,7 +15,7 @@ export interface Role {
    * Is called when a host name leads to several nodes, which a ring's id does not show. Without this function, no name
    * is checked.
    */
-  readonly onNamesakes?: (node: string, mistake: string) => Effect.Effect<void>
+  readonly onSharedName?: (node: string, mistake: string) => Effect.Effect<void>
 }
 
 /** What a client tells a node about its ring, so that the node can compare it with the ring of other clients. */

@@ -1,13 +1,13 @@
 /**
- * Applies each write once, by a script around it. `core/model/Stamp.ts` explains the protocol.
+ * Applies each write once, by a script around it. `core/model/IdempotencyKey.ts` explains the protocol.
  *
  * A sender's receipts are lines in a few keys on each master. A script may use such a key although it is not among its
  * `KEYS`, and in a Cluster although it has another slot. Where a server refuses that, the write has no receipt.
  * `WriteTimes.ts` tells whether a late write has been overtaken.
  */
-import type { StampedWrite, Stamps } from "../../core/backend/Stamps.ts"
+import type { IdempotentWrite, WriteSequence } from "../../core/backend/IdempotentWrite.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
-import * as Stamp from "../../core/model/Stamp.ts"
+import * as IdempotencyKey from "../../core/model/IdempotencyKey.ts"
 import { Script } from "../connection/ClaimScripts.ts"
 import { type Connection, type OnReply, uploadTime } from "../connection/Connection.ts"
 import { isTransient, lacksCommand } from "../connection/Faults.ts"
@@ -22,14 +22,14 @@ const versionLeft = 2
 
 /**
  * The script of a write, with three further arguments: the key's version if the write ends it, the key of its receipt,
- * and its stamp and kind. It replies with the write's first outcome, or refuses it by a list that has the server's
+ * and its idempotency key and kind. It replies with the write's first outcome, or refuses it by a list that has the server's
  * time. A write that applies although it is late or early gets that time too, before its outcome, since its sender's
  * clock may be wrong. A flush refuses no removal, because it may not get as far as the key.
  *
  * In a Cluster, a key of receipts is not created while its slot moves, since the same key on both servers would stop
  * the migration. Only then does `MGET` fail for two missing keys.
  */
-export const stamped = (write: Script): Script =>
+export const idempotent = (write: Script): Script =>
   new Script(`
 local lane, serial, sentAt, within, kind = string.match(table.remove(ARGV), ' (%d+) (%d+) (%S+) (%S+) (%a+)$')
 sentAt, within = tonumber(sentAt), tonumber(within)
@@ -53,7 +53,7 @@ local isWritten = kind == 'removal' or outcome ~= 0
 if isWritten and version ~= '' and type(redis.pcall('UNLINK', version)) == 'table' then outcome = outcome + ${versionLeft} end
 if isKept then
   local others = from and string.sub(kept, 1, from - 1) .. string.sub(kept, to + 1) or kept
-  redis.pcall('SET', receipts, others .. '\\n' .. lane .. ' ' .. serial .. ' ' .. outcome, 'PX', '${Stamp.keptFor}')
+  redis.pcall('SET', receipts, others .. '\\n' .. lane .. ' ' .. serial .. ' ' .. outcome, 'PX', '${IdempotencyKey.keptFor}')
 end
 if isWritten and kind ~= 'load' then remember(math.min(sentAt, now)) end
 return math.abs(now - sentAt) > within and { now, outcome } or outcome`)
@@ -67,7 +67,7 @@ const timePerWrite = 0.1
 /** After a server has refused scripts, writes go without them for this many milliseconds. */
 const pause = 30_000
 
-/** The server has refused a write for its stamp, and the write is sent again at once. */
+/** The server has refused a write for its idempotency key, and the write is sent again at once. */
 export const arrivedLate: Fault = { reason: "AttemptTimeout", detail: "the write has arrived late" }
 
 const tooLate: Fault = { reason: "Deadline", detail: "the write has come too late for its sender" }
@@ -75,7 +75,7 @@ const tooLate: Fault = { reason: "Deadline", detail: "the write has come too lat
 export interface ReceiptsEnvironment {
   readonly servers: Servers
   readonly claims: Claims
-  readonly stamps: Stamps
+  readonly writeSequence: WriteSequence
   readonly prefix: string
   readonly attemptTimeout: number
   readonly now: () => number
@@ -92,7 +92,7 @@ export type Once = (
 
 /** One attempt of a write. `version` is the name of the key's version, or empty if the write leaves that. */
 interface Attempt {
-  readonly write: StampedWrite
+  readonly write: IdempotentWrite
   readonly kind: WriteTimes.WriteKind
   readonly route: Route
   readonly key: string
@@ -140,7 +140,7 @@ export class Receipts {
 
   /** Has a master refuse the late writes that were sent before now. A flush goes on if it cannot, so nothing waits. */
   beforeFlush(master: Server): void {
-    const { clock, leads } = this.#env.stamps
+    const { clock, leads } = this.#env.writeSequence
     const time = Math.floor(clock.currentTimeMillisUnsafe() + (leads.get(master.name) ?? 0))
     const record = `${this.#stemOn(master)}${WriteTimes.recordName}`
     master.send("eval", [WriteTimes.rememberFlush, "1", record, `${time}`], () => {})
@@ -152,12 +152,12 @@ export class Receipts {
     args: ReadonlyArray<string | Buffer>,
     onReply: OnReply
   ): void {
-    const { attemptTimeout, stamps } = this.#env
+    const { attemptTimeout, writeSequence } = this.#env
     const { connection, name } = route.server
-    const stamp = write.attempt(name, attemptTimeout + uploadTime(args) + stamps.open * timePerWrite)
-    const receipts = `${this.#stemOn(route.server)}${stamp.sender}:${Math.floor(stamp.lane / lanesPerKey)}`
+    const idempotencyKey = write.attempt(name, attemptTimeout + uploadTime(args) + writeSequence.open * timePerWrite)
+    const receipts = `${this.#stemOn(route.server)}${idempotencyKey.sender}:${Math.floor(idempotencyKey.lane / lanesPerKey)}`
     const { once, sentOn } = this.#scripts.getOrInsertComputed(script, () => ({
-      once: stamped(script),
+      once: idempotent(script),
       sentOn: new WeakSet()
     }))
     // A script that followed its `NOSCRIPT` could be overtaken by a later write, so each connection gets it in full.
@@ -166,7 +166,7 @@ export class Receipts {
     once[isNew ? "runInFull" : "run"](
       route,
       key,
-      [...args, version, receipts, `${Stamp.encode(stamp)} ${kind}`],
+      [...args, version, receipts, `${IdempotencyKey.encode(idempotencyKey)} ${kind}`],
       (fault, reply) => {
         if (!Array.isArray(reply)) return onReply(fault, reply)
         const [time, outcome] = reply

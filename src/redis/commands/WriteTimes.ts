@@ -6,7 +6,7 @@
  * their most recently written keys. A key that has dropped out counts as not written, so that a busy server does not
  * refuse writes that are merely slow.
  */
-import { keptFor } from "../../core/model/Stamp.ts"
+import { keptFor } from "../../core/model/IdempotencyKey.ts"
 
 /** What a write does. A `load` stores what nobody has written, so it overtakes nothing. */
 export type WriteKind = "write" | "removal" | "load"

@@ -1,5 +1,5 @@
-/** Applies each stamped write once. `core/model/Stamp.ts` explains the protocol. */
-import { keptFor, type Stamp } from "../../core/model/Stamp.ts"
+/** Applies each write once, by its idempotency key. `core/model/IdempotencyKey.ts` explains the protocol. */
+import { type IdempotencyKey, keptFor } from "../../core/model/IdempotencyKey.ts"
 
 interface Receipt<A> {
   readonly serial: number
@@ -19,25 +19,31 @@ export class Receipts<A> {
    * Returns the outcome of the write, or undefined if it is refused. `isWrittenSince` says whether what it would replace
    * may have been written after a time.
    */
-  once(stamp: Stamp, now: number, isWrittenSince: (time: number) => boolean, apply: () => A): A | undefined {
-    const lane = `${stamp.sender} ${stamp.lane}`
+  once(
+    idempotencyKey: IdempotencyKey,
+    now: number,
+    isWrittenSince: (time: number) => boolean,
+    apply: () => A
+  ): A | undefined {
+    const lane = `${idempotencyKey.sender} ${idempotencyKey.lane}`
     const receipt = this.#young.get(lane) ?? this.#old.get(lane)
-    if (receipt !== undefined && receipt.serial >= stamp.serial) {
-      return receipt.serial === stamp.serial ? receipt.outcome : undefined
+    if (receipt !== undefined && receipt.serial >= idempotencyKey.serial) {
+      return receipt.serial === idempotencyKey.serial ? receipt.outcome : undefined
     }
-    if (isEarly(stamp, now) || (isLate(stamp, now) && isWrittenSince(stamp.sentAt))) return undefined
+    if (isEarly(idempotencyKey, now) || (isLate(idempotencyKey, now) && isWrittenSince(idempotencyKey.sentAt)))
+      return undefined
     if (this.#young.size >= capacity || now - this.#youngSince > keptFor) {
       this.#old = this.#young
       this.#young = new Map()
       this.#youngSince = now
     }
     const outcome = apply()
-    this.#young.set(lane, { serial: stamp.serial, outcome })
+    this.#young.set(lane, { serial: idempotencyKey.serial, outcome })
     return outcome
   }
 }
 
-export const isLate = ({ sentAt, within }: Stamp, now: number): boolean => now > sentAt + within
+export const isLate = ({ sentAt, within }: IdempotencyKey, now: number): boolean => now > sentAt + within
 
 /** Whether the sender's clock is ahead, so that its late writes would not show. */
-export const isEarly = ({ sentAt, within }: Stamp, now: number): boolean => now < sentAt - within
+export const isEarly = ({ sentAt, within }: IdempotencyKey, now: number): boolean => now < sentAt - within

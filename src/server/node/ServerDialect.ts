@@ -83,8 +83,8 @@ export interface NodeRequest {
   readonly seen?: string | undefined
   /** If this is present, the client asks for the entry's remaining lifetime. */
   readonly left?: string | undefined
-  /** The stamp of a write, as `model/Stamp.ts` writes it. */
-  readonly stamp?: string | undefined
+  /** The idempotency key of a write, as `model/IdempotencyKey.ts` writes it. */
+  readonly idempotencyKey?: string | undefined
 }
 
 const everywhere = ["get", "put", "add", "delete", "flush", "ping"] as const
@@ -132,10 +132,10 @@ export interface ServerDialect {
   readonly pong: NodeReply
   /**
    * The answer to a ping that asks whether a `put` replaces the old entry, which it does on this node. The answer
-   * includes a fence and the id of the clients' hash ring if the ping asks for them. `hasNamesake` says that a client
+   * includes a fence and the id of the clients' hash ring if the ping asks for them. `hasSharedName` says that a client
    * has found another node behind this node's host name.
    */
-  readonly replacing: (fence: string | undefined, ring?: string, hasNamesake?: true) => NodeReply
+  readonly replacing: (fence: string | undefined, ring?: string, hasSharedName?: true) => NodeReply
   readonly notLeader: NodeReply
   readonly nodeSize: (size: number) => NodeReply
   readonly leader: (address: string) => NodeReply
@@ -165,7 +165,7 @@ export const document = new JsonDocument()
 /** The names of the members that requests have. */
 export const names: Readonly<
   Record<
-    "absent" | "fence" | "gobj" | "key" | "left" | "memory" | "replaces" | "seen" | "stamp" | "ttl" | "value",
+    "absent" | "fence" | "gobj" | "key" | "left" | "memory" | "replaces" | "seen" | "idempotencyKey" | "ttl" | "value",
     Uint8Array
   >
 > = {
@@ -177,7 +177,7 @@ export const names: Readonly<
   memory: nameOf("Memory"),
   replaces: nameOf("Replaces"),
   seen: nameOf("Seen"),
-  stamp: nameOf("Stamp"),
+  idempotencyKey: nameOf("Stamp"),
   ttl: nameOf("TTL"),
   value: nameOf("Value")
 }
@@ -206,10 +206,16 @@ export const valueAt = (place: number, emulateQuirks: boolean): JsonText =>
 export const asStored = (json: string): JsonText => (document.read(json) === undefined ? document.json(0) : json)
 
 /** Reads from `document` the members of the current request that only this package's clients send. */
-export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "left" | "seen" | "stamp"> => {
+export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "left" | "seen" | "idempotencyKey"> => {
   const absent = textOf(0, names.absent)
   const seen = absent === undefined ? undefined : textOf(0, names.seen)
-  return { absent, fence: textOf(0, names.fence), left: textOf(0, names.left), seen, stamp: textOf(0, names.stamp) }
+  return {
+    absent,
+    fence: textOf(0, names.fence),
+    left: textOf(0, names.left),
+    seen,
+    idempotencyKey: textOf(0, names.idempotencyKey)
+  }
 }
 
 /** A whole number as Go parses it. */

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Request, Schema } from "effect"
 import { GhostDB, type GhostDBService, Resolver } from "effect-ghostdb"
-import { rollCallKey } from "../../../src/core/model/Fallback.ts"
+import { gossipKey } from "../../../src/core/model/Fallback.ts"
 import { anotherProcess } from "../../support/clusters.ts"
 import * as Requests from "../../support/Requests.ts"
 import { type Cut, key, makeWorld, type ProcessOptions, prices, store, test, textOn, type World } from "./world.ts"
@@ -388,7 +388,7 @@ describe("the price of the roll call", () => {
       }
     }
     for (const name of ["a", "b", "c"] as const)
-      yield* nodes[name].handle("put", JSON.stringify({ Gobj: { Key: rollCallKey, Value: notes[name], TTL: -1 } }))
+      yield* nodes[name].handle("put", JSON.stringify({ Gobj: { Key: gossipKey, Value: notes[name], TTL: -1 } }))
     expect(yield* loadsIn(watch(run(readAll(load))))).toBe(onA.length)
   })
 

@@ -12,7 +12,7 @@ import {
   NearCache,
   Ring
 } from "effect-ghostdb"
-import { rollCallKey } from "../../../src/core/model/Fallback.ts"
+import { gossipKey } from "../../../src/core/model/Fallback.ts"
 import * as Clocks from "../../support/Clocks.ts"
 import * as FakeTransport from "../../support/FakeTransport.ts"
 
@@ -107,7 +107,7 @@ export const makeWorld = Effect.fnUntraced(function* (emulateQuirks: boolean, ro
     const link = { destroyed: false }
     const transport = FakeTransport.layer(
       (name, command, body) => {
-        if (body.includes(JSON.stringify(rollCallKey))) sent.push(command)
+        if (body.includes(JSON.stringify(gossipKey))) sent.push(command)
         if (body.includes('"Overtaken"')) sent.push("forward")
         const cut = isKilled ? "refused" : (cuts.get(name) ?? down.get(name))
         if (cut === "refused") return Effect.fail({ reason: "Refused", detail: "" })

@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDBMemory } from "effect-ghostdb"
 import * as NameServer from "../../support/NameServer.ts"
-import { mistakes, nodesOn, noMistakes, programOf } from "../../support/namesakes.ts"
+import { mistakes, nodesOn, noMistakes, programOf } from "../../support/sharedHostName.ts"
 import { isLinux } from "../../support/tools.ts"
 
 describe.skipIf(!isLinux)("a name", () => {

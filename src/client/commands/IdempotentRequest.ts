@@ -1,7 +1,7 @@
-/** Puts stamps on the writes that go to nodes. `core/model/Stamp.ts` explains them. */
+/** Puts idempotency keys on the writes that go to nodes. `core/model/IdempotencyKey.ts` explains them. */
 import * as Effect from "effect/Effect"
-import { StampedWrite } from "../../core/backend/Stamps.ts"
-import * as Stamp from "../../core/model/Stamp.ts"
+import { IdempotentWrite } from "../../core/backend/IdempotentWrite.ts"
+import * as IdempotencyKey from "../../core/model/IdempotencyKey.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { NodeState } from "../cluster/ClusterState.ts"
 import { type Decoded, type Request, withMembers } from "../protocol/Protocol.ts"
@@ -21,22 +21,22 @@ const tooLate: Decoded<never> = {
 const withinOn = ({ settings: { attemptTimeout, deadline } }: Environment, to: NodeState | undefined): number =>
   Math.min(attemptTimeout, deadline) / (to?.fencesByKey === true ? 1 : 10)
 
-/** The request of a write with its stamp. `nodeOf` gives the node that it goes to. */
-export class StampedRequest<A> implements Request<A> {
+/** The request of a write with its idempotency key. `nodeOf` gives the node that it goes to. */
+export class IdempotentRequest<A> implements Request<A> {
   readonly command: string
   readonly whenTooLarge: A
   readonly encode: Request<A>["encode"]
   readonly decode: Request<A>["decode"]
   readonly #request: Request<A>
 
-  constructor(env: Environment, write: StampedWrite, nodeOf: () => NodeState | undefined, request: Request<A>) {
+  constructor(env: Environment, write: IdempotentWrite, nodeOf: () => NodeState | undefined, request: Request<A>) {
     this.command = request.command
     this.whenTooLarge = request.whenTooLarge
     this.#request = request
     this.encode = shortLived(() => {
       const [body, to] = [request.encode(), nodeOf()]
       if (to?.fences === false) return body
-      return withMembers(body, `"Stamp":"${Stamp.encode(write.attempt(to?.node ?? "", withinOn(env, to)))}"`)
+      return withMembers(body, `"Stamp":"${IdempotencyKey.encode(write.attempt(to?.node ?? "", withinOn(env, to)))}"`)
     })
     this.decode = shortLived((reply) => {
       const decoded = request.decode(reply)
@@ -53,27 +53,27 @@ export class StampedRequest<A> implements Request<A> {
     return this.#request.earlier?.map(({ command, decode, encode }) => ({
       command,
       decode,
-      encode: this.command === "put" ? () => withMembers(encode(), `"Stamp":"${Stamp.beforePut}"`) : encode
+      encode: this.command === "put" ? () => withMembers(encode(), `"Stamp":"${IdempotencyKey.beforePut}"`) : encode
     }))
   }
 }
 
-/** Runs a write of keys with a stamp for each. `relayed` is the stamp of a gateway's client, for a single key. */
-export const stamping = <A, B>(
+/** Runs a write of keys with an idempotency key for each. `relayed` is the idempotency key of a gateway's client, for a single key. */
+export const withIdempotencyKeys = <A, B>(
   env: Environment,
   command: ManyCommand<A>,
-  relayed: Stamp.Stamp | undefined,
+  relayed: IdempotencyKey.IdempotencyKey | undefined,
   run: (command: ManyCommand<A>) => Effect.Effect<B>
 ): Effect.Effect<B> =>
   Effect.suspend(() => {
-    const writes: Array<StampedWrite> = []
+    const writes: Array<IdempotentWrite> = []
     const toRequest: ManyCommand<A>["toRequest"] = (protocol, index) => {
       const nodeOf = () => {
         const to = routeKey(env, env.cluster.state.current, command.keys[index] ?? "", "write", now(env))
         return typeof to === "string" ? undefined : to
       }
-      writes[index] ??= new StampedWrite(env.stamps, relayed)
-      return new StampedRequest(env, writes[index], nodeOf, command.toRequest(protocol, index))
+      writes[index] ??= new IdempotentWrite(env.writeSequence, relayed)
+      return new IdempotentRequest(env, writes[index], nodeOf, command.toRequest(protocol, index))
     }
     return Effect.ensuring(
       run({ ...command, toRequest }),

@@ -1,5 +1,5 @@
 /**
- * A write carries a **stamp**, by which a server applies it once, and not after a later write of its key.
+ * A write carries an **idempotency key**, by which a server applies it once, and not after a later write of its key.
  *
  * A sender numbers its requests, and has one at a time in each **lane**, like a slot of an NFS session. For each lane,
  * the server keeps a **receipt**: the number and the outcome of the last request. So its memory grows with the writes
@@ -15,7 +15,7 @@
  * Where it cannot tell whether the key was written, a node refuses a late write, and Redis applies it.
  *
  * A refusal has the server's time. If the caller still waits, the sender corrects its idea of that clock and sends the
- * write again, so a wrong clock costs a round trip and no write. `core/backend/Stamps.ts` is the sender's side, and
+ * write again, so a wrong clock costs a round trip and no write. `core/backend/IdempotentWrite.ts` is the sender's side, and
  * `server/node/Receipts.ts` and `redis/commands/Receipts.ts` are the two servers'.
  */
 
@@ -27,7 +27,7 @@ export interface Numbered {
   readonly serial: number
 }
 
-export interface Stamp extends Numbered {
+export interface IdempotencyKey extends Numbered {
   readonly lane: number
   /** When the request was sent, in milliseconds since 1970 on the server's clock, as far as the sender knows that. */
   readonly sentAt: number
@@ -42,14 +42,14 @@ export const isSender = (text: string): boolean => /^[\w-]{1,40}$/.test(text)
 /** For how many milliseconds a server keeps the receipt of a write. */
 export const keptFor = 60_000
 
-/** Stands for the stamp in the `delete` that precedes a `put`. A node that takes stamps needs no such `delete`. */
+/** Stands for the idempotency key in the `delete` that precedes a `put`. A node that takes idempotency keys needs no such `delete`. */
 export const beforePut = "before put"
 
-export const encode = ({ lane, sender, sentAt, serial, within }: Stamp): string =>
+export const encode = ({ lane, sender, sentAt, serial, within }: IdempotencyKey): string =>
   `${sender} ${lane} ${serial} ${Math.floor(sentAt)} ${Math.ceil(within)}`
 
-/** Returns undefined if the text is no stamp. */
-export const decode = (text = ""): Stamp | undefined => {
+/** Returns undefined if the text is no idempotency key. */
+export const decode = (text = ""): IdempotencyKey | undefined => {
   const [sender = "", ...numbers] = text.split(" ", 5)
   const [lane = -1, serial = -1, sentAt = Number.NaN, within = Number.NaN] = numbers.map(Number)
   const isValid = isSender(sender) && isCount(lane) && isCount(serial) && Number.isFinite(sentAt + within)

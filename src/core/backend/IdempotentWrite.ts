@@ -1,11 +1,11 @@
-/** Stamps the writes of one client. `core/model/Stamp.ts` explains the protocol. */
+/** Gives the writes of one client their idempotency keys, which `core/model/IdempotencyKey.ts` explains. */
 import type * as Clock from "effect/Clock"
-import { keptFor, type Numbered, newSender, type Stamp } from "../model/Stamp.ts"
+import { type IdempotencyKey, keptFor, type Numbered, newSender } from "../model/IdempotencyKey.ts"
 
-/** The part of a stamp that all attempts of a write share. */
-type Identity = Numbered & Pick<Stamp, "lane">
+/** The part of an idempotency key that all attempts of a write share. */
+type Identity = Numbered & Pick<IdempotencyKey, "lane">
 
-export class Stamps {
+export class WriteSequence {
   readonly clock: Clock.Clock
   /** By how many milliseconds the clocks of servers are ahead of the client's, for those where that has shown. */
   readonly leads = new Map<string, number>()
@@ -40,10 +40,10 @@ export class Stamps {
 }
 
 /** One write, from its first attempt until its call ends. It is numbered when it is first sent. */
-export class StampedWrite {
-  readonly #stamps: Stamps
-  /** The stamp of another client's write that a gateway passes on. Its time is that of this client's clock. */
-  readonly #relayed: Stamp | undefined
+export class IdempotentWrite {
+  readonly #writeSequence: WriteSequence
+  /** The idempotency key of another client's write that a gateway passes on. Its time is that of this client's clock. */
+  readonly #relayed: IdempotencyKey | undefined
   #identity: Identity | undefined
   #attemptedAt = 0
   /** The time that the latest attempt was given to arrive, in milliseconds. */
@@ -51,20 +51,20 @@ export class StampedWrite {
   #wasRefused = false
   #hasEnded = false
 
-  constructor(stamps: Stamps, relayed: Stamp | undefined) {
-    this.#stamps = stamps
+  constructor(writeSequence: WriteSequence, relayed: IdempotencyKey | undefined) {
+    this.#writeSequence = writeSequence
     this.#relayed = relayed
   }
 
-  /** The stamp of an attempt that is sent now, and usually arrives `within` so many milliseconds. */
-  attempt(server: string, within: number): Stamp {
-    const now = this.#stamps.clock.currentTimeMillisUnsafe()
-    const lead = this.#stamps.leads.get(server) ?? 0
+  /** The idempotency key of an attempt that is sent now, and usually arrives `within` so many milliseconds. */
+  attempt(server: string, within: number): IdempotencyKey {
+    const now = this.#writeSequence.clock.currentTimeMillisUnsafe()
+    const lead = this.#writeSequence.leads.get(server) ?? 0
     this.#attemptedAt = now
     if (this.#relayed !== undefined) return { ...this.#relayed, sentAt: this.#relayed.sentAt + lead }
     if (this.#identity === undefined) {
-      this.#identity = this.#stamps.next(now)
-      if (this.#hasEnded) this.#stamps.free(this.#identity.lane)
+      this.#identity = this.#writeSequence.next(now)
+      if (this.#hasEnded) this.#writeSequence.free(this.#identity.lane)
     }
     this.#within = Math.max(this.#within, within)
     const { lane, sender, serial } = this.#identity
@@ -73,7 +73,7 @@ export class StampedWrite {
 
   /** Learns from a server that has got the latest attempt at its own `time`. */
   arrived(server: string, time: number): void {
-    const { clock, leads } = this.#stamps
+    const { clock, leads } = this.#writeSequence
     const now = clock.currentTimeMillisUnsafe()
     // The server has read its clock between the attempt and now, so a lead within these bounds may be right.
     leads.set(server, Math.min(Math.max(leads.get(server) ?? 0, time - now), time - this.#attemptedAt))
@@ -82,7 +82,7 @@ export class StampedWrite {
   /** Learns from a server that has refused the latest attempt at its own `time`. Returns whether to send another. */
   refused(server: string, time: number): boolean {
     this.arrived(server, time)
-    const now = this.#stamps.clock.currentTimeMillisUnsafe()
+    const now = this.#writeSequence.clock.currentTimeMillisUnsafe()
     // Behind a long queue, an equally strict attempt would be late again.
     this.#within = 2 * Math.max(this.#within, now - this.#attemptedAt)
     const isFirst = !this.#wasRefused
@@ -92,7 +92,7 @@ export class StampedWrite {
 
   /** Frees the lane, once no attempt will follow. */
   end(): void {
-    if (!this.#hasEnded && this.#identity !== undefined) this.#stamps.free(this.#identity.lane)
+    if (!this.#hasEnded && this.#identity !== undefined) this.#writeSequence.free(this.#identity.lane)
     this.#hasEnded = true
   }
 }
