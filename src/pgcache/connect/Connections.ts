@@ -92,11 +92,12 @@ export const make = Effect.fnUntraced(function* (
     Effect.flatMap(Effect.forkDetach(copy.close), (closing) => RealTime.joinWithin(closing, timeLimits.startup))
   )
   let isShared = false
+  const copied: Pool.Pool = Effect.map(copy.pool, (connection) => ({ ...connection, isPrivate: true }))
   const own = !copy.isOfOne
-    ? copy.pool
+    ? copied
     : Effect.flatMap(leadsToPGlite(given.pool), (isPGlite) => {
         isShared = isPGlite
-        return isPGlite ? given.pool : copy.pool
+        return isPGlite ? given.pool : copied
       })
   return {
     // A program may wrap its driver after the layer has started.

@@ -123,7 +123,8 @@ export class Follower {
 
   #finish(answer: Answer | Inspected, ticket: number, sentAt: number, checksAll: boolean): Session.Query<Answer> {
     const apply = () => {
-      this.#apply(answer, { ticket, snapshot: Snapshot.parse(answer.snapshot) })
+      const last = this.position?.snapshot
+      this.#apply(answer, { ticket, snapshot: last?.text === answer.snapshot ? last : Snapshot.parse(answer.snapshot) })
       return answer
     }
     if (!checksAll && !("working" in answer)) return Effect.succeed(apply())

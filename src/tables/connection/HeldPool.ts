@@ -7,14 +7,15 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import type { Connection, Pool } from "./Pool.ts"
 
-/** A reservation serves the queries that begin within so many milliseconds. */
-const longestHold = 10
+/** A reservation serves the queries that begin within so many milliseconds. Nobody else waits for a private pool. */
+const longestHold = { shared: 10, private: 1000 }
 
 interface Reservation {
   readonly connection: Connection
   readonly scope: Scope.Closeable
   /** True once it takes no further query. */
   isOver: boolean
+  timer?: ReturnType<typeof setTimeout>
 }
 
 /** The pool holds nothing once the scope has closed. `run` runs an effect that belongs to no caller. */
@@ -29,7 +30,10 @@ export const make = Effect.fnUntraced(function* (
     idle = undefined
     return taken
   }
-  const release = ({ scope }: Reservation) => Scope.close(scope, Exit.void)
+  const release = ({ scope, timer }: Reservation) => {
+    clearTimeout(timer)
+    return Scope.close(scope, Exit.void)
+  }
 
   const reserve = Effect.suspend(() => {
     const scope = Scope.makeUnsafe()
@@ -46,7 +50,7 @@ export const make = Effect.fnUntraced(function* (
         idle = undefined
         run(release(reservation))
       }
-      if (!reservation.isOver) setTimeout(end, longestHold)
+      if (!reservation.isOver) reservation.timer = setTimeout(end, longestHold[given.isPrivate ? "private" : "shared"])
       return reservation
     })
   })

@@ -49,6 +49,8 @@ export interface Connection {
   readonly prepared?: { readonly processId: unknown; readonly run: Connection["run"] } | undefined
   /** Whether the pool has other connections, so that this one may stay reserved for a moment between two queries. */
   readonly mayBeHeld?: boolean | undefined
+  /** Whether only one layer uses the pool. */
+  readonly isPrivate?: boolean | undefined
   /** Whether `run` takes several statements in a text without parameters. It then gives the rows of the last. */
   readonly supportsMultiStatement?: boolean | undefined
   /**
