@@ -16,7 +16,7 @@ import * as Owners from "../cache/context/Owners.ts"
 import * as Watched from "../cache/context/Watched.ts"
 import * as Caller from "../cache/lookup/Caller.ts"
 import * as EnclosingLoads from "../cache/tags/EnclosingLoads.ts"
-import * as Callers from "../core/runtime/Callers.ts"
+import * as CallerIdentity from "../core/runtime/CallerIdentity.ts"
 import * as ResolverBatch from "./ResolverBatch.ts"
 
 /** What stores know of the caller that has made a request. */
@@ -105,10 +105,10 @@ export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>):
  * also grouped by their services.
  */
 const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => {
-  const services = isAmbiguous(entry) ? Callers.ofContext(entry.context) : ""
-  const write = Callers.nameOf(of(entry).changes.findLast(({ isRunning }) => isRunning))
+  const services = isAmbiguous(entry) ? CallerIdentity.ofContext(entry.context) : ""
+  const write = CallerIdentity.nameOf(of(entry).changes.findLast(({ isRunning }) => isRunning))
   const { driverTransaction, role, transaction } = of(entry)
-  return `${role} ${Callers.nameOf(transaction?.id ?? driverTransaction)} ${write} ${services}`
+  return `${role} ${CallerIdentity.nameOf(transaction?.id ?? driverTransaction)} ${write} ${services}`
 }
 
 /**

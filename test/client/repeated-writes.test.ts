@@ -2,8 +2,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Effect, Fiber, Logger, Option, Result, Schedule, type Scope } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { Receipts } from "../../src/server/node/Receipts.ts"
-import { WriteTimes } from "../../src/server/node/WriteTimes.ts"
+import { Receipts } from "../../src/server/node/WriteReceipts.ts"
+import { WriteTimes } from "../../src/server/node/WriteTimeline.ts"
 import * as Clocks from "../support/Clocks.ts"
 import * as TestClock from "../support/TestClock.ts"
 

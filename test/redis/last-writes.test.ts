@@ -4,7 +4,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
 import type { Fault } from "../../src/core/model/GhostDBError.ts"
 import * as KeyVersion from "../../src/core/ring/KeyVersion.ts"
-import * as Deadlines from "../../src/core/runtime/Deadlines.ts"
+import * as DeadlineTimers from "../../src/core/runtime/DeadlineTimers.ts"
 import * as Fibers from "../../src/core/runtime/Fibers.ts"
 import type { OnReply } from "../../src/redis/connection/Connection.ts"
 import { type RepairEnvironment, Repairs } from "../../src/redis/consistency/Repairs.ts"
@@ -73,7 +73,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
   const repairs = new Repairs({
     // Nothing else is used here.
     servers: { of, route: () => route } as unknown as RepairEnvironment["servers"],
-    deadlines: yield* Deadlines.make(false),
+    deadlines: yield* DeadlineTimers.make(false),
     now: () => Fibers.now(clock),
     warn: (text, annotations) => seen.warnings.push({ text, ...annotations })
   })

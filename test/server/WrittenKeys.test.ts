@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
+import { fallbackPrefix } from "../../src/server/handoff/FallbackTerms.ts"
 import { KeyFilter } from "../../src/server/handoff/KeyFilter.ts"
-import { fallbackPrefix } from "../../src/server/handoff/Terms.ts"
 import { maxCharacters, WrittenKeys } from "../../src/server/handoff/WrittenKeys.ts"
 
 const keysOf = (start: string, length: number) => Array.from({ length }, (_, i) => start + i)

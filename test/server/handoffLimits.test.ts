@@ -2,7 +2,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { CacheNode } from "effect-ghostdb"
 import { HintStore } from "../../src/server/handoff/HintStore.ts"
-import { madeAt } from "../../src/server/node/TagVersions.ts"
+import { madeAt } from "../../src/server/node/StoredTagVersions.ts"
 import * as TestClock from "../support/TestClock.ts"
 import { handoverBy } from "./handover.ts"
 

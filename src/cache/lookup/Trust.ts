@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { Located } from "../../core/backend/Backend.ts"
 import type { Distrust } from "../../core/backend/Distrust.ts"
-import { isElsewhere } from "../../core/backend/Origins.ts"
+import { isElsewhere } from "../../core/backend/ErrorOrigins.ts"
 import * as NodeKeeper from "../distrust/NodeKeeper.ts"
 import type { Found } from "../entry/EntryFormat.ts"
 import type { Access, Call } from "./Call.ts"

@@ -5,7 +5,7 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Target } from "../../core/backend/ClientContext.ts"
-import type { Nodes } from "../../core/backend/Nodes.ts"
+import type { Nodes } from "../../core/backend/NodeAccess.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Ring from "../../core/ring/Ring.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"

@@ -8,7 +8,7 @@ import * as RequestResolver from "effect/RequestResolver"
 import * as Result from "effect/Result"
 import { groupOf } from "../../core/backend/Service.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
-import * as Callers from "../../core/runtime/Callers.ts"
+import * as CallerIdentity from "../../core/runtime/CallerIdentity.ts"
 import * as Watched from "../context/Watched.ts"
 
 interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
@@ -53,7 +53,7 @@ export const make = <Self, K, A, E, R>(
   })
   return (key) =>
     Effect.flatMap(Effect.zip(tag, Effect.context<never>()), ([db, context]) => {
-      const group = groupOf(db, () => Callers.ofContext(context))
+      const group = groupOf(db, () => CallerIdentity.ofContext(context))
       return Effect.request(lookup({ owner: resolver, group, key }), resolver)
     })
 }

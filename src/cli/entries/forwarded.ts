@@ -5,7 +5,7 @@ import { Forwarding } from "../../cache/partitions/Forwarding.ts"
 import * as Note from "../../cache/partitions/Note.ts"
 import * as RollCall from "../../cache/partitions/RollCall.ts"
 import * as Service from "../../core/backend/Service.ts"
-import { gossipKey } from "../../core/model/Fallback.ts"
+import { gossipKey } from "../../core/model/FallbackFields.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 
 /**

@@ -4,7 +4,7 @@
  * All times are milliseconds of the monotonic clock.
  */
 import type * as Clock from "effect/Clock"
-import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../../core/model/Fallback.ts"
+import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../../core/model/FallbackFields.ts"
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { onFallback } from "../protocol/HandoffRequests.ts"

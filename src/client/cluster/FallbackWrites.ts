@@ -13,8 +13,8 @@ import * as Dialects from "../protocol/Dialects.ts"
 import type { Connections } from "../transport/Transport.ts"
 import type * as ClusterState from "./ClusterState.ts"
 import { headroom } from "./Handshake.ts"
+import { request } from "./ownRequest.ts"
 import * as Routing from "./Routing.ts"
-import { request } from "./request.ts"
 import type { StateRef } from "./StateRef.ts"
 
 export interface FallbackWrites {

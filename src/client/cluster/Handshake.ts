@@ -8,11 +8,11 @@ import type { Fault } from "../../core/model/GhostDBError.ts"
 import * as SharedWork from "../../core/runtime/SharedWork.ts"
 import * as Dialects from "../protocol/Dialects.ts"
 import type * as Protocol from "../protocol/Protocol.ts"
-import { closed } from "../transport/Faults.ts"
 import type { Connections } from "../transport/Transport.ts"
+import { closed } from "../transport/TransportFaults.ts"
 import * as ClusterState from "./ClusterState.ts"
+import { request } from "./ownRequest.ts"
 import type { RingCheck } from "./RingCheck.ts"
-import { request } from "./request.ts"
 import type { StateRef } from "./StateRef.ts"
 
 /** Why a ping has failed. */

@@ -6,15 +6,15 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { gossipKey } from "../../core/model/Fallback.ts"
+import { gossipKey } from "../../core/model/FallbackFields.ts"
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { protocolOf } from "../protocol/Dialects.ts"
 import type { Connections } from "../transport/Transport.ts"
 import type { Absences } from "./AbsentOwners.ts"
 import * as ClusterState from "./ClusterState.ts"
+import { request } from "./ownRequest.ts"
 import * as Routing from "./Routing.ts"
-import { request } from "./request.ts"
 import type { StateRef } from "./StateRef.ts"
 
 /**

@@ -14,9 +14,9 @@ import * as ClusterState from "./ClusterState.ts"
 import type { Suspicion } from "./FailureDetector.ts"
 import { type Handshake, headroom } from "./Handshake.ts"
 import { type Claim, hostOf, isBelieved, shortestElection } from "./LeaderVotes.ts"
+import { request } from "./ownRequest.ts"
 import * as RaftMembers from "./RaftMembers.ts"
 import type { Revival } from "./Revival.ts"
-import { request } from "./request.ts"
 import type { StateRef } from "./StateRef.ts"
 
 export interface LeaderSearch {

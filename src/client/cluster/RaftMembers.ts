@@ -12,7 +12,7 @@ import * as ClusterState from "./ClusterState.ts"
 import type { Suspicion } from "./FailureDetector.ts"
 import { type Handshake, isTimeout } from "./Handshake.ts"
 import { type Claim, Votes } from "./LeaderVotes.ts"
-import { request } from "./request.ts"
+import { request } from "./ownRequest.ts"
 import type { StateRef } from "./StateRef.ts"
 
 /** The parts of the cluster that these requests need. */

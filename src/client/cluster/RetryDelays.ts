@@ -5,7 +5,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Deadlines from "../../core/runtime/Deadlines.ts"
+import * as DeadlineTimers from "../../core/runtime/DeadlineTimers.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { Connections } from "../transport/Transport.ts"
 
@@ -26,7 +26,7 @@ export const make = Effect.fnUntraced(function* (
   connections: Connections
 ): Effect.fn.Return<Delays, never, Scope.Scope> {
   const clock = yield* Clock.Clock
-  const deadlines = yield* Deadlines.make(false)
+  const deadlines = yield* DeadlineTimers.make(false)
   /** The node of each delay, by the function that ends it. */
   const waiting = new Map<() => void, string>()
   let closed = false

@@ -12,7 +12,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import { reminder } from "../protocol/RingRequest.ts"
 import type { Connections } from "../transport/Transport.ts"
 import * as ClusterState from "./ClusterState.ts"
-import { request } from "./request.ts"
+import { request } from "./ownRequest.ts"
 import type { StateRef } from "./StateRef.ts"
 
 export interface RingCheck {

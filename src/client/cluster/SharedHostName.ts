@@ -7,12 +7,12 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { NameFaults } from "../../core/backend/Nodes.ts"
+import type { NameFaults } from "../../core/backend/NodeAccess.ts"
 import * as Fence from "../../core/model/Fence.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Dialects from "../protocol/Dialects.ts"
 import type { Connections, Names } from "../transport/Transport.ts"
-import { request } from "./request.ts"
+import { request } from "./ownRequest.ts"
 
 /** A name is looked up at this interval while its node gets commands. */
 const lookupInterval = 5000

@@ -10,11 +10,11 @@ import type { Dialect } from "../../core/model/Dialect.ts"
 import type * as GhostDBConfig from "../../core/model/GhostDBConfig.ts"
 import { type Fault, type KeyError, type NodeFailure, NoMoreServers } from "../../core/model/GhostDBError.ts"
 import { oversizeBytes } from "../../core/model/JsonCodec.ts"
-import * as RequestLimit from "../../core/model/RequestLimit.ts"
+import * as RequestSizeLimit from "../../core/model/RequestSizeLimit.ts"
 import { escaped, shorten } from "../../core/model/shown.ts"
 import { shownKey } from "../../core/model/shownKey.ts"
 import { type JsonText, type Reply, withheld } from "../../core/model/Wire.ts"
-import type { Deadlines } from "../../core/runtime/Deadlines.ts"
+import type { Deadlines } from "../../core/runtime/DeadlineTimers.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { Registry } from "../../core/runtime/Registry.ts"
@@ -37,7 +37,7 @@ export interface Environment {
   readonly exchange: NonNullable<Connections["exchange"]>
   readonly postMany: NonNullable<Connections["postMany"]>
   readonly settings: GhostDBConfig.Settings
-  readonly requestLimit?: RequestLimit.RequestLimit | undefined
+  readonly requestLimit?: RequestSizeLimit.RequestLimit | undefined
   readonly clock: Clock.Clock
   readonly deadlines: Deadlines
   readonly writeSequence: WriteSequence
@@ -234,7 +234,7 @@ export const warnOversized = (
   command: string,
   key: string | undefined,
   bytes: number | undefined,
-  what = `not sent: it is larger than ${RequestLimit.nameOf(requestLimit)}`
+  what = `not sent: it is larger than ${RequestSizeLimit.nameOf(requestLimit)}`
 ): Effect.Effect<void> =>
   Effect.logWarning(`GhostDB request ${what}`).pipe(
     Effect.annotateLogs({

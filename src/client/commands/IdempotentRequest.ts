@@ -5,9 +5,9 @@ import * as IdempotencyKey from "../../core/model/IdempotencyKey.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { NodeState } from "../cluster/ClusterState.ts"
 import { type Decoded, type Request, withMembers } from "../protocol/Protocol.ts"
-import type { ManyCommand } from "./Batches.ts"
 import { type Environment, now } from "./Command.ts"
 import { routeKey } from "./Execute.ts"
+import type { ManyCommand } from "./MultiKeyCommand.ts"
 
 const tooLate: Decoded<never> = {
   ok: false,

@@ -7,7 +7,7 @@
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { oversizeBytes } from "../../core/model/JsonCodec.ts"
-import { cutOff, nodeLimit } from "../../core/model/RequestLimit.ts"
+import { cutOff, nodeLimit } from "../../core/model/RequestSizeLimit.ts"
 import type { JsonText } from "../../core/model/Wire.ts"
 import type { Redirected } from "../protocol/Protocol.ts"
 

@@ -1,6 +1,6 @@
 /** Requests for one node's own entry, whatever the ring says. No metric or span shows them. */
 import * as Effect from "effect/Effect"
-import type { Nodes } from "../../core/backend/Nodes.ts"
+import type { Nodes } from "../../core/backend/NodeAccess.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { stringify } from "../../core/model/JsonCodec.ts"
 import { Ttl } from "../../core/model/Ttl.ts"

@@ -6,9 +6,9 @@
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { Results } from "../../core/backend/Backend.ts"
-import { runMany } from "./Batches.ts"
 import { type Environment, now } from "./Command.ts"
 import { routeKey } from "./Execute.ts"
+import { runMany } from "./MultiKeyCommand.ts"
 
 /**
  * Runs `write`. With `failover: "whenDown"`, each key that fails because its owner is unreachable is then deleted on

@@ -18,7 +18,7 @@ import type { Parsed } from "./Parse.ts"
 import { nodesFileError } from "./Parse.ts"
 import { decodeText, mistaken, redact } from "./PathOrUrl.ts"
 import { maxFileBytes, TooLarge, tooLarge } from "./SizeLimit.ts"
-import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./Watched.ts"
+import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./WatchedSource.ts"
 
 const firstSteps =
   "there is no such file: npx ghostdb serve starts nodes for development and writes it (with --data or GHOSTDB_TOKEN, add --file); for a list of nodes, use Client.layer({ nodes })"

@@ -13,7 +13,7 @@ import type { NodesFileError } from "../../core/model/GhostDBError.ts"
 import type { Changes, Files } from "./Files.ts"
 import * as FileWatch from "./FileWatch.ts"
 import { maxFileBytes, TooLarge } from "./SizeLimit.ts"
-import type { Watched } from "./Watched.ts"
+import type { Watched } from "./WatchedSource.ts"
 
 const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)))
 

@@ -24,7 +24,7 @@ import type { WatchFileOptions } from "./FileWatch.ts"
 import * as FileWatch from "./FileWatch.ts"
 import type { Parsed } from "./Parse.ts"
 import type { WatchUrlOptions } from "./UrlWatch.ts"
-import type { Watched } from "./Watched.ts"
+import type { Watched } from "./WatchedSource.ts"
 
 export { type Endpoint, parseAddress } from "../../core/model/NodeAddress.ts"
 export type { NodeList } from "../../core/model/NodeList.ts"
@@ -32,7 +32,7 @@ export type { WatchFileOptions } from "./FileWatch.ts"
 export { type Parsed, parse, validate, type Warning } from "./Parse.ts"
 export { isUrl, redact } from "./PathOrUrl.ts"
 export type { WatchUrlOptions } from "./UrlWatch.ts"
-export type { RemovalOptions, Watched } from "./Watched.ts"
+export type { RemovalOptions, Watched } from "./WatchedSource.ts"
 
 // The watcher of URLs is loaded on demand, because `HttpClient` takes long to load, and most programs read a file.
 const urls = Effect.promise(() => import("./UrlWatch.ts"))

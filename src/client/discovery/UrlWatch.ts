@@ -24,7 +24,7 @@ import { shorten } from "../../core/model/shown.ts"
 import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
 import { nodesFileError } from "./Parse.ts"
 import { bareUrl, decodeText, hiddenUrl, isUrl, withoutSecrets } from "./PathOrUrl.ts"
-import { defaultPoll, type RemovalOptions, type Watched, watched } from "./Watched.ts"
+import { defaultPoll, type RemovalOptions, type Watched, watched } from "./WatchedSource.ts"
 
 /**
  * Options of {@link watchUrl}.

@@ -5,7 +5,7 @@ import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../../core/model/GhostDBError.ts"
 import { tooLarge } from "./SizeLimit.ts"
-import { monotonicMillis, type Watched } from "./Watched.ts"
+import { monotonicMillis, type Watched } from "./WatchedSource.ts"
 
 /** How the first reading of a source is repeated. Times are in milliseconds. */
 export interface Patience {

@@ -1,10 +1,11 @@
 /**
  * The pool of HTTP connections to one node.
  */
-import { Connection, type HttpEndpoint, type Owner } from "./Connection.ts"
+
 import type { Failure } from "./Failure.ts"
-import { RequestLimit } from "./RequestLimit.ts"
+import { Connection, type HttpEndpoint, type Owner } from "./PipelinedConnection.ts"
 import { type PendingRequest, RequestQueue, type Tick } from "./RequestQueue.ts"
+import { RequestLimit } from "./RequestsPerConnection.ts"
 
 /**
  * The connections to one node, and the requests that wait for them. The body of a request is made only when it is

@@ -4,8 +4,8 @@
 import * as Effect from "effect/Effect"
 import type { Role } from "../../core/model/RingId.ts"
 import type { Ring } from "../../core/ring/Ring.ts"
+import { request } from "../cluster/ownRequest.ts"
 import { idOf } from "../cluster/RingCheck.ts"
-import { request } from "../cluster/request.ts"
 import { greetWith } from "../protocol/Dialects.ts"
 import type { Connections } from "../transport/Transport.ts"
 

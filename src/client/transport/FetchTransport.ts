@@ -12,7 +12,7 @@ import * as Redacted from "effect/Redacted"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { illegal, shown } from "../../core/model/shown.ts"
 import { failureOfSystemError } from "../http/SystemError.ts"
-import * as Requests from "./Requests.ts"
+import * as QueuedRequests from "./QueuedRequests.ts"
 import { type Connections, Transport, type TransportSettings } from "./Transport.ts"
 
 /**
@@ -98,7 +98,7 @@ const connect = Effect.fnUntraced(function* (settings: TransportSettings, option
   const problem = problemOf(options)
   if (problem !== undefined) return yield* Effect.die(illegal(problem))
   const { concurrency = 6, isolatesCallers = isWorker() } = options
-  const { post, ...others } = yield* Requests.make(settings, { concurrency, isolatesCallers })
+  const { post, ...others } = yield* QueuedRequests.make(settings, { concurrency, isolatesCallers })
   const send = makeSend(settings, options)
   const connections: Connections = { ...others, isolatesCallers, post: (...request) => post(send, ...request) }
   return connections
@@ -113,7 +113,7 @@ const isWorker = (): boolean => {
 const makeSend = (
   { headers, maxReplyBytes }: TransportSettings,
   { connect, fetch = (input, init) => globalThis.fetch(input, init) }: FetchTransportOptions
-): Requests.Send => {
+): QueuedRequests.Send => {
   const allHeaders = new Headers({ ...Record.map(headers, Redacted.value), "content-type": "application/json" })
   const tooLarge: Fault = { reason: "ReplyTooLarge", detail: `a reply of more than ${maxReplyBytes} bytes` }
   return async (url, json, signal, onProgress) => {
@@ -140,12 +140,12 @@ const textWithin = async (limit: number, response: Response, onProgress: () => v
   // A short body of a known length costs less in one piece. A compressed body has no known length.
   if (length !== null && response.headers.get("content-encoding") === null) {
     if (Number(length) > limit) return undefined
-    if (!Requests.isLong(Number(length))) return response.text()
+    if (!QueuedRequests.isLong(Number(length))) return response.text()
   }
   if (response.body === null) return ""
   const decoder = new TextDecoder()
   let text = ""
-  const count = Requests.counter(onProgress)
+  const count = QueuedRequests.counter(onProgress)
   const reader = response.body.getReader()
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     if (count(chunk.value.length) > limit) return undefined

@@ -7,8 +7,8 @@ import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { JsonText, Reply } from "../../core/model/Wire.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
-import { queueTimeout } from "./Faults.ts"
 import { type Connections, type EarlierRequest, withheld } from "./Transport.ts"
+import { queueTimeout } from "./TransportFaults.ts"
 
 /**
  * Posts the earlier requests, each after the reply to the previous request, and then the request itself. If `body`

@@ -8,7 +8,7 @@ import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
-import type { RequestLimit } from "../../core/model/RequestLimit.ts"
+import type { RequestLimit } from "../../core/model/RequestSizeLimit.ts"
 import type { Body, JsonText, Reply } from "../../core/model/Wire.ts"
 import type { Caller } from "../../core/runtime/Fibers.ts"
 

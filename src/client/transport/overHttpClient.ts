@@ -19,7 +19,7 @@ import type { Fault } from "../../core/model/GhostDBError.ts"
 import * as HttpError from "../../core/model/HttpError.ts"
 import type { JsonText } from "../../core/model/Wire.ts"
 import { failureOfSystemError } from "../http/SystemError.ts"
-import * as Requests from "./Requests.ts"
+import * as QueuedRequests from "./QueuedRequests.ts"
 import { type Connections, Transport, type TransportSettings } from "./Transport.ts"
 
 /** The transport, with `concurrency` requests in flight to one node. */
@@ -36,7 +36,7 @@ export const layer = (concurrency: number): Layer.Layer<Transport, never, HttpCl
       )
       return {
         connect: (settings) =>
-          Effect.map(Requests.make(settings, { concurrency, isolatesCallers: false }), (requests) =>
+          Effect.map(QueuedRequests.make(settings, { concurrency, isolatesCallers: false }), (requests) =>
             connections(withInit, settings, requests)
           )
       }
@@ -46,7 +46,7 @@ export const layer = (concurrency: number): Layer.Layer<Transport, never, HttpCl
 const connections = (
   client: HttpClient.HttpClient,
   settings: TransportSettings,
-  { post, ...others }: Requests.Requests
+  { post, ...others }: QueuedRequests.Requests
 ): Connections => {
   const headers = Record.map(settings.headers, Redacted.value)
   const secretNames = Object.keys(headers)
@@ -55,10 +55,10 @@ const connections = (
     const { "content-encoding": encoding, "content-length": length } = response.headers
     const size = Number(length)
     // A short body of a known length costs less in one piece. A compressed body has no known length.
-    if (encoding === undefined && size > 0 && size <= settings.maxReplyBytes && !Requests.isLong(size)) {
+    if (encoding === undefined && size > 0 && size <= settings.maxReplyBytes && !QueuedRequests.isLong(size)) {
       return response.text
     }
-    const count = Requests.counter(onProgress)
+    const count = QueuedRequests.counter(onProgress)
     return response.stream.pipe(
       // `fetch` fails with this error for a reply that cannot have a body, such as a 204.
       Stream.catch((error) => (HttpError.reasonOf(error) === "EmptyBody" ? Stream.empty : Stream.fail(error))),
@@ -92,7 +92,7 @@ const connections = (
     // interruptible even if the caller is not.
     post: (...request) =>
       Effect.flatMap(Effect.context<never>(), (services) => {
-        const send: Requests.Send = (url, json, signal, onProgress) =>
+        const send: QueuedRequests.Send = (url, json, signal, onProgress) =>
           Effect.runPromiseExitWith(services)(Effect.interruptible(exchange(url, json, onProgress)), { signal })
         return post(send, ...request)
       })

@@ -7,8 +7,8 @@ import type { NoMoreServers } from "../model/GhostDBError.ts"
 import type { DeleteResult, FlushResult } from "../model/GhostDBService.ts"
 import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.ts"
 import type { Backend, KeyResult, Read, Results, WriteOptions } from "./Backend.ts"
+import { originOf } from "./ErrorOrigins.ts"
 import { aroundWrites, withMiddleware } from "./Middleware.ts"
-import { originOf } from "./Origins.ts"
 import * as Outage from "./Outage.ts"
 
 /** The miss that stands for an outage. */

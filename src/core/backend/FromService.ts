@@ -30,9 +30,9 @@ import type {
   WriteOptions
 } from "./Backend.ts"
 import * as ClientContext from "./ClientContext.ts"
+import { isElsewhere, originOf, withOrigin } from "./ErrorOrigins.ts"
 import * as Interception from "./Interception.ts"
 import { announce, announcingWrites, hooksOf } from "./Middleware.ts"
-import { isElsewhere, originOf, withOrigin } from "./Origins.ts"
 import { isOutage } from "./Outage.ts"
 import * as ReadGroups from "./ReadGroups.ts"
 import * as WarningLog from "./WarningLog.ts"

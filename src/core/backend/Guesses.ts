@@ -4,7 +4,7 @@
  */
 import * as Result from "effect/Result"
 import { Miss } from "../model/Answer.ts"
-import type { Deadlines } from "../runtime/Deadlines.ts"
+import type { Deadlines } from "../runtime/DeadlineTimers.ts"
 import type { KeyResult, Read, ReadManyOptions } from "./Backend.ts"
 
 /** How many milliseconds a read waits for its guesses, once another server has answered. */

@@ -10,7 +10,7 @@ import * as JsonLosses from "../model/JsonLosses.ts"
 import { checkTtl } from "../model/misuse.ts"
 import { perProcess } from "../model/perProcess.ts"
 import { Ttl } from "../model/Ttl.ts"
-import * as Callers from "../runtime/Callers.ts"
+import * as CallerIdentity from "../runtime/CallerIdentity.ts"
 import { type Backend, type KeyResult, type Read, type Results, version } from "./Backend.ts"
 import * as Batch from "./Batch.ts"
 import * as FailOpen from "./FailOpen.ts"
@@ -119,10 +119,12 @@ export const backendOf = (service: GhostDBService & Derived): Backend => {
 /**
  * Names the group of callers whose requests may form a batch. A batch runs with the services of its first request, and
  * a wrapper may take a tenant's name from those services. So behind a wrapper, only callers with the same services form
- * a batch. `caller` gives the name that `Callers` has for the caller's services.
+ * a batch. `caller` gives the name that `CallerIdentity` has for the caller's services.
  */
 export const groupOf = (service: GhostDBService, caller: () => string): string =>
-  backendOf(service).wrapper === undefined ? Callers.nameOf(service) : `${Callers.nameOf(service)} ${caller()}`
+  backendOf(service).wrapper === undefined
+    ? CallerIdentity.nameOf(service)
+    : `${CallerIdentity.nameOf(service)} ${caller()}`
 
 const isUnchanged = (service: GhostDBService, members: GhostDBService): boolean =>
   service.get === members.get &&

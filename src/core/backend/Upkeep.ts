@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as AsyncContext from "../runtime/AsyncContext.ts"
 import type { ClientContext } from "./ClientContext.ts"
-import type { Nodes } from "./Nodes.ts"
+import type { Nodes } from "./NodeAccess.ts"
 
 export class Upkeep {
   readonly #context: ClientContext

@@ -4,7 +4,7 @@
  */
 
 import * as Schema from "effect/Schema"
-import { cutOff } from "./RequestLimit.ts"
+import { cutOff } from "./RequestSizeLimit.ts"
 import { escaped, quoted } from "./shown.ts"
 import { shownKey } from "./shownKey.ts"
 

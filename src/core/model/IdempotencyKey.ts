@@ -16,7 +16,7 @@
  *
  * A refusal has the server's time. If the caller still waits, the sender corrects its idea of that clock and sends the
  * write again, so a wrong clock costs a round trip and no write. `core/backend/IdempotentWrite.ts` is the sender's side, and
- * `server/node/Receipts.ts` and `redis/commands/Receipts.ts` are the two servers'.
+ * `server/node/WriteReceipts.ts` and `redis/commands/Receipts.ts` are the two servers'.
  */
 
 /** A request that a server can tell from its repeats: a write, or a count of a rate limit. */

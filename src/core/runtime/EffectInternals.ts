@@ -13,7 +13,7 @@ import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Scheduler from "effect/Scheduler"
 import type * as Supervisor from "effect/Supervisor"
-import * as Probes from "./Probes.ts"
+import * as FeatureTests from "./FeatureTests.ts"
 
 /** The oldest version of Effect that this package supports. */
 export const oldest = "4.2.3"
@@ -43,7 +43,7 @@ const cancellerOf = (fiber: object): string | undefined => {
 let ofRequests: string | undefined
 
 /** Whether a supervisor that is set hears of a request, and {@link awaitsRequest} works. */
-export const showsRequests: () => boolean = Probes.once(() => {
+export const showsRequests: () => boolean = FeatureTests.once(() => {
   const resolver = RequestResolver.setDelayEffect(
     RequestResolver.make<Request.Request<void>>(() => Effect.void),
     Effect.never
@@ -96,7 +96,7 @@ export const afterDelayOfBatch = <F extends object>(fiber: F, f: (fiber: F) => v
 }
 
 /** Whether {@link afterDelayOfBatch} works. */
-export const showsBatches: () => boolean = Probes.once(() => {
+export const showsBatches: () => boolean = FeatureTests.once(() => {
   const events: Array<string> = []
   const delay = Effect.withFiber((fiber) => {
     ofDelays = String(lastStepOf(fiber)?.payload)
@@ -109,7 +109,7 @@ export const showsBatches: () => boolean = Probes.once(() => {
 })
 
 /** Whether Effect adds a scheduler to the context of a resolver's batch, which is what tells it from other fibers. */
-export const namesSchedulers: () => boolean = Probes.once(() => {
+export const namesSchedulers: () => boolean = FeatureTests.once(() => {
   let isNamed = false
   const resolver = RequestResolver.make<Request.Request<void>>(() =>
     Effect.map(Effect.context<never>(), (context) => {
@@ -129,7 +129,7 @@ export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
   "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
 
 /** Whether {@link childrenOf} works. */
-export const showsChildren: () => boolean = Probes.once(() => {
+export const showsChildren: () => boolean = FeatureTests.once(() => {
   const shown = Effect.flatMap(Effect.forkChild(Effect.never, { startImmediately: true }), (child) =>
     Effect.withFiber((fiber) => Effect.succeed(childrenOf(fiber)?.has(child) === true))
   )
@@ -151,7 +151,7 @@ interface Layered {
   readonly overlay?: Overlay | undefined
 }
 
-const showsOverlays = Probes.once(() => {
+const showsOverlays = FeatureTests.once(() => {
   const base = new Map<string, unknown>([["a", 1]])
   const { base: own, overlay } = Object(Context.addUnsafe(Context.makeUnsafe(base), "b", 2))
   return own === base && overlay.key === "b" && overlay.value === 2 && overlay.parent === undefined
@@ -247,7 +247,7 @@ const takeByWaiting = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.E
   return resumes
 }
 
-const showsWaiters = Probes.once(() => {
+const showsWaiters = FeatureTests.once(() => {
   const deferred = Deferred.makeUnsafe<void>()
   const wait = () => Effect.runFork(Deferred.await(deferred))
   const early = wait()
@@ -372,7 +372,7 @@ const probeTransaction = async (): Promise<boolean> => {
 }
 
 /** Runs all probes of Effect's undocumented behaviour, and calls `report` for each that fails. */
-export const check = async (report: (missing: Probes.Missing) => void): Promise<void> => {
+export const check = async (report: (missing: FeatureTests.Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
   if (!showsRequests() || !showsBatches()) {
     lacks(

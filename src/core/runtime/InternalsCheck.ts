@@ -1,8 +1,8 @@
 /** Warns of the private members of Effect and Node.js that are missing. `src/core/README.md` lists them. */
 import * as Effect from "effect/Effect"
 import * as EffectInternals from "./EffectInternals.ts"
+import type { Missing } from "./FeatureTests.ts"
 import * as NodeInternals from "./NodeInternals.ts"
-import type { Missing } from "./Probes.ts"
 
 /** The warning for a missing member. Its owner may be too old or too new, so the text has the remedy for each. */
 export const warning = ({ consequence, member, owner }: Missing): string =>

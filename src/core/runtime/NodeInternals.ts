@@ -1,6 +1,6 @@
 /** All that this package relies on in Node.js beyond its documentation. It imports nothing of Node.js. */
 import * as Predicate from "effect/Predicate"
-import * as Probes from "./Probes.ts"
+import * as FeatureTests from "./FeatureTests.ts"
 
 /** The part of Node.js' `AsyncResource` that is used here. Other runtimes may lack the ids. */
 export interface Resource {
@@ -71,7 +71,7 @@ const isNode = (): boolean => {
   return Predicate.hasProperty(navigator, "userAgent") && String(navigator.userAgent).startsWith("Node.js/")
 }
 
-const removesStores = Probes.once(() => {
+const removesStores = FeatureTests.once(() => {
   const hooks = asyncHooks()
   if (hooks === undefined) return false
   const storage = new hooks.AsyncLocalStorage<number>()
@@ -94,14 +94,14 @@ export const readersOf = <Listener>(socket: Readable<Listener>): ReadonlyArray<L
 }
 
 /** What a node reports when {@link readersOf} has found no listeners. */
-export const missingReaders: Probes.Missing = {
+export const missingReaders: FeatureTests.Missing = {
   owner: "Node.js",
   member: "the listeners for data by which node:http reads a socket",
   consequence: "a client that sends many unusual requests at once can take more of a node's memory"
 }
 
 /** Reports it if `emptyResource` does not work on this version of Node.js. */
-export const check = (report: (missing: Probes.Missing) => void): void => {
+export const check = (report: (missing: FeatureTests.Missing) => void): void => {
   if (!isNode() || removesStores()) return
   report({
     owner: "Node.js",

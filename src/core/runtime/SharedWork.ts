@@ -4,7 +4,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
-import * as Deadlines from "./Deadlines.ts"
+import * as DeadlineTimers from "./DeadlineTimers.ts"
 import * as Fibers from "./Fibers.ts"
 import * as Later from "./Later.ts"
 
@@ -48,74 +48,77 @@ export const make = <A, E>(options: {
   /** The result of a run that the end of the scope interrupts. Default: `late`. */
   readonly closed?: Exit.Exit<A, E>
 }): Effect.Effect<SharedWork<A, E>, never, Scope.Scope> =>
-  Effect.map(Effect.all([Effect.scope, Clock.Clock, Deadlines.make(options.isolated)]), ([scope, clock, deadlines]) => {
-    const { late, closed = late, timedOut = () => late } = options
-    const runs = new Map<string, SharedRun<A, E>>()
-    // With `isolated`, a run belongs to its caller's request, so it keeps that request's async context.
-    const forkIn = options.isolated ? Effect.forkIn : Fibers.forkIn
-    const fork = <B, E2>(effect: Effect.Effect<B, E2>) => forkIn(scope)(Effect.interruptible(effect))
+  Effect.map(
+    Effect.all([Effect.scope, Clock.Clock, DeadlineTimers.make(options.isolated)]),
+    ([scope, clock, deadlines]) => {
+      const { late, closed = late, timedOut = () => late } = options
+      const runs = new Map<string, SharedRun<A, E>>()
+      // With `isolated`, a run belongs to its caller's request, so it keeps that request's async context.
+      const forkIn = options.isolated ? Effect.forkIn : Fibers.forkIn
+      const fork = <B, E2>(effect: Effect.Effect<B, E2>) => forkIn(scope)(Effect.interruptible(effect))
 
-    const start = (key: string, endsAt: number) => {
-      const run: SharedRun<A, E> = { key, endsAt, callers: new Set(), exit: undefined }
-      if (!options.isolated) runs.set(key, run)
-      const settle = (exit: Exit.Exit<A, E>) => {
-        if (run.exit !== undefined) return
-        if (runs.get(key) === run) runs.delete(key)
-        run.exit = exit
-        for (const end of [...run.callers]) end(exit)
+      const start = (key: string, endsAt: number) => {
+        const run: SharedRun<A, E> = { key, endsAt, callers: new Set(), exit: undefined }
+        if (!options.isolated) runs.set(key, run)
+        const settle = (exit: Exit.Exit<A, E>) => {
+          if (run.exit !== undefined) return
+          if (runs.get(key) === run) runs.delete(key)
+          run.exit = exit
+          for (const end of [...run.callers]) end(exit)
+        }
+        return Effect.map(fork(options.work(key, endsAt)), (work) => {
+          const end = (exit: Exit.Exit<A, E>) => {
+            settle(exit)
+            Later.interruptUnsafe(work)
+          }
+          // The timeout uses `deadlines`, since `Effect.timeout` would need four more fibers for each run, such as the
+          // run at each node's first use.
+          let forget = deadlines.add(endsAt, () => {
+            const time = Fibers.now(clock)
+            if (time - endsAt <= options.timeout * blocked) end(timedOut(key, endsAt))
+            else forget = deadlines.add(time + 1, () => end(late))
+          })
+          work.addObserver((exit) => {
+            forget()
+            settle(Exit.hasInterrupts(exit) ? closed : exit)
+          })
+          return run
+        })
       }
-      return Effect.map(fork(options.work(key, endsAt)), (work) => {
-        const end = (exit: Exit.Exit<A, E>) => {
-          settle(exit)
-          Later.interruptUnsafe(work)
-        }
-        // The timeout uses `deadlines`, since `Effect.timeout` would need four more fibers for each run, such as the
-        // run at each node's first use.
-        let forget = deadlines.add(endsAt, () => {
-          const time = Fibers.now(clock)
-          if (time - endsAt <= options.timeout * blocked) end(timedOut(key, endsAt))
-          else forget = deadlines.add(time + 1, () => end(late))
-        })
-        work.addObserver((exit) => {
-          forget()
-          settle(Exit.hasInterrupts(exit) ? closed : exit)
-        })
-        return run
-      })
-    }
 
-    /** Waits for the end of a run, but not beyond the deadline. */
-    const settled = (run: SharedRun<A, E>, deadline: number, onInterrupt?: OnInterrupt): Effect.Effect<A, E> =>
-      Effect.callback((resume) => {
-        if (run.exit !== undefined) return resume(run.exit)
-        if (deadline <= Fibers.now(clock)) return resume(late)
-        const leave = () => {
-          run.callers.delete(end)
-          forget()
-        }
-        const end = (exit: Exit.Exit<A, E>) => {
-          leave()
-          resume(exit)
-        }
-        run.callers.add(end)
-        const forget = run.endsAt <= deadline ? () => {} : deadlines.add(deadline, () => end(late))
-        return Effect.sync(() => {
-          leave()
-          onInterrupt?.(run.key, deadline)
+      /** Waits for the end of a run, but not beyond the deadline. */
+      const settled = (run: SharedRun<A, E>, deadline: number, onInterrupt?: OnInterrupt): Effect.Effect<A, E> =>
+        Effect.callback((resume) => {
+          if (run.exit !== undefined) return resume(run.exit)
+          if (deadline <= Fibers.now(clock)) return resume(late)
+          const leave = () => {
+            run.callers.delete(end)
+            forget()
+          }
+          const end = (exit: Exit.Exit<A, E>) => {
+            leave()
+            resume(exit)
+          }
+          run.callers.add(end)
+          const forget = run.endsAt <= deadline ? () => {} : deadlines.add(deadline, () => end(late))
+          return Effect.sync(() => {
+            leave()
+            onInterrupt?.(run.key, deadline)
+          })
         })
-      })
 
-    return {
-      run: (key, deadline, onInterrupt) =>
-        Effect.suspend(() => {
-          const current = runs.get(key)
-          if (current !== undefined) return settled(current, deadline, onInterrupt)
-          const started = Effect.uninterruptible(start(key, Fibers.now(clock) + options.timeout))
-          const first = Effect.flatMap(started, (run) => settled(run, deadline))
-          // The first caller can be interrupted after it has started the run, and before it waits.
-          return onInterrupt === undefined
-            ? first
-            : Effect.onInterrupt(first, () => Effect.sync(() => onInterrupt(key, deadline)))
-        })
+      return {
+        run: (key, deadline, onInterrupt) =>
+          Effect.suspend(() => {
+            const current = runs.get(key)
+            if (current !== undefined) return settled(current, deadline, onInterrupt)
+            const started = Effect.uninterruptible(start(key, Fibers.now(clock) + options.timeout))
+            const first = Effect.flatMap(started, (run) => settled(run, deadline))
+            // The first caller can be interrupted after it has started the run, and before it waits.
+            return onInterrupt === undefined
+              ? first
+              : Effect.onInterrupt(first, () => Effect.sync(() => onInterrupt(key, deadline)))
+          })
+      }
     }
-  })
+  )

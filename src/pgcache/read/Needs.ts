@@ -1,12 +1,12 @@
 /** What `PgCache` needs of its runtime to tell its callers apart. Without any of it, a layer caches nothing. */
 import * as Effect from "effect/Effect"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
-import * as Probes from "../../core/runtime/Probes.ts"
+import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
 import * as Stores from "../../tables/observe/Stores.ts"
 import * as Kinds from "./Kinds.ts"
 
 /** Whether a fiber goes on with its own stores after a wait. Else it would get those of whoever shares its confirmation. */
-const keepsStores = Probes.once(() => {
+const keepsStores = FeatureTests.once(() => {
   const storage = AsyncContext.ownStorage<true>()
   let goOn = () => {}
   const wait = Effect.callback<void>((resume) => {
@@ -20,7 +20,7 @@ const keepsStores = Probes.once(() => {
 
 const consequence = "PgCache cannot tell its callers apart, and caches nothing"
 
-export const missing = (): Probes.Missing | undefined => {
+export const missing = (): FeatureTests.Missing | undefined => {
   if (!Stores.hook()) return { owner: "Node.js", member: "an AsyncLocalStorage that can be hooked", consequence }
   if (!Kinds.showsProxies()) return { owner: "Node.js", member: "util.types.isProxy", consequence }
   return keepsStores() ? undefined : { owner: "Effect", member: "the async context of a fiber", consequence }

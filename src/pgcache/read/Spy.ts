@@ -14,9 +14,9 @@ import * as Option from "effect/Option"
 import * as Random from "effect/Random"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import * as Probes from "../../core/runtime/Probes.ts"
 import * as SqlTransaction from "../../core/runtime/SqlTransaction.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
@@ -320,7 +320,7 @@ export class Spy implements Waits.Reader {
 }
 
 /** Whether this version of Effect asks a context's map for each service, also after many reads and in a fork. */
-export const works: () => boolean = Probes.once(() => {
+export const works: () => boolean = FeatureTests.once(() => {
   const [often, once, never, added] = ["a", "b", "c", "d"].map((name) => Context.Service<never, number>(name))
   if (!often || !once || !never || !added) return false
   const caller = Context.make(often, 1).pipe(Context.add(once, 2), Context.add(never, 3))
@@ -331,7 +331,7 @@ export const works: () => boolean = Probes.once(() => {
   return exit?._tag === "Success" && exit.value === 2 && [...spy.read.keys()].join() === "a,b"
 })
 
-export const missing: Probes.Missing = {
+export const missing: FeatureTests.Missing = {
   owner: "Effect",
   member: "the map in which a context looks each service up",
   consequence: "all services of a caller are part of the keys of PgCache, which costs hits"

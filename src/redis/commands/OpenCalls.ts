@@ -1,5 +1,5 @@
 /** Ends commands that take too long, by one timer for all of them. */
-import type * as Deadlines from "../../core/runtime/Deadlines.ts"
+import type * as DeadlineTimers from "../../core/runtime/DeadlineTimers.ts"
 
 /**
  * A command that has not ended. Such commands form a circular list, because a `Set` with so much turnover delays
@@ -25,12 +25,12 @@ class ListHead extends OpenCall {
 const precision = 10
 
 export class OpenCalls {
-  private readonly deadlines: Deadlines.Deadlines
+  private readonly deadlines: DeadlineTimers.Deadlines
   private readonly start = new ListHead()
   private wakesAt = Infinity
   private cancel = () => {}
 
-  constructor(deadlines: Deadlines.Deadlines) {
+  constructor(deadlines: DeadlineTimers.Deadlines) {
     this.deadlines = deadlines
   }
 

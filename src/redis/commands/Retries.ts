@@ -1,6 +1,6 @@
 /** When a command that has failed is sent again, and when it gives up. */
 import type { Fault } from "../../core/model/GhostDBError.ts"
-import type * as Deadlines from "../../core/runtime/Deadlines.ts"
+import type * as DeadlineTimers from "../../core/runtime/DeadlineTimers.ts"
 import { isTransient, writesPaused } from "../connection/Faults.ts"
 import { blockedFor } from "../connection/Timers.ts"
 import type { Server } from "../servers/Server.ts"
@@ -11,7 +11,7 @@ const [minPause, maxPause] = [10, 100]
 
 export interface RetryEnvironment {
   readonly servers: Servers
-  readonly deadlines: Deadlines.Deadlines
+  readonly deadlines: DeadlineTimers.Deadlines
   readonly settings: { readonly attemptTimeout: number }
 }
 

@@ -1,11 +1,11 @@
 /**
  * A node's part in the hinted handoff, which README.md explains. This file has the role of a node that returns from an
  * outage and must learn which of its keys were written elsewhere. It answers the messages of `/handover`, and carries
- * out what `HandoffState` decides. `Fallback` is the node's other role.
+ * out what `HandoffState` decides. `FallbackRole` is the node's other role.
  */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
-import { maxAddressLength, type Redirect } from "../../core/model/Fallback.ts"
+import { maxAddressLength, type Redirect } from "../../core/model/FallbackFields.ts"
 import * as Messages from "../../core/model/HandoffMessages.ts"
 import { jsonText, stringOf } from "../../core/model/JsonCodec.ts"
 import { serverSlack } from "../../core/model/Ttl.ts"
@@ -13,15 +13,15 @@ import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import type { OnDrop, Reason } from "../node/DroppedEntries.ts"
 import type { Fences } from "../node/Fences.ts"
 import type { Keyspace, Write } from "../node/Keyspace.ts"
-import type { KeyVersions } from "../node/KeyVersions.ts"
+import type { KeyVersions } from "../node/KeyVersionRemoval.ts"
 import type { RecentWrites } from "../node/RecentWrites.ts"
-import { isGeneration, isOfTag, isTagVersion, nextVersion } from "../node/TagVersions.ts"
-import { Fallback } from "./Fallback.ts"
+import { isGeneration, isOfTag, isTagVersion, nextVersion } from "../node/StoredTagVersions.ts"
+import { Fallback } from "./FallbackRole.ts"
+import { fallbackPrefix, type Place } from "./FallbackTerms.ts"
 import * as HandoffState from "./HandoffState.ts"
 import { KeyFilter } from "./KeyFilter.ts"
 import { Quarantine } from "./Quarantine.ts"
 import * as StartState from "./StartState.ts"
-import { fallbackPrefix, type Place } from "./Terms.ts"
 import type { Link } from "./Witnesses.ts"
 import { fitsFilter } from "./WrittenKeys.ts"
 

@@ -3,9 +3,9 @@
  * passes them on, and confirms that. Only then does the node forget them.
  */
 import * as Iterable from "effect/Iterable"
-import { maxAddressLength } from "../../core/model/Fallback.ts"
+import { maxAddressLength } from "../../core/model/FallbackFields.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import { maxOwners } from "./Terms.ts"
+import { maxOwners } from "./FallbackTerms.ts"
 import { maxCharacters, sizeOf, WrittenKeys } from "./WrittenKeys.ts"
 
 /**

@@ -3,9 +3,9 @@
  * few. Beyond that they go into a Bloom filter, whose false positives make the owner also drop some entries that were
  * not written.
  */
-import { isTagVersion } from "../node/TagVersions.ts"
+import { isTagVersion } from "../node/StoredTagVersions.ts"
+import { fallbackPrefix } from "./FallbackTerms.ts"
 import { filterBytes, KeyFilter } from "./KeyFilter.ts"
-import { fallbackPrefix } from "./Terms.ts"
 
 /** The limits of the list. */
 const maxKeys = 100_000

@@ -5,11 +5,11 @@
  */
 import { isWatch } from "../../core/model/Fence.ts"
 import { KeyHash, utf8Of } from "./KeyHash.ts"
-import { Receipts } from "./Receipts.ts"
 import type { NodeReply } from "./ServerDialect.ts"
 import { TagLosses } from "./TagLosses.ts"
 import { WriteHistory } from "./WriteHistory.ts"
-import { WriteTimes } from "./WriteTimes.ts"
+import { Receipts } from "./WriteReceipts.ts"
+import { WriteTimes } from "./WriteTimeline.ts"
 
 const random = (): number => crypto.getRandomValues(new Int32Array(1))[0] ?? 0
 

@@ -77,7 +77,7 @@ export interface NodeRequest {
    * supports fences but has none to send, and absent if the client does not support them.
    */
   readonly fence?: string | undefined
-  /** The owners of the key that the client cannot reach, as `model/Fallback.ts` writes them. */
+  /** The owners of the key that the client cannot reach, as `model/FallbackFields.ts` writes them. */
   readonly absent?: string | undefined
   /** When the client last heard from each node in `absent`, and since when it has been unable to reach that node. */
   readonly seen?: string | undefined

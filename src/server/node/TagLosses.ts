@@ -6,7 +6,7 @@
  */
 import { Epochs } from "./EpochsCompat.ts"
 import type { KeyHash } from "./KeyHash.ts"
-import { isTagVersion } from "./TagVersions.ts"
+import { isTagVersion } from "./StoredTagVersions.ts"
 
 /** Tags are put into this many groups by their hashes, so that a loss leaves the loads of most other tags valid. */
 const groups = 65_536

@@ -7,7 +7,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { LogThrottle } from "../../core/runtime/LogThrottle.ts"
-import { refusal } from "../node/Requests.ts"
+import { refusal } from "../node/CommonRoutes.ts"
 import type { NodeReply } from "../node/ServerDialect.ts"
 
 /** Logs a defect, and returns the reply to its request. */

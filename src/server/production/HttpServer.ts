@@ -6,10 +6,10 @@ import type * as Scope from "effect/Scope"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { NodeReply } from "../node/ServerDialect.ts"
 import type { StandaloneNode } from "../StandaloneNode.ts"
-import * as Certificates from "./Certificates.ts"
 import * as Listener from "./Listener.ts"
 import { possibleConnections } from "./OpenFiles.ts"
 import { health } from "./OperatorPages.ts"
+import * as ServerCertificates from "./ServerCertificates.ts"
 import * as TokenAuth from "./TokenAuth.ts"
 
 export interface HttpServerOptions extends Pick<Listener.ListenerOptions, "host" | "port" | "tls"> {
@@ -58,7 +58,7 @@ export const serve = Effect.fnUntraced(function* ({
     ({ close }) => close
   )
   yield* Fibers.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
-  yield* Fibers.forkScoped(Certificates.warnDaily(() => certificates))
+  yield* Fibers.forkScoped(ServerCertificates.warnDaily(() => certificates))
   const renew: StandaloneNode["renew"] = ({ tls, tokens }) =>
     Effect.try({
       try: () => {

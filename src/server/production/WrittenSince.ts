@@ -13,9 +13,9 @@ import * as fs from "node:fs"
 import { basename, dirname, join } from "node:path"
 import type { WriteLog } from "../node/Fences.ts"
 import { KeyHash } from "../node/KeyHash.ts"
-import { isTagVersion } from "../node/TagVersions.ts"
+import { isTagVersion } from "../node/StoredTagVersions.ts"
 import * as FolderSync from "./FolderSync.ts"
-import * as Snapshot from "./Snapshot.ts"
+import * as SnapshotFile from "./SnapshotFile.ts"
 
 const bits = 2 ** 23
 
@@ -209,7 +209,7 @@ export class WrittenSince implements WriteLog {
       fs.writeSync(this.file, changed, 0, changed.length, at)
     } catch {
       // Without the record, the snapshot could bring back old values.
-      Snapshot.discard(this.snapshot)
+      SnapshotFile.discard(this.snapshot)
     }
     this.bytes.set(changed, at)
   }

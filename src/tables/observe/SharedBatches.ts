@@ -7,7 +7,7 @@
 import * as Fiber from "effect/Fiber"
 import * as Watched from "../../cache/context/Watched.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
-import * as Services from "../../core/runtime/Callers.ts"
+import * as Services from "../../core/runtime/CallerIdentity.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Callers from "./Callers.ts"
 import type { Recording } from "./Recording.ts"

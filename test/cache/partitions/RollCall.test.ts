@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Request, Schema } from "effect"
 import { GhostDB, type GhostDBService, Resolver } from "effect-ghostdb"
-import { gossipKey } from "../../../src/core/model/Fallback.ts"
+import { gossipKey } from "../../../src/core/model/FallbackFields.ts"
 import { anotherProcess } from "../../support/clusters.ts"
 import * as Requests from "../../support/Requests.ts"
 import { type Cut, key, makeWorld, type ProcessOptions, prices, store, test, textOn, type World } from "./world.ts"

@@ -12,7 +12,7 @@ import {
   NearCache,
   Ring
 } from "effect-ghostdb"
-import { gossipKey } from "../../../src/core/model/Fallback.ts"
+import { gossipKey } from "../../../src/core/model/FallbackFields.ts"
 import * as Clocks from "../../support/Clocks.ts"
 import * as FakeTransport from "../../support/FakeTransport.ts"
 

@@ -6,7 +6,7 @@ import { Clock, Deferred, Effect, Exit, Fiber, Layer, Option, Queue, Stream } fr
 import { GhostDB, GhostDBLive, type GhostDBOptions, NodeServer } from "effect-ghostdb"
 import { awaited } from "../../../src/client/discovery/awaitSource.ts"
 import { nodesFileError } from "../../../src/client/discovery/Parse.ts"
-import type { Watched } from "../../../src/client/discovery/Watched.ts"
+import type { Watched } from "../../../src/client/discovery/WatchedSource.ts"
 import { host } from "../../support/host.ts"
 import { freePort } from "../../support/ports.ts"
 import * as TestClock from "../../support/TestClock.ts"

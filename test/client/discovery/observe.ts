@@ -1,5 +1,5 @@
 import { Array as Arr, Effect, Logger, Option, Queue, Schedule, Stream } from "effect"
-import type * as Watched from "../../../src/client/discovery/Watched.ts"
+import type * as WatchedSource from "../../../src/client/discovery/WatchedSource.ts"
 import type { NodesFileError } from "../../../src/core/model/GhostDBError.ts"
 /** A queue of what is logged, and the layer that fills it. */
 export const makeLogs = Effect.map(Queue.unbounded<string>(), (lines) => ({
@@ -23,7 +23,7 @@ export const logged = (lines: Queue.Dequeue<string>, pattern: RegExp) =>
   )
 
 /** Runs a source's changes into a queue, its logs into another. */
-export const observe = <R>(source: Effect.Effect<Watched.Watched, NodesFileError, R>) =>
+export const observe = <R>(source: Effect.Effect<WatchedSource.Watched, NodesFileError, R>) =>
   Effect.gen(function* () {
     const logs = yield* makeLogs
     const { changes, nodes } = yield* Effect.provide(source, logs.layer)

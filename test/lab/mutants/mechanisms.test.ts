@@ -28,7 +28,7 @@ const mechanisms: Readonly<Record<string, readonly [Cut, Run, finding: RegExp]>>
   "distrust on nodes": [distrust, model("nodes", firstLostRemovalSeed), /R[14], an old value/],
   "distrust on Redis": [distrust, model("redis", firstLostRemovalSeed), /R[14], an old value/],
   receipts: [
-    ["server/node/Receipts.ts", "this.#young.set(lane, { serial: idempotencyKey.serial, outcome })", ""],
+    ["server/node/WriteReceipts.ts", "this.#young.set(lane, { serial: idempotencyKey.serial, outcome })", ""],
     simulation("defaults"),
     /anAddDoesNotDenyItsOwnValue/
   ],

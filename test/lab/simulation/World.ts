@@ -26,8 +26,8 @@ import {
   SocketTransport,
   type Topology
 } from "effect-ghostdb"
-import * as Watched from "../../../src/client/discovery/Watched.ts"
-import { isPolled } from "../../../src/core/model/Fallback.ts"
+import * as WatchedSource from "../../../src/client/discovery/WatchedSource.ts"
+import { isPolled } from "../../../src/core/model/FallbackFields.ts"
 import * as Later from "../../../src/core/runtime/Later.ts"
 import * as Clocks from "../../support/Clocks.ts"
 import * as Tracers from "../../support/Tracers.ts"
@@ -194,7 +194,7 @@ class Member {
       metrics: false,
       revive
     } as const
-    const file = Watched.watched({
+    const file = WatchedSource.watched({
       file: "nodes",
       content: textOf(world.scenario.nodes.map(({ address }) => address)),
       readings: Effect.succeed({

@@ -7,7 +7,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
-import * as Certificates from "../../../server/production/Certificates.ts"
+import * as ServerCertificates from "../../../server/production/ServerCertificates.ts"
 import type { Credentials, StandaloneNode } from "../../../server/StandaloneNode.ts"
 import { UsageError } from "../../terminal/exit.ts"
 import { credentialsOf, type ServeOptions } from "./settings.ts"
@@ -69,13 +69,13 @@ export const renewing = (
     yield* reload
     const credentials = yield* credentialsOf(options)
     const now = yield* Clock.currentTimeMillis
-    const message = Certificates.ended(credentials.tls, now)
+    const message = ServerCertificates.ended(credentials.tls, now)
     // An expired certificate is refused, unless the one in use has expired too: tokens must still be renewable then.
-    if (message !== undefined && Certificates.ended(inUse.tls, now) === undefined)
+    if (message !== undefined && ServerCertificates.ended(inUse.tls, now) === undefined)
       return yield* new UsageError({ message })
     yield* Effect.forEach(nodes, ({ renew }) => renew(credentials), { discard: true })
     inUse = credentials
-    yield* Certificates.warn(credentials.tls)
+    yield* ServerCertificates.warn(credentials.tls)
     yield* Effect.logInfo("read the tokens and certificates again")
   }).pipe(
     Effect.catch((error) =>

@@ -1,7 +1,7 @@
 /** What the nodes tell a new client: which kind of server they are, and which ring their other clients use. */
 import * as Effect from "effect/Effect"
+import { request } from "../../../client/cluster/ownRequest.ts"
 import { idOf } from "../../../client/cluster/RingCheck.ts"
-import { request } from "../../../client/cluster/request.ts"
 import type * as Monitor from "../../../client/operator/Monitor.ts"
 import { type Greeting, greetWith } from "../../../client/protocol/Dialects.ts"
 import type { Connections } from "../../../client/transport/Transport.ts"

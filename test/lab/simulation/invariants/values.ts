@@ -1,5 +1,5 @@
 /** Promises about values that are read and written. */
-import { fallbackPrefix } from "../../../../src/server/handoff/Terms.ts"
+import { fallbackPrefix } from "../../../../src/server/handoff/FallbackTerms.ts"
 import type { Execution } from "../SimulatedNode.ts"
 import { isTroubled, troubles } from "../Troubles.ts"
 import { attemptOf, type Entry, type History } from "../World.ts"

@@ -8,8 +8,8 @@ import { followForms } from "./entries.ts"
 import { field, hasEnded, messageOf, onSubmit, post } from "./forms.ts"
 import { showNodes } from "./nodes.ts"
 import { poll } from "./polls.ts"
-import { showPlan } from "./ring.ts"
-import { showStores } from "./stores.ts"
+import { showPlan } from "./ringPlan.ts"
+import { showStores } from "./storeTable.ts"
 import { summary, summaryOnRedis } from "./summary.ts"
 
 // Events

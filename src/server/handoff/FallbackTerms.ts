@@ -17,7 +17,7 @@ import {
   maxAddressLength,
   type Redirect,
   type Sighting
-} from "../../core/model/Fallback.ts"
+} from "../../core/model/FallbackFields.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import { type Link, Witnesses } from "./Witnesses.ts"
 

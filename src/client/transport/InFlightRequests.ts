@@ -8,8 +8,8 @@ import type * as Scope from "effect/Scope"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Reply } from "../../core/model/Wire.ts"
 import * as Later from "../../core/runtime/Later.ts"
-import { foundDead } from "./Faults.ts"
 import type { Connections } from "./Transport.ts"
+import { foundDead } from "./TransportFaults.ts"
 
 /** The requests in flight to each node. */
 export interface InFlight extends Pick<Connections, "interrupt"> {

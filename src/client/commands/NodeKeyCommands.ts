@@ -1,4 +1,4 @@
-/** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Batches` run it. */
+/** The commands on keys, on nodes. Each makes its request, and has `Execute` or `MultiKeyCommand` run it. */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
@@ -13,14 +13,14 @@ import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import type { ForkWrite } from "../../core/runtime/BackgroundWrites.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import * as ClusterState from "../cluster/ClusterState.ts"
+import { request } from "../cluster/ownRequest.ts"
 import * as Routing from "../cluster/Routing.ts"
-import { request } from "../cluster/request.ts"
 import * as Dialects from "../protocol/Dialects.ts"
 import { type OwnRequest, send, takeFences } from "../protocol/HandoffRequests.ts"
-import { type ManyCommand, runMany } from "./Batches.ts"
 import { type Environment, now } from "./Command.ts"
 import { routeKey, runKeyed } from "./Execute.ts"
 import { withIdempotencyKeys } from "./IdempotentRequest.ts"
+import { type ManyCommand, runMany } from "./MultiKeyCommand.ts"
 import { leavingHints } from "./UnreachableOwners.ts"
 
 /** Makes the function that gives an entry's value each time that its request is written. */

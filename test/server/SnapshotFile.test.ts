@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url"
 import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Fiber } from "effect"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
-import * as Snapshot from "../../src/server/production/Snapshot.ts"
+import * as SnapshotFile from "../../src/server/production/SnapshotFile.ts"
 import { hasMkfifo } from "../support/tools.ts"
 
 const never = Number.POSITIVE_INFINITY
@@ -33,7 +33,7 @@ const filled = () => {
 const read = (file: string, now = 0) =>
   Effect.gen(function* () {
     const entries = empty()
-    return { entries, restored: yield* Snapshot.read(file, { entries, dialect: "v2", now }) }
+    return { entries, restored: yield* SnapshotFile.read(file, { entries, dialect: "v2", now }) }
   })
 
 const noSpace = new Error("ENOSPC: no space left on device, write")
@@ -56,7 +56,7 @@ describe("a snapshot", () => {
       // Larger than a block.
       source.apply({ _tag: "Put", key: "large", entry: { value: Buffer.alloc(3_000_000, "x"), expiresAt: never } }, 1e9)
       const file = newFile()
-      const written = yield* Snapshot.write(file, source, "v2", { nodes: ["a"] })
+      const written = yield* SnapshotFile.write(file, source, "v2", { nodes: ["a"] })
       expect(written).toEqual({ entries: 301, bytes: statSync(file).size })
       const all = yield* read(file)
       expect(all.restored).toEqual({
@@ -72,7 +72,7 @@ describe("a snapshot", () => {
       expect(later.restored).toMatchObject({ entries: 201, problem: undefined })
       expect(contents(later.entries, 5000)).toEqual(contents(source, 5000))
       const small = new OffHeapKeyspace({ keyspaceSize: 10, maxMemory: 2 ** 24 })
-      expect(yield* Snapshot.read(file, { entries: small, dialect: "v2", now: 0 })).toMatchObject({ entries: 10 })
+      expect(yield* SnapshotFile.read(file, { entries: small, dialect: "v2", now: 0 })).toMatchObject({ entries: 10 })
       expect(statSync(file).mode & 0o777).toBe(0o600)
     })
   )
@@ -95,7 +95,7 @@ describe("a snapshot", () => {
       const source = filled()
       const original = new Map(contents(source).map(([key, value]) => [key, value]))
       const file = newFile()
-      yield* Snapshot.write(file, source, "v2")
+      yield* SnapshotFile.write(file, source, "v2")
       const bytes = readFileSync(file)
       const check = Effect.fnUntraced(function* (what: string, content: Buffer, least: number) {
         writeFileSync(file, content)
@@ -143,15 +143,15 @@ describe("a snapshot", () => {
       const file = newFile()
       const first = empty()
       first.apply({ _tag: "Put", key: "k", entry: { value: "1", expiresAt: never } }, 0)
-      yield* Snapshot.write(file, first, "v2")
+      yield* SnapshotFile.write(file, first, "v2")
       yield* Effect.acquireUseRelease(
         onFullDisk,
-        () => Effect.map(Effect.flip(Snapshot.write(file, filled(), "v2")), (error) => expect(error).toBe(noSpace)),
+        () => Effect.map(Effect.flip(SnapshotFile.write(file, filled(), "v2")), (error) => expect(error).toBe(noSpace)),
         (restore) => restore
       )
-      const late = yield* Effect.flip(Snapshot.write(file, filled(), "v2", { limit: Duration.zero }))
+      const late = yield* Effect.flip(SnapshotFile.write(file, filled(), "v2", { limit: Duration.zero }))
       expect(late).toMatchObject({ message: "it takes longer than 0 seconds" })
-      const writing = yield* Effect.forkChild(Snapshot.write(file, filled(), "v2"))
+      const writing = yield* Effect.forkChild(SnapshotFile.write(file, filled(), "v2"))
       yield* Effect.yieldNow
       yield* Fiber.interrupt(writing)
       expect(readdirSync(join(file, ".."))).toEqual(["node.snapshot"])
@@ -162,8 +162,8 @@ describe("a snapshot", () => {
   it.effect("of node a is refused by its peer b, but restored by a node with a new name", () =>
     Effect.gen(function* () {
       const file = newFile()
-      yield* Snapshot.write(file, filled(), "v2", { nodes: ["a", "b"] })
-      const as = (node: string) => Snapshot.read(file, { entries: empty(), dialect: "v2", now: 0, node })
+      yield* SnapshotFile.write(file, filled(), "v2", { nodes: ["a", "b"] })
+      const as = (node: string) => SnapshotFile.read(file, { entries: empty(), dialect: "v2", now: 0, node })
       expect(yield* as("a")).toMatchObject({ entries: 300, problem: undefined })
       // The first one may have got a new name, as a container does.
       expect(yield* as("c")).toMatchObject({ entries: 300, problem: undefined })
@@ -181,7 +181,7 @@ describe("a snapshot", () => {
   it.effect("of v1 values is not for other dialects", () =>
     Effect.gen(function* () {
       const file = newFile()
-      yield* Snapshot.write(file, filled(), "v1")
+      yield* SnapshotFile.write(file, filled(), "v1")
       expect((yield* read(file)).restored).toMatchObject({
         entries: 0,
         unread: 300,

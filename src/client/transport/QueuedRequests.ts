@@ -14,11 +14,11 @@ import { format, parseAddress } from "../../core/model/NodeAddress.ts"
 import { illegal, shown } from "../../core/model/shown.ts"
 import { type Body, type JsonText, type Reply, textOf, withheld } from "../../core/model/Wire.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
-import * as Deadlines from "../../core/runtime/Deadlines.ts"
+import * as DeadlineTimers from "../../core/runtime/DeadlineTimers.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import { closed, foundDead, queueTimeout } from "./Faults.ts"
-import { makeTimers } from "./Timers.ts"
+import { makeTimers } from "./RequestTimers.ts"
 import type { Connections, TransportSettings } from "./Transport.ts"
+import { closed, foundDead, queueTimeout } from "./TransportFaults.ts"
 
 /**
  * Sends a request, and reads the reply. Never rejects; `signal` is aborted when nobody waits for it any more.
@@ -113,7 +113,7 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Clock.Clock
   const nodes = new Map<string, NodeRequests>()
   const now = () => Fibers.now(clock)
-  const deadlines = yield* Deadlines.make(true)
+  const deadlines = yield* DeadlineTimers.make(true)
   const timers = makeTimers(deadlines, now, attemptTimeout)
   let isClosed = false
 

@@ -1,7 +1,7 @@
 /** Ends requests that take too long, with one timer for all of them. */
 import type { Fault } from "../../core/model/GhostDBError.ts"
-import type * as Deadlines from "../../core/runtime/Deadlines.ts"
-import { lateForDeadline, queueTimeout } from "./Faults.ts"
+import type * as DeadlineTimers from "../../core/runtime/DeadlineTimers.ts"
+import { lateForDeadline, queueTimeout } from "./TransportFaults.ts"
 
 /** The timeout state of one request. Times are milliseconds of the monotonic clock. */
 export interface RequestTimer {
@@ -38,7 +38,7 @@ export interface Timers {
 const slicesOfAttempt = 16
 
 /** Timers of requests that may take `attemptTimeout` milliseconds once they are sent. */
-export const makeTimers = (deadlines: Deadlines.Deadlines, now: () => number, attemptTimeout: number): Timers => {
+export const makeTimers = (deadlines: DeadlineTimers.Deadlines, now: () => number, attemptTimeout: number): Timers => {
   const slice = attemptTimeout / slicesOfAttempt
   const running = new Set<RequestTimer>()
   let wakesAt = Infinity

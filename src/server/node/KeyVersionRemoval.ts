@@ -2,7 +2,7 @@
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import type { Fences } from "./Fences.ts"
 import type { RecentWrites } from "./RecentWrites.ts"
-import { isTagVersion } from "./TagVersions.ts"
+import { isTagVersion } from "./StoredTagVersions.ts"
 
 export class KeyVersions {
   readonly #fences: Fences

@@ -9,8 +9,8 @@ import type { Failure } from "./Failure.ts"
 import type { ReplyError } from "./ReplyHead.ts"
 import { ReplyParser } from "./ReplyParser.ts"
 import { ReplyRate } from "./ReplyRate.ts"
-import type { RequestLimit } from "./RequestLimit.ts"
 import type { PendingRequest, RequestQueue, Tick } from "./RequestQueue.ts"
+import type { RequestLimit } from "./RequestsPerConnection.ts"
 import { failureOfSystemError } from "./SystemError.ts"
 
 /** What all connections to one node share. */

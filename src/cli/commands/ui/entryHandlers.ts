@@ -19,7 +19,7 @@ import { forCommandLine } from "../../terminal/faults.ts"
 import { toJson } from "../../terminal/output.ts"
 import * as Outages from "./outages.ts"
 import type { Source } from "./PageSource.ts"
-import { keyIn, namespaceIn, textIn } from "./request.ts"
+import { keyIn, namespaceIn, textIn } from "./requestFields.ts"
 import type * as Server from "./server.ts"
 import type { KeyLookup, Written } from "./wire.ts"
 

@@ -1,19 +1,19 @@
 /**
  * A node's role as a fallback node: it serves the keys of other nodes, their owners, while clients cannot reach those.
- * It stores these entries under prefixed keys, apart from its own (`Terms`), and notes which keys are written, as hints
+ * It stores these entries under prefixed keys, apart from its own (`FallbackTerms`), and notes which keys are written, as hints
  * for their owners (`HintStore`).
  */
 
-import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/Fallback.ts"
+import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/FallbackFields.ts"
 import { busy, type Hints } from "../../core/model/HandoffMessages.ts"
 import type { Fences } from "../node/Fences.ts"
 import type { Keyspace } from "../node/Keyspace.ts"
-import type { KeyVersions } from "../node/KeyVersions.ts"
+import type { KeyVersions } from "../node/KeyVersionRemoval.ts"
 import type { RecentWrites } from "../node/RecentWrites.ts"
-import { isTagVersion } from "../node/TagVersions.ts"
+import { isTagVersion } from "../node/StoredTagVersions.ts"
+import { fallbackPrefix, type Place, Terms } from "./FallbackTerms.ts"
 import { HintStore } from "./HintStore.ts"
 import type { Past } from "./StartState.ts"
-import { fallbackPrefix, type Place, Terms } from "./Terms.ts"
 import type { Link } from "./Witnesses.ts"
 
 /**

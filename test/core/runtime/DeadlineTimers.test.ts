@@ -1,10 +1,10 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Exit, Scope } from "effect"
-import * as Deadlines from "../../../src/core/runtime/Deadlines.ts"
+import * as DeadlineTimers from "../../../src/core/runtime/DeadlineTimers.ts"
 import * as TestClock from "../../support/TestClock.ts"
 
 const scene = Effect.gen(function* () {
-  const deadlines = yield* Deadlines.make(false)
+  const deadlines = yield* DeadlineTimers.make(false)
   const called: Array<string> = []
   return { called, add: (deadline: number, name: string) => deadlines.add(deadline, () => called.push(name)) }
 })
