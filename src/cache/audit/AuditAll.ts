@@ -1,4 +1,7 @@
-/** The two halves of audits in tests: `auditAll` around a test, and `audited` around the layer of a client. */
+/**
+ * Audits in tests, which compare each cache hit with a fresh load to find a forgotten invalidation. They have two
+ * halves: `auditAll` around a test, and `audited` around the layer of a client.
+ */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"

@@ -1,4 +1,7 @@
-/** Audits in production. They run in the background, a few at a time, and give an invalidation time to arrive. */
+/**
+ * Audits in production, which compare a sample of cache hits with fresh loads to find a forgotten invalidation. They
+ * run in the background, a few at a time, and give an invalidation time to arrive.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -1,4 +1,7 @@
-/** An entry that is being audited, with what the loads of its audit have given so far. */
+/**
+ * A candidate is a cache entry that is being audited: it is compared with several fresh loads, and is outdated if it
+ * differs from all of them. This file records each load's result, and finds the differences.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -50,7 +50,7 @@ export const during = <A, E, R>(changed: Changed, write: Effect.Effect<A, E, R>)
     )
   })
 
-/** The side of a tenant's border on which a reader is, if the writes of the other side end its loaded entries. */
+/** Whether a reader is in a tenant's namespace or outside, if the writes of the other side end its loaded entries. */
 export type Side = "outside" | "tenant" | undefined
 
 export const include = (all: Around, key: string, side: Side): boolean =>

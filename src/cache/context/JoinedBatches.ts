@@ -1,8 +1,10 @@
 /**
- * Marks a resolver's batch that a tenant may have joined, although its first caller has no namespace. No supervisor
- * hears of such a batch, so this module looks at each fiber that resumes, from the first tenant of a process on.
+ * Flags a batch of an Effect `RequestResolver` that a tenant may have joined, although its first caller has no
+ * namespace. The batch runs with that caller's context, so it would otherwise cache the tenant's data for everybody. No
+ * supervisor hears of such a batch, so this module looks at each fiber that resumes, from the first tenant of a process
+ * on.
  *
- * The mark is decided once, when the batch takes no more requests. If it were decided for each call, a resolver could
+ * The flag is decided once, when the batch takes no more requests. If it were decided for each call, a resolver could
  * miss a counter while the tenant waits, answer the tenant, and then overwrite the counter.
  */
 import * as Context from "effect/Context"
@@ -27,7 +29,7 @@ const onSwitch = (fiber: AnyFiber | undefined, previous: AnyFiber | undefined): 
   }
 }
 
-/** Whether this version of Effect lets batches be marked. It is undefined until there is a tenant. */
+/** Whether this version of Effect lets batches be flagged. It is undefined until there is a tenant. */
 let canMark: boolean | undefined
 
 /** Begins to watch for good. This must be called in a fiber. */

@@ -69,8 +69,8 @@ interface Load {
 }
 
 /**
- * Notes that these loads have read a tenant's entry. A load that makes a value for all tenants is then marked private,
- * so that only its own caller gets the value, unless the load entered the namespace itself.
+ * Records that these loads have read a tenant's entry. A load that makes a value for all tenants is then flagged as
+ * private, so that only its own caller gets the value, unless the load entered the namespace itself.
  */
 export const readBy = (namespace: Namespace, loads: ReadonlyArray<Load>): void => {
   for (const load of loads) {

@@ -1,7 +1,9 @@
 /**
- * Finds the loads and tenants that a fiber may work for besides those of its context, because it runs the batch of a
- * resolver without `Resolver.forCallers`. Nothing shows which batch a request is in, so each batch counts as serving
- * all watched fibers that have joined any.
+ * Finds the loads and tenants that a fiber may work for besides those of its context. Effect runs a `RequestResolver`'s
+ * batch with the context of its first caller alone, yet the tags that the batch reads belong to all callers' loads.
+ *
+ * Without `Resolver.forCallers`, nothing shows which batch a request is in. So each batch counts as serving every fiber
+ * of a load or a tenant that waits for any request. `WatchedFibers.ts` knows those fibers.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -13,7 +15,7 @@ import * as Watched from "./Watched.ts"
 
 /**
  * Whether a fiber may run a batch that has begun outside the load or the namespace that it has `entered`, if any. A
- * batch has no marks if its first caller is not watched, and only its scheduler is a sign of it then.
+ * batch has no flags if its first caller is not watched, and only its scheduler is a sign of it then.
  */
 export const looksLikeBatch = (fiber: AnyFiber, entered: object | undefined): boolean =>
   Watched.hasScheduler(fiber.context) && (entered === undefined || !Watched.isWatched(fiber))

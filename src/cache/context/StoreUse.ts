@@ -1,4 +1,7 @@
-/** What a client has seen of a store on each side of the tenants' border. It decides which checks are worth a request. */
+/**
+ * What a client has seen of a store, in tenants' namespaces and outside them. A write on one side may have to check or
+ * end an entry on the other, which costs a request. These flags say when that is worth it.
+ */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 
 export class StoreUse {

@@ -1,9 +1,9 @@
 /**
  * Tells which code runs in a driver's transaction, which no fiber's context shows. Code that takes a connection or
- * begins a transaction gets a **mark** in its async context. Its promises, callbacks and fibers inherit that.
+ * begins a transaction gets a **flag** in its async context. Its promises, callbacks and fibers inherit that.
  *
- * A mark can reach too far: a function marks its caller too, until its first `await`. That costs hits while the
- * transaction is open. A mark can also fall short, if a library takes the connection after an `await` of its own.
+ * A flag can reach too far: a function flags its caller too, until its first `await`. That costs hits while the
+ * transaction is open. A flag can also fall short, if a library takes the connection after an `await` of its own.
  * `tables/driver/OpenTransaction.ts` notices that.
  */
 import { perProcess } from "../../core/model/perProcess.ts"

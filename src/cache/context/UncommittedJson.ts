@@ -1,6 +1,7 @@
 /**
- * The plain JSON that a client has put in untracked transactions. Such an entry has no room for the mark of
- * `transactions/Uncommitted.ts`, so the client remembers the mark, and other clients cannot see it.
+ * Remembers the plain JSON that a client has put in untracked transactions, which may yet roll back. Other entries
+ * store a flag for that (`transactions/Uncommitted.ts`). Plain JSON has no room for it, so the client keeps the flag in
+ * memory, where other clients cannot see it.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

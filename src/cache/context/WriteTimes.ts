@@ -1,4 +1,7 @@
-/** The times by which a written value and a removal are put in order. */
+/**
+ * Gives the timestamps by which a written value and a retried removal are put in order, so that the retry spares a
+ * later value.
+ */
 import type * as Clock from "effect/Clock"
 import { perOwner } from "../../core/model/perProcess.ts"
 

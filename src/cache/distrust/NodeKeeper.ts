@@ -1,11 +1,15 @@
 /**
- * Keeps the ledger of `Distrust` on nodes. A node misses a removal when the writer places the key elsewhere, by another
- * list of nodes, or because it stands in for a server that gets no hints. So the `holder` of a copy is the placement by
- * which clients have written lately, and a client with another placement begins an era for that one:
+ * Keeps the ledger of fault epochs (`core/backend/FaultEpochs.ts`) on nodes. A new epoch turns the entries that were
+ * loaded before it into misses, and begins whenever a node may have missed a removal.
+ *
+ * A node misses a removal when the writer sends the key elsewhere: by another list of nodes, or past a dead Go server,
+ * for which nobody keeps the missed writes. So each copy of the ledger names its `holder`, the placement (the ring) by
+ * which clients have written lately, and a client with another placement begins an epoch for that one:
  *
  * 1. Clients write by the ring A, which becomes the holder.
- * 2. A fourth node is added. A client with the ring B begins an era for A, and writes, so B becomes the holder.
- * 3. The node is taken out. A client with the ring A begins an era for B, so the keys that have moved back are misses.
+ * 2. A fourth node is added. A client with the ring B begins an epoch for A, and writes, so B becomes the holder.
+ * 3. The node is taken out. A client with the ring A begins an epoch for B, so the keys that have moved back are
+ *    misses.
  *
  * While two placements write, they take turns, and the keys between them are loaded again about every second.
  */
@@ -229,7 +233,7 @@ class NodeKeeper implements Keeper {
     for (const { ledger } of copies) distrust.merge(ledger)
     // A process that only loads leaves the first copy too, or a client of one of its nodes would see no need for a holder.
     if (copies.length === 0 && !this.#isAlone(own)) this.#written.add(own)
-    // A copy that has missed its holder's era is outdated, as on a node that refuses writes.
+    // A copy that has missed its holder's epoch is outdated, as on a node that refuses writes.
     const holders = copies.flatMap(({ holder, ledger }) =>
       Placement.is(holder) && eraOf(ledger, holder) === eraOf(distrust.ledger, holder) ? holder : []
     )
@@ -253,7 +257,9 @@ class NodeKeeper implements Keeper {
   })
 }
 
-/** Starts a client's distrust, and gives it. That of nodes is made here, so that plain programs lack its code. */
+/**
+ * Starts a client's fault epochs, and gives them. Those of nodes are made here, so that plain programs lack their code.
+ */
 export const use = (given: ClientContext): Distrust | undefined => {
   const context = given.behind ?? given
   context.distrust ??= context.nodes && new NodeKeeper(context, context.nodes).distrust

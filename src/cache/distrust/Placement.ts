@@ -1,6 +1,7 @@
 /**
- * A placement is a ring as a text, such as `ring 500 a:7991 b:7991`. As a scope of the ledger, it stands for the keys that
- * it puts on other nodes than the reader does: a removal that was sent by it has missed the reader's entries of those.
+ * A placement is a hash ring written as a text, such as `ring 500 a:7991 b:7991`. In the ledger of fault epochs, it
+ * stands for the keys that it puts on other nodes than the reader's ring does: a removal that was routed by it has
+ * missed the reader's entries of those keys.
  */
 import * as Ring from "../../core/ring/Ring.ts"
 

@@ -1,6 +1,11 @@
 /**
- * One client's part in the notes: it claims that the nodes are missing whose keys it takes elsewhere, and withdraws the
- * claims on nodes that answer it. README.md says why that ends old values.
+ * What a client does in one exchange of gossip. It reads each node's membership record, **reports** the nodes that it
+ * cannot reach, and withdraws other clients' reports on nodes that it does reach.
+ *
+ * A value that was loaded on a fallback node is trusted only while the report from before its load stands. So if the
+ * owner is in fact alive and takes writes, a client that reaches it withdraws the report, and such values become
+ * misses. Before that, it has the owner's **hints** delivered: the keys that fallback nodes have seen written in its
+ * place.
  */
 import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -15,57 +20,59 @@ import * as Note from "./Note.ts"
 
 /**
  * Once two nodes have been heard, the others get so many milliseconds, since a silent one must not hold reads up. One
- * is not enough: it may be the very node that another client misses, and so lack that client's claim.
+ * is not enough: it may be the very node that another client misses, and so lack that client's report.
  */
 const grace = 100
 
-/** No read waits for a call for more than so many milliseconds, and no call for two answers. */
+/** No read waits longer for an exchange, and no exchange for two answers, in milliseconds. */
 export const patience = 500
 
-/** An answer that comes too late for its call counts for the next one, if that begins within so many milliseconds. */
+/**
+ * An answer that comes too late for its exchange counts for the next one, if that begins within so many milliseconds.
+ */
 const memory = 1000
 
 /** How a node has answered. Times are of the monotonic clock. */
 interface Peer {
-  /** Its copy of the note. */
+  /** Its copy of the membership record. */
   note: Note.Note
   answeredAt: number
   /** When the request was sent that has no outcome yet. */
   askedAt: number | undefined
-  /** True if it has kept a call waiting in vain, so that the next one does not wait for it. */
+  /** True if it has kept an exchange waiting in vain, so that the next one does not wait for it. */
   isLate: boolean
 }
 
-/** What the claims need of their roll call. */
+/** What an exchange needs of the client's `Gossip`. */
 export interface Host {
   readonly nodes: Nodes
   readonly clock: Clock.Clock
   /** The dead nodes whose keys this client takes to fallback nodes. */
   readonly absent: () => ReadonlyArray<string>
   readonly fork: (work: Effect.Effect<void>) => void
-  /** Called before a new claim is stored. */
+  /** Called before a new report is stored. */
   readonly onClaim: () => void
-  /** Called when an answer that no call waits for has brought news. */
+  /** Called when an answer that no exchange waits for has brought news. */
   readonly onLateNews: () => void
   /** Runs when others keep reaching a node that is dead for this client. */
   readonly onPartition: (node: string) => Effect.Effect<void>
 }
 
 export class Claims {
-  /** All that this client has read or made. */
+  /** The merge of all records that this client has read, and of its own changes. */
   note = Note.blank
-  /** When `note` last changed, in milliseconds since 1970. Any later time in it is from a clock that is ahead. */
+  /** When `record` last changed, in milliseconds since 1970. Any later time in it is from a clock that is ahead. */
   learnedAt = -Infinity
   /** The live nodes whose hints are being fetched. */
   readonly repairing = new Set<string>()
   readonly forwarding: Forwarding
   private readonly host: Host
   readonly #peers = new Map<string, Peer>()
-  /** The claims under which this client uses fallback nodes. */
+  /** The reports under which this client uses fallback nodes. */
   readonly #held = new Map<string, Note.Absence>()
-  /** The absent nodes whose claims another client has withdrawn. */
+  /** The absent nodes whose reports another client has withdrawn. */
   readonly #contested = new Set<string>()
-  /** When the last call stopped waiting for answers. */
+  /** When the last exchange stopped waiting for answers. */
   #readUntil = -Infinity
 
   constructor(host: Host) {
@@ -73,7 +80,7 @@ export class Claims {
     this.forwarding = new Forwarding(host.nodes, host.clock)
   }
 
-  /** Reads the notes, acts on them, and stores what they lack. */
+  /** Reads the nodes' records, acts on them, and stores what they lack. */
   readonly call: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     const writes = this.forwarding.take()
     const reached = yield* this.#read()
@@ -102,7 +109,7 @@ export class Claims {
     return this.host.clock.currentTimeMillisUnsafe()
   }
 
-  /** Merges a note into this client's, and says whether it has brought news. */
+  /** Merges a record into this client's, and says whether it has brought news. */
   #learn(news: Note.Note): boolean {
     if (news === Note.blank) return false
     const merged = Note.merge(Ring.nodes(this.#view.ring), this.note, news)
@@ -112,7 +119,7 @@ export class Claims {
     return true
   }
 
-  /** Asks the live nodes for their notes, and gives those that have answered in time. */
+  /** Asks the live nodes for their records, and gives those that have answered in time. */
   #read = Effect.fnUntraced(function* (this: Claims) {
     const { clock, fork, nodes } = this.host
     const startedAt = Fibers.now(clock)
@@ -162,7 +169,7 @@ export class Claims {
     return new Map([...this.#peers].filter(([, { answeredAt }]) => answeredAt >= startedAt || answeredAt > lateFrom))
   })
 
-  /** Lets go of the claims that no longer cover this client: those that are withdrawn, or that no node holds. */
+  /** Lets go of the reports that no longer cover this client: those that are withdrawn, or that no node holds. */
   #release = Effect.fnUntraced(function* (this: Claims, reached: ReadonlyArray<Peer>) {
     const { absent, clock, nodes, onPartition } = this.host
     for (const node of this.#contested) if (!absent().includes(node)) this.#contested.delete(node)
@@ -183,14 +190,14 @@ export class Claims {
     }
   })
 
-  /** Ends the claim on a node that answers, once it has the hints of all nodes that may have taken its writes. */
+  /** Withdraws the report on a node that answers, once it has the hints of all nodes that may have taken its writes. */
   #withdraw = Effect.fnUntraced(function* (this: Claims, claim: Note.Absence) {
     const { states } = this.#view.nodes
     const age = this.#time - claim.since
     const takesHints = states.find(({ node }) => node === claim.node)?.fences !== false
     const deliveries = states.flatMap(({ death, fences, node }) => {
       if (node === claim.node) return []
-      // Whoever has made the claim has not used a node that it was missing already.
+      // Whoever has made the report has not used a node that it was missing already.
       const isUnused = (Note.claimOf(this.note, node)?.since ?? Infinity) <= claim.since
       const hasHints = takesHints && death === undefined && fences !== false
       const delivered = hasHints ? this.host.nodes.deliver(node, claim.node) : Effect.undefined

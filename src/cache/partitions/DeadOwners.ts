@@ -1,4 +1,7 @@
-/** Tells whether a fallback node serves a key, for commands whose work no hint passes on to the key's owner. */
+/**
+ * Tells whether a key's node is dead, so that a fallback node serves it. Some commands must then wait for the owner,
+ * because the fallback node would not pass their effect on to it.
+ */
 import type { Backend } from "../../core/backend/Backend.ts"
 import { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as Ring from "../../core/ring/Ring.ts"

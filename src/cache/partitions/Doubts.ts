@@ -1,4 +1,7 @@
-/** Says which loaded entries may have missed a write, by what the roll call has learned. */
+/**
+ * Says which loaded entries may have missed a write during a partial partition, by what the client's gossip has
+ * learned.
+ */
 import type { Located } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as Ring from "../../core/ring/Ring.ts"
@@ -8,7 +11,7 @@ import * as RollCall from "./RollCall.ts"
 /** What an entry records of its load, in milliseconds since 1970. */
 export interface Loaded {
   readonly loadedAt: number
-  /** If it is made of other cached values: the roll call's `knownAt` when it took the first, and when it ended. */
+  /** If it is made of other cached values: `Gossip.knownAt` when it took the first, and when it ended. */
   readonly composed?: Note.Span | undefined
 }
 
@@ -21,7 +24,7 @@ export const concern = (
 ): boolean => {
   if (origin === undefined)
     return RollCall.of(context)?.hasNews === true && onClient(context, loaded, () => [key, ...(tagKeys ?? [])])
-  // A wrapper may have several clients, whose calls nothing else would start.
+  // A wrapper may have several clients, whose exchanges nothing else would start.
   for (const { backend } of origin.places) RollCall.of(backend.context)?.attend()
   // It renames all keys alike. If it hashes them, the tags may be on any node.
   return origin.places.some((place) =>

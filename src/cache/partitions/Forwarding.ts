@@ -1,6 +1,8 @@
 /**
- * Hints in the other direction: a client tells fallback nodes of its writes on an owner that others have missed. That
- * ends the written values of a cut-off client, which no doubt may hide. README.md has an example.
+ * Tells fallback nodes of this client's writes on a node that other clients cannot reach.
+ *
+ * Say a cut-off client has put a session on a fallback node, and this client deletes it on the owner. A written value
+ * may have no other source, so gossip never turns it into a miss. The fallback node has to hear of the delete.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -14,14 +16,16 @@ import * as Note from "./Note.ts"
 /** Keys, and when the last write of each began by the monotonic clock. */
 type Writes = ReadonlyMap<string, number>
 
-/** So many keys wait for a call at most. On Workers, none follows a plain command. */
+/** So many keys wait for an exchange at most. On Workers, none follows a plain command. */
 const maxKeys = 100_000
 
 export class Forwarding {
   readonly #nodes: Nodes
   readonly #clock: Clock.Clock
   #writes = new Map<string, number>()
-  /** The nodes that hold nothing for others. Before that changes, a client makes a claim, which gives another note. */
+  /**
+   * The nodes that hold nothing for others. Before that changes, a client makes a report, which gives another record.
+   */
   readonly #idle = new WeakMap<Note.Note, Set<string>>()
 
   constructor(nodes: Nodes, clock: Clock.Clock) {
@@ -29,7 +33,10 @@ export class Forwarding {
     this.#clock = clock
   }
 
-  /** Remembers a write. Conditional removals, and renewals and marks of tags, spare written values and are left out. */
+  /**
+   * Remembers a write. Conditional removals, and renewals and new generations of tags, spare written values and are
+   * left out.
+   */
   add(targets: ReadonlyArray<Target>, isConditional: boolean): void {
     const now = Fibers.now(this.#clock)
     for (const { key, ttl } of targets) {
@@ -38,7 +45,7 @@ export class Forwarding {
     }
   }
 
-  /** Gives the writes so far to a call that begins. That call reads all claims which were made before them. */
+  /** Gives the writes so far to an exchange that begins, and that will therefore read all reports made before them. */
   take(): Writes {
     const writes = this.#writes
     this.#writes = new Map()

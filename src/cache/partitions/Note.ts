@@ -1,19 +1,25 @@
 /**
- * The note of the roll call, of which each node holds a copy. Two notes merge in any order to the same result, so
- * clients need no more than `get` and `put`. Times are milliseconds since 1970. Pure.
+ * The membership record, by which clients gossip about the nodes that they cannot reach. Each node holds a copy. A
+ * client **reports** a node as missing, and a client that reaches the node withdraws that report.
+ *
+ * Two records merge in any order to the same result, so clients need no more than `get` and `put`. The record is a
+ * stored format, whose times are milliseconds since 1970. Pure.
  */
 import * as Schema from "effect/Schema"
 
 /** What is known of a node that some client has missed. */
 const Absence = Schema.Struct({
   node: Schema.String,
-  /** It is odd while a claim stands that the node is missing, and even once that is withdrawn. */
+  /** It is odd while a report stands that the node is missing, and even once that is withdrawn. */
   round: Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: 2 ** 30 })),
-  /** When the latest claim was made. */
+  /** When the latest report was made. */
   since: Schema.Finite,
-  /** Checksums of the lists of nodes that clients have used under that claim. */
+  /** Checksums of the lists of nodes that clients have used under that report. */
   lists: Schema.optionalKey(Schema.Array(Schema.Int)),
-  /** The node's own entries that were loaded before this time may have missed a write, whose hint it did not get. */
+  /**
+   * The node's own entries that were loaded before this time may have missed a write, which no fallback node has passed
+   * on.
+   */
   distrusted: Schema.optionalKey(Schema.Finite)
 })
 export type Absence = typeof Absence.Type
@@ -23,7 +29,7 @@ export type Span = typeof Span.Type
 
 const Note = Schema.Struct({
   absences: Schema.Array(Absence),
-  /** The times of ended claims, in which a load may have used an old entry. */
+  /** The times of ended reports, in which a load may have used an old entry. */
   spans: Schema.Array(Span)
 })
 export type Note = typeof Note.Type
@@ -32,13 +38,13 @@ export const blank: Note = { absences: [], spans: [] }
 
 const isNote = Schema.is(Note)
 
-/** The note that a node's JSON stands for. */
+/** The record that a node's JSON stands for. */
 export const of = (json: unknown): Note => (isNote(json) ? json : blank)
 
 export const absenceOf = ({ absences }: Note, node: string): Absence | undefined =>
   absences.find((absence) => absence.node === node)
 
-/** The claim that a node is missing, if one stands. */
+/** The report that a node is missing, if one stands. */
 export const claimOf = (note: Note, node: string): Absence | undefined => {
   const absence = absenceOf(note, node)
   return absence !== undefined && absence.round % 2 === 1 ? absence : undefined
@@ -59,7 +65,7 @@ const joined = (spans: ReadonlyArray<Span>): ReadonlyArray<Span> => {
   return kept
 }
 
-/** All that the notes say together. It leaves out the nodes that are not among `nodes`. */
+/** All that the records say together. It leaves out the nodes that are not among `nodes`. */
 export const merge = (nodes: ReadonlyArray<string>, ...notes: ReadonlyArray<Note>): Note => {
   const byNode = Map.groupBy(
     notes.flatMap(({ absences }) => absences),
@@ -84,25 +90,25 @@ export const isSame = (one: Note, other: Note): boolean => JSON.stringify(one) =
 
 // Each of the following gives a change, which is to be merged.
 
-/** A claim that a node is missing. One that stands already begins anew. */
+/** A report that a node is missing. One that stands already begins anew. */
 export const claim = (note: Note, node: string, now: number): Note => {
   const round = (absenceOf(note, node)?.round ?? 0) | 1
   return { absences: [{ node, round, since: now }], spans: [] }
 }
 
-/** Records that a client with this list of nodes goes by a claim. */
+/** Records that a client with this list of nodes goes by a report. */
 export const held = (claim: Absence, list: number): Note => ({ absences: [{ ...claim, lists: [list] }], spans: [] })
 
-/** A span begins so many milliseconds before its claim, since writes precede the claim, and clocks differ. */
+/** A span begins so many milliseconds before its report, since writes precede the report, and clocks differ. */
 const margin = 500
 
-/** The span of a claim that has ended. */
+/** The span of a report that has ended. */
 export const ended = ({ since }: Absence, now: number): Note => ({
   absences: [],
   spans: [[Math.min(since, now) - margin, now]]
 })
 
-/** The end of a claim. `isWhole` says that the node has got the hints of all writes that it has missed. */
+/** The end of a report. `isWhole` says that the node has got the hints of all writes that it has missed. */
 export const withdrawal = (claim: Absence, isWhole: boolean, now: number): Note => ({
   ...ended(claim, now),
   absences: [{ ...claim, round: claim.round + 1, ...(!isWhole && { distrusted: now }) }]

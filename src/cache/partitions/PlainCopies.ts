@@ -1,6 +1,7 @@
 /**
- * The plain JSON that a client has loaded for a tenant, within reach of tenants' writes, or while it misses a node. Such
- * an entry has no room for a mark or a time, so only its loader can tell it from a written one.
+ * Remembers which entries in plain JSON this client has loaded. Such an entry has no envelope to say whether it was
+ * loaded or put, so only its loader can tell, by a checksum. That matters where only loaded values may be dropped: on a
+ * fallback node during a partition, and when a tenant's write ends the entry of the same key outside namespaces.
  */
 import * as Effect from "effect/Effect"
 import type { Results } from "../../core/backend/Backend.ts"
@@ -16,7 +17,7 @@ const maxKeys = 10_000
 
 interface Copy extends Loaded {
   readonly checksum: number
-  /** False if it is noted only for the writes of tenants. */
+  /** False if it is recorded only for the writes of tenants. */
   readonly mayBeDoubted: boolean
 }
 
@@ -47,7 +48,7 @@ export const checksumOf = (json: unknown): number =>
     )
   )
 
-/** Notes that a load, which began at `loadedAt`, has stored this JSON. `isInReach` if a tenant's write may end it. */
+/** Records that a load, which began at `loadedAt`, has stored this JSON. `isInReach` if a tenant's write may end it. */
 export const stored = (
   context: ClientContext.ClientContext,
   { key, value }: { readonly key: string; readonly value: unknown },

@@ -1,6 +1,10 @@
 /**
- * The roll call, by which clients that disagree about a node learn of each other's writes: see README.md. This file
- * says when a client makes a call, and who waits for it. Times are milliseconds of the monotonic clock.
+ * Gossip between the clients of one set of nodes. If a client cannot reach a node that others still use, it takes that
+ * node's keys to a fallback node, and the two sides miss each other's writes. So clients tell each other whom they
+ * miss, through a record that every node holds (`Membership.ts`). In an **exchange**, a client reads and updates those
+ * records (`NodeReports.ts`).
+ *
+ * This file says when an exchange starts, and who waits for it. Times are milliseconds of the monotonic clock.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -18,13 +22,13 @@ import { Claims, patience } from "./Claims.ts"
 import * as Note from "./Note.ts"
 
 /**
- * A client in use begins a call every `interval`, and its reads wait if none has begun within the `lease`. One that
- * uses a fallback node calls more often, since its delay adds to that of the writer.
+ * A client in use begins an exchange every `interval`, and its reads wait if none has begun within the `lease`. One
+ * that uses a fallback node does so more often, since its delay adds to that of the writer.
  */
 const usual = { interval: 750, lease: 1000 }
 const onFallback = { interval: 250, lease: 400 }
 
-/** A write is followed by a call that begins at least so much later, when the claims that it has raced are stored. */
+/** A write is followed by an exchange at least this much later, when any report that was made during it is stored. */
 const afterRaces = 100
 
 const cutOff =
@@ -46,16 +50,16 @@ export class RollCall {
   readonly #clock: Clock.Clock
   #dueAt = -Infinity
   #validUntil = -Infinity
-  /** When the latest call began, and when the latest complete one did by the wall clock. */
+  /** When the latest exchange began, and when the latest complete one did by the wall clock. */
   #startedAt = -Infinity
   #calledAt = -Infinity
-  /** The call that is running. Callers go on when `ready` is done. */
+  /** The exchange that is running. Callers go on when `ready` is done. */
   #running: { readonly ready: Deferred.Deferred<void>; readonly done: Deferred.Deferred<void> } | undefined
   /** Counts the changes of `absent`. */
   #changes = 0
-  /** True if no call has begun since the last write. */
+  /** True if no exchange has begun since the last write. */
   #isOwed = false
-  /** A call must begin at this time or later, which the `follower` sees to. */
+  /** An exchange must begin at this time or later, which the `follower` sees to. */
   #owedAt = -Infinity
   #follower: Fiber.Fiber<void> | undefined
   #isClosing = false
@@ -84,22 +88,25 @@ export class RollCall {
     this.#upkeep.onClose(Effect.sync(() => this.#close()))
   }
 
-  /** All claims that had ended by this time, in milliseconds since 1970, are known to this client. */
+  /** This client knows of all reports that had ended by this time, in milliseconds since 1970. */
   get knownAt(): number {
     return Math.max(this.#calledAt, this.claims.learnedAt, 0)
   }
 
-  /** Whether any client is known to have missed a node. Until then, no entry is in doubt. */
+  /** Whether any client is known to have missed a node. Until then, no entry can have missed a write. */
   get hasNews(): boolean {
     return this.claims.note !== Note.blank || this.absent.length > 0
   }
 
-  /** Whether reads go on although the last call is too old, because the running one takes too long. */
+  /** Whether reads go on although the last exchange is too old, because the running one takes too long. */
   get isOverdue(): boolean {
     return this.#now >= this.#validUntil
   }
 
-  /** Starts a call if one is due. If the last one is too old to vouch for entries, it gives the wait for that. */
+  /**
+   * Starts an exchange if one is due. If the last one is too old to trust entries by, it returns the wait for the new
+   * one.
+   */
   attend(): Effect.Effect<void> | undefined {
     // A hit goes by the wall clock, which is cheaper to read.
     const age = this.#clock.currentTimeMillisUnsafe() - this.#calledAt
@@ -111,7 +118,7 @@ export class RollCall {
     return now < this.#validUntil || Deferred.isDoneUnsafe(ready) ? undefined : Deferred.await(ready)
   }
 
-  /** Makes sure that a call follows, also if the client then idles or closes. */
+  /** Makes sure that an exchange follows, also if the client then idles or closes. */
   owe(): void {
     if (!this.isNeeded) return
     this.#isOwed = true
@@ -120,7 +127,7 @@ export class RollCall {
     this.#follow()
   }
 
-  /** Follows a write. On Workers no timer may outlive its caller, so the call is made at once. */
+  /** Follows a write. On Workers no timer may outlive its caller, so the exchange is made at once. */
   wrote(): Effect.Effect<void> | undefined {
     this.owe()
     return this.context.isolatesCallers ? this.#alone() : this.attend()
@@ -153,7 +160,7 @@ export class RollCall {
     this.#dueAt = this.#validUntil = -Infinity
   }
 
-  /** Calls until the absent nodes are the same at the end as at the start. */
+  /** Repeats the exchange until the absent nodes are the same at its end as at its start. */
   #call = Effect.fnUntraced(function* (this: RollCall) {
     for (let seen = -1; seen !== this.#changes;) {
       const [startedAt, calledAt] = [this.#now, this.#clock.currentTimeMillisUnsafe()]
@@ -164,12 +171,12 @@ export class RollCall {
       if (seen !== this.#changes) continue
       this.#calledAt = calledAt
       this.#dueAt = startedAt + this.#pace.interval
-      // Distant nodes leave the next call as much time to end before reads wait for it.
+      // Distant nodes leave the next exchange as much time to end before reads wait for it.
       this.#validUntil = startedAt + this.#pace.lease + Math.min(this.#now - startedAt, patience)
     }
   })
 
-  /** Starts the call that all callers share. */
+  /** Starts the exchange that all callers share. */
   #start() {
     const running = { ready: Deferred.makeUnsafe<void>(), done: Deferred.makeUnsafe<void>() }
     this.#running = running
@@ -182,14 +189,14 @@ export class RollCall {
     return running
   }
 
-  /** A call of the caller's own, for a transport that isolates callers. */
+  /** An exchange of the caller's own, for a transport that isolates callers. */
   #alone(): Effect.Effect<void> {
     return Effect.suspend(() =>
       Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#upkeep.fork(this.#call())), patience))
     )
   }
 
-  /** Starts the fiber that makes the calls which are owed. A closing client waits for it, and it does not pause then. */
+  /** Starts the fiber that makes the scheduled exchanges. A closing client waits for it, and it does not pause then. */
   #follow(): void {
     if (this.#follower !== undefined || this.context.tasks.isClosed) return
     const isOwed = () => this.#isOwed || (!this.#isClosing && this.#startedAt < this.#owedAt)
@@ -222,7 +229,7 @@ export class RollCall {
 
 const rollCalls = new WeakMap<ClientContext, RollCall>()
 
-/** The roll call of a client, or of the last one that a wrapper has called. It begins with this call, if it is needed. */
+/** The gossip of a client, or of the last one that a wrapper has called, if it needs any. The first call starts it. */
 export const of = (given: ClientContext): RollCall | undefined => {
   const context = given.behind ?? given
   // No partition divides the clients of nodes in this process, or those that never fail over.
@@ -241,17 +248,23 @@ export const beforeRead = (context: ClientContext, readTimeout = Infinity): Effe
   return wait === undefined || readTimeout >= patience ? wait : Effect.timeoutOption(wait, readTimeout)
 }
 
-/** Runs a load once the claims under which its value would be stored stand. */
+/**
+ * Runs a load once this client has reported the nodes that it misses, since others trust only a value loaded after
+ * that.
+ */
 export const beforeLoad = <A, E, R>(context: ClientContext, load: () => Effect.Effect<A, E, R>) => {
   const rollCall = of(context)
   if (rollCall === undefined || rollCall.absent.length === 0) return load()
-  // The load may use an old copy, which only a later call can tell.
+  // The load may use an old copy, which only a later exchange can tell.
   const owing = () => Effect.onExit(load(), () => Effect.sync(() => rollCall.owe()))
   const wait = rollCall.attend()
   return wait === undefined ? owing() : Effect.flatMap(wait, owing)
 }
 
-/** Runs an invalidation, which a call must follow. After a pause it waits for that, since the process may end at once. */
+/**
+ * Runs an invalidation, which an exchange must follow. After a pause it waits for that, since the process may end at
+ * once.
+ */
 export const aroundWrite = <A, E, R>(context: ClientContext, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   context.nodes === undefined && context.scope !== undefined
     ? write

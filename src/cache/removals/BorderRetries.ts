@@ -1,7 +1,10 @@
 /**
- * Retries the part of an invalidation that lies across a tenant's border, once the call's own part is done. The call's
- * own keys must not wait for that: a retry would hide the value that a `put` has stored, and a later write would cancel
- * it. So the queue gets keys that no entry has, and a back end whose `delete` does the missing work.
+ * A write in a tenant's namespace also invalidates the same key or tag outside namespaces, "across the border". This
+ * file retries that second part when it has failed.
+ *
+ * The retry must not be queued under the call's own keys: it would hide the value that a `put` has just stored, and a
+ * later write would cancel it. So the queue gets aliases that no entry has, and a back end whose `delete` does the
+ * missing work.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -44,7 +47,10 @@ export const make = (
     }).pipe(Effect.uninterruptible)
 }
 
-/** Closes the versions of tags, unless their owners are still dead. */
+/**
+ * Gives tags a new generation, which ends their loaded entries, unless the nodes that own their versions are still
+ * dead.
+ */
 const closeOnOwners = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const before = keys.map((key) => DeadOwners.outageOf(backend, key))
   const due = keys.filter((_, at) => before[at] === undefined)

@@ -1,5 +1,5 @@
 /**
- * Turns the removals that a program has noted into steps, each of which is sent when the one before it is confirmed.
+ * Turns the removals that a program has queued into steps, each of which is sent when the one before it is confirmed.
  *
  * A value may be made of others. If its entry were removed before their entries, a reader would build the value again
  * from their old entries. So each call is a step of its own, as it is outside a transaction, until the round trips

@@ -26,7 +26,7 @@ import * as Fill from "../flight/Fill.ts"
 export interface Envelopes {
   /** When the live value under a key was written, or `-Infinity` if the key holds anything else. */
   readonly writtenAt: (json: Json, now: number) => number
-  /** What is left under a key without the entries that have the mark of a load, if anything. */
+  /** What is left under a key without the entries that are flagged as loaded, if anything. */
   readonly writtenIn: (json: Json) => Json | undefined
   /** When the last entry under a key expires, in milliseconds since 1970. */
   readonly expiryOf: (json: Json) => number
@@ -47,7 +47,7 @@ export interface Spare {
   readonly fence?: Fence | undefined
 }
 
-/** The `since` of a removal that ends only entries with the mark of a load, and leaves a key alone if in doubt. */
+/** The `since` of a removal that ends only entries that are flagged as loaded, and leaves a key alone if in doubt. */
 export const allWritten = -Infinity
 
 /** What a removal leaves under a key, if anything. */
@@ -150,7 +150,7 @@ export const watch = Effect.fnUntraced(function* (backend: Backend, keys: Readon
   const fenced = [...Batch.zip(keys, yield* backend.fences(located, false, { isWatch: true }))].flatMap(
     ([key, fence]) => (fence === undefined || isBroken(fence) ? [] : { key, fence })
   )
-  // A watch on Redis goes by a mark on loaded values, and so needs no empty key.
+  // A watch on Redis goes by a flag on loaded values, and so needs no empty key.
   if (backend.takesClaims?.() === true) return fenced
   const open = fenced.map(({ key }) => key)
   const reads = yield* backend.getMany(open, { fresh: true, strict: true, holdFor: 0 })

@@ -1,10 +1,11 @@
 /**
  * Values that are put in an untracked transaction. Nothing tells of its rollback, or of its process's death. So each
- * such entry is stored with a mark, which only the commit takes off. A read that has a load does not serve a marked
- * entry, since it may be a row that was rolled back. Nor does it overwrite the entry, and a `get` finds it, since it may
- * be the only copy of a counter. In a store with `transactional: true` it is none, so there a `get` misses too.
+ * such entry is stored with a flag, a random id of its transaction, which only the commit takes off. A read that has a
+ * load does not serve a flagged entry, since it may be a row that was rolled back. Nor does it overwrite the entry, and
+ * a `get` finds it, since it may be the only copy of a counter. In a store with `transactional: true` it is never the
+ * only copy, so there a `get` misses too.
  *
- * `store/UncommittedPuts.ts` sets the mark and takes it off, and `lookup/UncommittedEntries.ts` heeds it.
+ * `store/UncommittedPuts.ts` sets the flag and takes it off, and `lookup/UncommittedEntries.ts` heeds it.
  */
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.ts"
@@ -114,7 +115,7 @@ const afterDrivers = (
     return Effect.asVoid(Effect.forkDetach(ended))
   })
 
-/** Notes that the transaction with this mark has committed. */
+/** Records that the transaction with this mark has committed. */
 export const noteCommit = (mark: string): void => void committed.set(mark, true)
 
 /** Whether this process knows that the transaction with this mark has committed. */

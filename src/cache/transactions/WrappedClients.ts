@@ -1,7 +1,7 @@
 /**
  * The objects through which transactions run on a driver that is wrapped in `Outbox.driver`. Its hook makes a commit
- * wait for its notes, so a helper of `Transactions` need not look for them again. Each copy of the package knows only
- * the drivers that it has wrapped, and waits a second time on the others.
+ * wait for the invalidations of its writes, so a helper of `Transactions` need not look for them again. Each copy of
+ * the package knows only the drivers that it has wrapped, and waits a second time on the others.
  */
 import type { Outbox } from "./Outboxes.ts"
 
