@@ -291,14 +291,14 @@ const makeTier = (
     written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
       drop(key, true)
       dropVersion(key)
-      if (result === undefined) entries.distrust(key, 2 * deadline)
+      if (result === undefined) entries.block(key, 2 * deadline)
       // A write that was not stored leaves the existing entry and its expiry unchanged.
       else if (["STORED", "REMOVED", "NOT_FOUND"].includes(result)) entries.willLive(key, millisOf(ttl))
     },
     /** Drops all keys after a flush has ended. Unless all nodes have confirmed it, one may still carry it out. */
     flushed: (isConfirmed: boolean) => {
       dropAll()
-      if (!isConfirmed) entries.distrustAll(2 * deadline)
+      if (!isConfirmed) entries.blockAll(2 * deadline)
     }
   }
 }

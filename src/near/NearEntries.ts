@@ -24,7 +24,7 @@ export interface NearEntries {
   readonly hasRoomFor: (entries: number, versions: number) => boolean
   /** For how long a key that has been found is still held. */
   readonly timeLeft: (key: string) => number
-  /** Holds a value for at most this time, unless the key is distrusted. Expired entries make room first. */
+  /** Holds a value for at most this time, unless the key is blocked. Expired entries make room first. */
   readonly hold: (key: string, value: HeldRead, lifetime: number) => void
   /** Holds a local value for this time, whatever the near cache's own lifetime, and says whether it fits. */
   readonly holdLocal: (key: string, value: HeldRead, lifetime: number, extras: Extras) => boolean
@@ -36,9 +36,9 @@ export interface NearEntries {
   readonly slotFor: (key: string) => Decoded
   readonly drop: (key: string) => void
   /** Does not hold the key for this time: a node may still carry out a write of it. */
-  readonly distrust: (key: string, lifetime: number) => void
-  /** {@link distrust} for all keys: a node may still carry out a flush. */
-  readonly distrustAll: (lifetime: number) => void
+  readonly block: (key: string, lifetime: number) => void
+  /** {@link block} for all keys: a node may still carry out a flush. */
+  readonly blockAll: (lifetime: number) => void
   /**
    * Records the TTL of an entry that has just been written, so that later reads of it are not held beyond its expiry.
    */
@@ -168,12 +168,12 @@ export const make = (
     else onLeave?.()
     return fits
   }
-  let allDistrustedUntil = -Infinity
-  const distrustAllUntil = (time: number) => {
-    allDistrustedUntil = Math.max(allDistrustedUntil, time)
+  let allBlockedUntil = -Infinity
+  const blockAllUntil = (time: number) => {
+    allBlockedUntil = Math.max(allBlockedUntil, time)
   }
-  // If a key has to make room, all keys are distrusted in its place.
-  const distrusted = new Lru<string, number>(10_000, Infinity, undefined, (_, time) => distrustAllUntil(time))
+  // If a key has to make room, all keys are blocked in its place.
+  const blocked = new Lru<string, number>(10_000, Infinity, undefined, (_, time) => blockAllUntil(time))
   // These keys do not count towards `maxBytes`, so they get only a share of it beside that.
   const ends = new Lru<string, number>(Math.max(Math.min(capacity, maxBytes / 1000), 10_000))
   let until = Infinity
@@ -221,7 +221,7 @@ export const make = (
     hold: (key, value, holdFor) => {
       const time = now()
       expiries.takeExpired(time, drop)
-      if (allDistrustedUntil > time || (distrusted.get(key) ?? time) > time) return
+      if (allBlockedUntil > time || (blocked.get(key) ?? time) > time) return
       const end = ends.get(key) ?? Infinity
       // The TTL that `willLive` recorded has passed, so it is forgotten. Real servers expire late, and if one still has
       // the entry, this read has restarted its TTL.
@@ -258,10 +258,10 @@ export const make = (
       return slot
     },
     drop,
-    distrust: (key, lifetime) => {
-      distrusted.set(key, now() + lifetime)
+    block: (key, lifetime) => {
+      blocked.set(key, now() + lifetime)
     },
-    distrustAll: (lifetime) => distrustAllUntil(now() + lifetime),
+    blockAll: (lifetime) => blockAllUntil(now() + lifetime),
     willLive: (key, livesFor) => {
       // If the entry lives longer than the near cache may hold it, its end need not be noted.
       if (livesFor >= lifetime) ends.delete(key)

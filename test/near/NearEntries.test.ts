@@ -33,7 +33,7 @@ it("a key is held again from the moment at which its own write would have ended"
 
 it("the doubt after a failed flush is not shortened by a later, shorter one", () => {
   const { entries, isHeld, time } = setUp()
-  for (const lifetime of [100, 10]) entries.distrustAll(lifetime)
+  for (const lifetime of [100, 10]) entries.blockAll(lifetime)
   time.now = 99
   entries.hold("key", new Hit(1), Infinity)
   expect(isHeld("key")).toBe(false)

@@ -124,7 +124,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     )
 
     it.effect.each([
-      ["ends the values that were loaded before its era", {}, ["after", "written"]],
+      ["ends the values that were loaded before its fault epoch", {}, ["after", "written"]],
       ["of another state of the database ends all loaded values", { rule: "other" }, ["written"]]
     ] as const)("a rule's mark %s", ([, spoiled, expected]) =>
       Effect.gen(function* () {

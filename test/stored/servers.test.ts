@@ -1,4 +1,4 @@
-/** What 0.13.0 has left on its servers about themselves: the ledger of faults, the roll call's note, and a prefix's marker. */
+/** What 0.13.0 has left on its servers about themselves: the ledger of faults, gossip's record, and a prefix's marker. */
 import { assert, it } from "@effect/vitest"
 import { Effect, Option, Record, Schema } from "effect"
 import { TestClock } from "effect/testing"

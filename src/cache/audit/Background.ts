@@ -16,8 +16,8 @@ import * as Redaction from "../../core/telemetry/Redaction.ts"
 import { backgroundLimit } from "../load/Load.ts"
 import * as StoreStats from "../stats/StoreStats.ts"
 import * as Alarm from "./Alarm.ts"
+import type { Candidate } from "./Candidate.ts"
 import * as Round from "./Round.ts"
-import type { Suspect } from "./Suspect.ts"
 
 /**
  * A client's limits. At most `loads` audits reload their keys at a time, and at most `audits` exist, including those
@@ -55,8 +55,8 @@ class Audits {
 
 const auditsOf = ClientContext.slot(() => new Audits())
 
-/** Identifies a suspect's entry by its origin and key, since behind a wrapper one key may stand for several entries. */
-const placeOf = ({ found, key }: Suspect): string => `${found.origin?.name ?? ""}${key}`
+/** Identifies a candidate's entry by its origin and key, since behind a wrapper one key may stand for several entries. */
+const placeOf = ({ found, key }: Candidate): string => `${found.origin?.name ?? ""}${key}`
 
 const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Round.Subject<A, E, R>): boolean => {
   const store = StoreStats.of(context, entries.name)
@@ -69,7 +69,7 @@ const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Roun
  */
 export const start = <A, E, R>(
   subject: Round.Subject<A, E, R>,
-  hits: ReadonlyArray<Suspect>,
+  hits: ReadonlyArray<Candidate>,
   visited: Set<string>
 ): Effect.Effect<void, never, R> =>
   Effect.suspend(() => {
@@ -80,10 +80,10 @@ export const start = <A, E, R>(
     const audits = auditsOf(context)
     if (audits.rounds >= most.loads || audits.count >= most.audits || areLoadsFailing(subject)) return Effect.void
     const now = Fibers.now(clock)
-    const suspects = hits.filter(
+    const candidates = hits.filter(
       (hit) => !audits.places.has(placeOf(hit)) && now >= (audits.keysStoppedUntil.get(hit.key) ?? now)
     )
-    return suspects.length === 0 ? Effect.void : new Audit(subject, audits, suspects, visited).start()
+    return candidates.length === 0 ? Effect.void : new Audit(subject, audits, candidates, visited).start()
   }).pipe(Effect.uninterruptible)
 
 /**
@@ -93,7 +93,7 @@ export const start = <A, E, R>(
 class Audit<A, E, R> {
   private readonly subject: Round.Subject<A, E, R>
   private readonly audits: Audits
-  private suspects: ReadonlyArray<Suspect>
+  private candidates: ReadonlyArray<Candidate>
   private readonly visited: Set<string>
   /**
    * The times at which the remaining rounds are due. They are set when the first round ends, and each later round
@@ -101,10 +101,15 @@ class Audit<A, E, R> {
    */
   #due: Array<number> | undefined
 
-  constructor(subject: Round.Subject<A, E, R>, audits: Audits, suspects: ReadonlyArray<Suspect>, visited: Set<string>) {
+  constructor(
+    subject: Round.Subject<A, E, R>,
+    audits: Audits,
+    candidates: ReadonlyArray<Candidate>,
+    visited: Set<string>
+  ) {
     this.subject = subject
     this.audits = audits
-    this.suspects = suspects
+    this.candidates = candidates
     this.visited = visited
   }
 
@@ -112,7 +117,7 @@ class Audit<A, E, R> {
     const { audits, subject } = this
     const { scope } = subject.backend.context
     audits.count++
-    for (const suspect of this.suspects) audits.places.add(placeOf(suspect))
+    for (const candidate of this.candidates) audits.places.add(placeOf(candidate))
     return Effect.flatMap(this.#forkRounds(), (first) => {
       const rest = Effect.interruptible(this.#goOnAfter(first))
       return Effect.map(scope === undefined ? Effect.forkDetach(rest) : Effect.forkIn(rest, scope), (fiber) => {
@@ -131,7 +136,7 @@ class Audit<A, E, R> {
   #goOnAfter(task: Fiber.Fiber<void>): Effect.Effect<void, never, R> {
     return Effect.flatMap(Fiber.await(task), (exit) => {
       const due = this.#due?.[0]
-      if (exit._tag === "Failure" || due === undefined || this.suspects.length === 0) return Effect.void
+      if (exit._tag === "Failure" || due === undefined || this.candidates.length === 0) return Effect.void
       const next = Effect.flatMap(Fibers.sleepUntil(this.subject.clock, due), () => this.#forkRounds())
       return Effect.flatMap(next, (task) => this.#goOnAfter(task))
     })
@@ -145,10 +150,10 @@ class Audit<A, E, R> {
     const { audits, subject } = this
     const rounds = Effect.gen({ self: this }, function* () {
       do this.#keep(yield* this.#round())
-      while (this.suspects.length > 0 && (this.#due?.[0] ?? Infinity) <= Fibers.now(subject.clock))
+      while (this.candidates.length > 0 && (this.#due?.[0] ?? Infinity) <= Fibers.now(subject.clock))
     })
     const giveUp = (cause: Cause.Cause<unknown> | undefined) => {
-      const left = this.suspects
+      const left = this.candidates
       this.#keep([])
       if (cause !== undefined && Cause.hasInterruptsOnly(cause)) return Effect.void
       return Effect.forEach(left, () => Alarm.failed(subject, cause), { discard: true })
@@ -161,14 +166,14 @@ class Audit<A, E, R> {
     return ClientContext.fork(subject.backend.context, audits.inTurn(limited), () => audits.rounds--)
   }
 
-  #round(): Effect.Effect<ReadonlyArray<Suspect>, never, R> {
+  #round(): Effect.Effect<ReadonlyArray<Candidate>, never, R> {
     return Effect.gen({ self: this }, function* () {
       const { subject, visited } = this
       this.#due?.shift()
       const isLast = this.#due?.length === 0
       if (areLoadsFailing(subject) || (yield* hasDeadServer(subject))) return []
-      const suspects = isLast ? yield* Round.afterOutboxes(subject, this.suspects) : this.suspects
-      const left = yield* Round.run(subject, suspects, {
+      const candidates = isLast ? yield* Round.afterOutboxes(subject, this.candidates) : this.candidates
+      const left = yield* Round.run(subject, candidates, {
         findings: undefined,
         reloadsNewer: isLast,
         visited,
@@ -198,11 +203,11 @@ class Audit<A, E, R> {
     return Effect.as(Alarm.failed(this.subject, cause), false)
   }
 
-  /** Keeps only the suspects in `left`. The next hits on the other entries may then start new audits. */
-  #keep(left: ReadonlyArray<Suspect>): void {
+  /** Keeps only the candidates in `left`. The next hits on the other entries may then start new audits. */
+  #keep(left: ReadonlyArray<Candidate>): void {
     const kept = new Set(left)
-    for (const suspect of this.suspects) if (!kept.has(suspect)) this.audits.places.delete(placeOf(suspect))
-    this.suspects = this.suspects.filter((suspect) => kept.has(suspect))
+    for (const candidate of this.candidates) if (!kept.has(candidate)) this.audits.places.delete(placeOf(candidate))
+    this.candidates = this.candidates.filter((candidate) => kept.has(candidate))
   }
 }
 

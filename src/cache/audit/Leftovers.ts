@@ -20,9 +20,9 @@ import type { Wanted } from "../load/Source.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 import * as Alarm from "./Alarm.ts"
 import * as Audited from "./Audited.ts"
+import type { Candidate } from "./Candidate.ts"
 import * as InTests from "./InTests.ts"
 import * as Round from "./Round.ts"
-import type { Suspect } from "./Suspect.ts"
 
 /**
  * How many entries from earlier tests a test also checks. They are the latest ones that the program must invalidate by
@@ -76,7 +76,7 @@ export const remember = <A, E, R>(
 const isLeftToTables = <A, E, R>(
   { written }: Audited.Audited,
   { entries, settings }: Round.Subject<A, E, R>,
-  { found }: Suspect
+  { found }: Candidate
 ): boolean => {
   const tagKeys = found.compared?.entry?.tagKeys.filter((key) => !KeyVersion.is(key)) ?? []
   const tags = Owners.given(tagKeys.map((key) => ReservedKeys.tagOf(key) ?? key))
@@ -95,7 +95,7 @@ const within = <B, R>(millis: number, effect: Effect.Effect<B, never, R>): Effec
 const outdated = Effect.fnUntraced(function* <A, E, R>(
   subject: Round.Subject<A, E, R>,
   keys: ReadonlyArray<string>,
-  entries: ReadonlyArray<Suspect>
+  entries: ReadonlyArray<Candidate>
 ) {
   const findings: Array<Error> = []
   if (entries.length === 0) return findings
@@ -119,7 +119,7 @@ const isAboutData = (cause: Cause.Cause<unknown>): boolean =>
 
 const confirmed = Effect.fnUntraced(function* <A, E, R>(
   subject: Round.Subject<A, E, R>,
-  entries: ReadonlyArray<Suspect>
+  entries: ReadonlyArray<Candidate>
 ) {
   const differing = (yield* within(limits.lookup, InTests.differing(subject, entries))) ?? entries
   return entries.filter((entry) => !differing.includes(entry)).map(({ key }) => key)

@@ -16,9 +16,9 @@ import * as Databases from "../entry/Databases.ts"
 import type { Entries } from "../entry/Entries.ts"
 import { type Found, holdsWrittenVersion, isNothing, nothing, type StoredEntry } from "../entry/EntryFormat.ts"
 import * as Freshness from "../entry/Freshness.ts"
-import * as Doubts from "../partitions/Doubts.ts"
+import * as Gossip from "../partitions/Gossip.ts"
+import * as MissedWrites from "../partitions/MissedWrites.ts"
 import * as PlainCopies from "../partitions/PlainCopies.ts"
-import * as RollCall from "../partitions/RollCall.ts"
 import type { MissReason } from "../stats/Reasons.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 import * as TagState from "../tags/TagState.ts"
@@ -83,11 +83,11 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
   const now = caller.clock.currentTimeMillisUnsafe()
   // A written entry may have no other source, so it is served whatever its server has missed.
   if (found.entry._tag === "Success" && found.entry.success.isLoaded && !found.isInvalidated) {
-    const { era = 0, expiresAt } = found.entry.success
-    if (!Trust.isEvident(call, found, era, now) && expiresAt !== nothing.expiresAt) {
+    const { faultEpoch = 0, expiresAt } = found.entry.success
+    if (!Trust.isEvident(call, found, faultEpoch, now) && expiresAt !== nothing.expiresAt) {
       const news = hasWaited ? undefined : Trust.catchUp(call, [found], now)
       if (news !== undefined) return Effect.flatMap(news, () => Eager.toEffect(ofEntry(call, found, random, true)))
-      if (Trust.isDistrusted(call, found, era)) return unusable(found, "invalidated")
+      if (Trust.mayHaveMissedRemoval(call, found, faultEpoch)) return unusable(found, "invalidated")
     }
   }
   const freshness = Freshness.of(found, now, reloads ? settings : Freshness.withoutReloads, random)
@@ -153,17 +153,17 @@ const isDoubted = <A, E, R>({ backend: { context }, entries }: Call<A, E, R>, fo
   const entry = found.entry.success
   const tagKeys = found.compared?.entry?.tagKeys
   const shared = found.compared?.entry?.shared
-  if (shared !== undefined && Doubts.concern(context, found, shared.tagKeys, entry)) return true
-  if (entries.format.isExact) return entry.isLoaded && Doubts.concern(context, found, tagKeys, entry)
+  if (shared !== undefined && MissedWrites.mayAffect(context, found, shared.tagKeys, entry)) return true
+  if (entries.format.isExact) return entry.isLoaded && MissedWrites.mayAffect(context, found, tagKeys, entry)
   return PlainCopies.isOfLoad(context, found.key, found.json, (loaded) =>
-    Doubts.concern(context, found, tagKeys, loaded)
+    MissedWrites.mayAffect(context, found, tagKeys, loaded)
   )
 }
 
-/** If the lookup itself has found a node dead, the roll call may yet show that the others miss that node too. */
+/** If the lookup itself has found a node dead, gossip may yet show that the others miss that node too. */
 const ofDoubted = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
   const miss = unusable(found, "outage")
-  const wait = RollCall.beforeRead(call.backend.context, call.entries.settings.readTimeout)
+  const wait = Gossip.beforeRead(call.backend.context, call.entries.settings.readTimeout)
   if (wait === undefined) return miss
   return Effect.flatMap(wait, () => Eager.toEffect(isDoubted(call, found) ? miss : ofEntry(call, found, random)))
 }

@@ -1,16 +1,19 @@
-/** Holds loaded entries against the faults of their servers, which `core/backend/Distrust.ts` explains. */
+/** Holds loaded entries against the faults of their servers, which `core/backend/FaultEpochs.ts` explains. */
 import * as Effect from "effect/Effect"
 import type { Located } from "../../core/backend/Backend.ts"
-import type { Distrust } from "../../core/backend/Distrust.ts"
+import type { FaultEpochs } from "../../core/backend/FaultEpochs.ts"
 import { isElsewhere } from "../../core/backend/ErrorOrigins.ts"
-import * as NodeKeeper from "../distrust/NodeKeeper.ts"
 import type { Found } from "../entry/EntryFormat.ts"
+import * as NodeKeeper from "../epochs/NodeKeeper.ts"
 import type { Access, Call } from "./Call.ts"
 
 type Reader<A, R> = Pick<Access<A, R>, "backend" | "entries">
 
 /** Behind a wrapper, keys may lie with other clients than the back end's own. */
-const clientsOf = <A, R>({ backend, entries }: Reader<A, R>, keys: ReadonlyArray<Located>): ReadonlyArray<Distrust> => {
+const clientsOf = <A, R>(
+  { backend, entries }: Reader<A, R>,
+  keys: ReadonlyArray<Located>
+): ReadonlyArray<FaultEpochs> => {
   if (!entries.format.isExact) return []
   const all = new Set([backend.context])
   for (const { origin } of keys) for (const place of origin?.places ?? []) all.add(place.backend.context)
@@ -18,8 +21,12 @@ const clientsOf = <A, R>({ backend, entries }: Reader<A, R>, keys: ReadonlyArray
 }
 
 /** The test that an ordinary hit passes. */
-export const isEvident = <A, R>({ backend }: Reader<A, R>, { origin }: Found, era: number, now: number): boolean =>
-  origin === undefined && backend.context.distrust?.vouches(era, now) !== false
+export const isEvident = <A, R>(
+  { backend }: Reader<A, R>,
+  { origin }: Found,
+  faultEpoch: number,
+  now: number
+): boolean => origin === undefined && backend.context.faultEpochs?.isTrusted(faultEpoch, now) !== false
 
 /** Gives an effect if the caller must first wait for news of faults, which it does for its `readTimeout` at most. */
 export const catchUp = <A, R>(
@@ -27,20 +34,20 @@ export const catchUp = <A, R>(
   keys: ReadonlyArray<Located>,
   now: number
 ): Effect.Effect<unknown> | undefined => {
-  const waits = clientsOf(reader, keys).flatMap((distrust) => distrust.catchUp(now) ?? [])
+  const waits = clientsOf(reader, keys).flatMap((faultEpochs) => faultEpochs.catchUp(now) ?? [])
   return waits.length === 0 ? undefined : Effect.timeoutOption(Effect.all(waits), reader.entries.settings.readTimeout)
 }
 
-/** The era of a load of these keys that is about to read its source. */
-export const eraOf = <A, R>(reader: Reader<A, R>, keys: ReadonlyArray<Located>): number =>
-  Math.max(0, ...clientsOf(reader, keys).map(({ era }) => era))
+/** The fault epoch of a load of these keys that is about to read its source. */
+export const epochOf = <A, R>(reader: Reader<A, R>, keys: ReadonlyArray<Located>): number =>
+  Math.max(0, ...clientsOf(reader, keys).map(({ latest }) => latest))
 
-/** Whether an entry, or the version of one of its tags, may have missed a removal since its era. */
-export const isDistrusted = <A, E, R>(call: Call<A, E, R>, found: Found, era: number): boolean => {
+/** Whether an entry, or the version of one of its tags, may have missed a removal since its fault epoch. */
+export const mayHaveMissedRemoval = <A, E, R>(call: Call<A, E, R>, found: Found, faultEpoch: number): boolean => {
   const { compared, entry, key, origin } = found
   if (call.entries.isOnlyCopy === true && entry._tag === "Success" && entry.success._tag === "Value") return false
   const keys = () => [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
   // A wrapper that renames keys does not show where the tags are. A batch's many inner keys are not worth a search.
   const isAnywhere = isElsewhere(origin?.name) || compared?.entry?.shared !== undefined
-  return clientsOf(call, [found]).some((one) => one.distrusts(era, isAnywhere ? undefined : keys))
+  return clientsOf(call, [found]).some((one) => one.mayHaveMissedRemoval(faultEpoch, isAnywhere ? undefined : keys))
 }

@@ -11,7 +11,7 @@ import type { Nodes } from "../../core/backend/NodeAccess.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Ring from "../../core/ring/Ring.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Note from "./Note.ts"
+import * as Membership from "./Membership.ts"
 
 /** Keys, and when the last write of each began by the monotonic clock. */
 type Writes = ReadonlyMap<string, number>
@@ -26,7 +26,7 @@ export class Forwarding {
   /**
    * The nodes that hold nothing for others. Before that changes, a client makes a report, which gives another record.
    */
-  readonly #idle = new WeakMap<Note.Note, Set<string>>()
+  readonly #idle = new WeakMap<Membership.Membership, Set<string>>()
 
   constructor(nodes: Nodes, clock: Clock.Clock) {
     this.#nodes = nodes
@@ -53,15 +53,15 @@ export class Forwarding {
   }
 
   /** Sends these nodes the writes that have gone to another one, if some client has ever missed that. */
-  send(writes: Writes, note: Note.Note, reached: Iterable<string>): Effect.Effect<void> {
-    const idle = this.#idle.getOrInsertComputed(note, () => new Set())
+  send(writes: Writes, record: Membership.Membership, reached: Iterable<string>): Effect.Effect<void> {
+    const idle = this.#idle.getOrInsertComputed(record, () => new Set())
     const targets = [...reached].filter((node) => !idle.has(node))
     if (targets.length === 0) return Effect.void
     const { nodes, ring } = this.#nodes.state.current
     const live = nodes.states.map(({ death, node }) => (death === undefined ? node : undefined))
     const disputed = [...writes].flatMap(([key, at]) => {
       const server = Ring.find(ring, key, (position) => live[position])
-      return server !== undefined && Note.absenceOf(note, server) !== undefined ? { key, at, server } : []
+      return server !== undefined && Membership.absenceOf(record, server) !== undefined ? { key, at, server } : []
     })
     const sendTo = (node: string) => {
       const own = new Map(disputed.flatMap(({ at, key, server }) => (server === node ? [] : [[key, at]])))

@@ -10,15 +10,15 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { isRecord } from "../../core/model/JsonCodec.ts"
 import { crc32 } from "../../core/ring/Ring.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import type { Loaded } from "./Doubts.ts"
-import * as RollCall from "./RollCall.ts"
+import * as Gossip from "./Gossip.ts"
+import type { Loaded } from "./MissedWrites.ts"
 
 const maxKeys = 10_000
 
 interface Copy extends Loaded {
   readonly checksum: number
   /** False if it is recorded only for the writes of tenants. */
-  readonly mayBeDoubted: boolean
+  readonly mayBeAffected: boolean
 }
 
 type Copies = ReadonlyMap<string, Copy | undefined>
@@ -38,7 +38,7 @@ const copiesOf = ClientContext.slot((context) => {
   return copies
 })
 
-const missesNode = (context: ClientContext.ClientContext) => (RollCall.of(context)?.absent.length ?? 0) > 0
+const missesNode = (context: ClientContext.ClientContext) => (Gossip.of(context)?.absent.length ?? 0) > 0
 
 /** A checksum of JSON. It leaves out the order of members, which GhostDB's Go servers change. */
 export const checksumOf = (json: unknown): number =>
@@ -55,19 +55,19 @@ export const stored = (
   loadedAt: number,
   isInReach: boolean
 ): void => {
-  const mayBeDoubted = missesNode(context) || ReservedKeys.outOfNamespace(key).name !== undefined
-  if (mayBeDoubted || isInReach) copiesOf(context).set(key, { loadedAt, checksum: checksumOf(value), mayBeDoubted })
+  const mayBeAffected = missesNode(context) || ReservedKeys.outOfNamespace(key).name !== undefined
+  if (mayBeAffected || isInReach) copiesOf(context).set(key, { loadedAt, checksum: checksumOf(value), mayBeAffected })
 }
 
-/** Whether this JSON is from a load of this client that `isDoubted`. */
+/** Whether this JSON is from a load of this client that `isAffected`. */
 export const isOfLoad = (
   context: ClientContext.ClientContext,
   key: string,
   json: unknown,
-  isDoubted: (loaded: Loaded) => boolean
+  isAffected: (loaded: Loaded) => boolean
 ): boolean => {
   const copy = missesNode(context) ? copiesOf(context).use(key) : undefined
-  return copy?.mayBeDoubted === true && isDoubted(copy) && copy.checksum === checksumOf(json)
+  return copy?.mayBeAffected === true && isAffected(copy) && copy.checksum === checksumOf(json)
 }
 
 const among = (context: ClientContext.ClientContext, keys: ReadonlyArray<string>): Copies => {

@@ -7,9 +7,9 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Owners from "../../cache/context/Owners.ts"
-import * as NodeKeeper from "../../cache/distrust/NodeKeeper.ts"
 import * as EntryFormat from "../../cache/entry/EntryFormat.ts"
 import * as Freshness from "../../cache/entry/Freshness.ts"
+import * as NodeKeeper from "../../cache/epochs/NodeKeeper.ts"
 import * as BatchRecords from "../../cache/tags/BatchRecords.ts"
 import * as SeenVersions from "../../cache/tags/SeenVersions.ts"
 import * as TagState from "../../cache/tags/TagState.ts"
@@ -79,18 +79,18 @@ const guessPrefix = Effect.fnUntraced(function* (
 
 /**
  * Whether a client would load an entry again, because its server may have missed a removal. The command takes no part
- * in the roll call, since its claim of a node that an operator cannot reach would cost all clients their hits.
+ * in gossip, since its report of a node that an operator cannot reach would cost all clients their hits.
  */
-const isDistrusted = Effect.fnUntraced(function* (
+const mayHaveMissedRemoval = Effect.fnUntraced(function* (
   { context }: Backend,
   key: string,
   tagKeys: ReadonlyArray<string>,
   entry: EntryFormat.StoredEntry
 ) {
   if (!entry.isLoaded) return false
-  const distrust = NodeKeeper.use(context)
-  yield* Effect.timeoutOption(distrust?.catchUp(yield* Clock.currentTimeMillis) ?? Effect.void, context.deadline)
-  return distrust?.distrusts(entry.era ?? 0, () => [key, ...tagKeys]) === true
+  const faultEpochs = NodeKeeper.use(context)
+  yield* Effect.timeoutOption(faultEpochs?.catchUp(yield* Clock.currentTimeMillis) ?? Effect.void, context.deadline)
+  return faultEpochs?.mayHaveMissedRemoval(entry.faultEpoch ?? 0, () => [key, ...tagKeys]) === true
 })
 
 const stateOf = Effect.fnUntraced(function* (
@@ -144,7 +144,7 @@ const stateOf = Effect.fnUntraced(function* (
   const patient = { refreshAhead: 0, staleFor: Infinity }
   const { _tag } = Freshness.of(found, yield* Clock.currentTimeMillis, patient)
   if (_tag === "Expired") return { state: "ended", endedBy } as const
-  if (yield* isDistrusted(backend, key, records[0]?.tagKeys ?? [], entry))
+  if (yield* mayHaveMissedRemoval(backend, key, records[0]?.tagKeys ?? [], entry))
     return { state: "distrusted", endedBy } as const
   return { state: _tag === "Stale" ? "stale" : "fresh", endedBy } as const
 })

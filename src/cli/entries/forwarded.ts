@@ -2,14 +2,14 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { Forwarding } from "../../cache/partitions/Forwarding.ts"
-import * as Note from "../../cache/partitions/Note.ts"
-import * as RollCall from "../../cache/partitions/RollCall.ts"
+import * as Gossip from "../../cache/partitions/Gossip.ts"
+import * as Membership from "../../cache/partitions/Membership.ts"
 import * as Service from "../../core/backend/Service.ts"
 import { gossipKey } from "../../core/model/FallbackFields.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 
 /**
- * Runs a write, and forwards it to the fallback nodes as a program's roll call does, so that it also ends what a cut-off
+ * Runs a write, and forwards it to the fallback nodes as a program's gossip does, so that it also ends what a cut-off
  * process has put there. The command only reads the notes: its claim of a node would cost all clients their hits.
  */
 export const forwarded = Effect.fnUntraced(function* <A, E, R>(db: GhostDBService, write: Effect.Effect<A, E, R>) {
@@ -25,10 +25,10 @@ export const forwarded = Effect.fnUntraced(function* <A, E, R>(db: GhostDBServic
   const forget = Effect.sync(() => writeListeners.splice(writeListeners.indexOf(listener), 1))
   const result = yield* Effect.ensuring(write, forget)
   const view = nodes.state.current
-  if (!RollCall.isNeededIn(view)) return result
+  if (!Gossip.isNeededIn(view)) return result
   const sendTo = Effect.fnUntraced(function* (node: string, writes: ReadonlyMap<string, number>) {
     const read = yield* nodes.get(node, gossipKey)
-    yield* forwarding.send(writes, Note.of(read._tag === "Hit" && read.value), [node])
+    yield* forwarding.send(writes, Membership.of(read._tag === "Hit" && read.value), [node])
   })
   const writes = forwarding.take()
   const live = view.nodes.states.flatMap(({ death, node }) => (death === undefined ? node : []))

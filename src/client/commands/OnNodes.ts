@@ -30,7 +30,7 @@ const ask = Effect.fnUntraced(function* <A>(
     const { fault } = decoded
     if (fault.reason !== "Redirected") return yield* Effect.fail(fault)
     const { redirect } = fault
-    // Unlike a command, the roll call waits until the hints have arrived.
+    // Unlike a command, gossip waits until the hints have arrived.
     yield* redirect._tag === "HasHints" && ClusterState.isLive(cluster.state.current, redirect.owner)
       ? cluster.deliver(node, redirect.owner)
       : cluster.follow(node, redirect, deadline)

@@ -14,7 +14,7 @@ import { Tasks } from "../runtime/Tasks.ts"
 import type { CacheEvent } from "../telemetry/CacheEvents.ts"
 import { droppedRemovals, outages } from "../telemetry/ClientMetrics.ts"
 import type { Invalidations } from "./Channel.ts"
-import type { Distrust } from "./Distrust.ts"
+import type { FaultEpochs } from "./FaultEpochs.ts"
 import type { Nodes } from "./NodeAccess.ts"
 import type { RingChanges } from "./RingChanges.ts"
 import type { SnapshotRestarts } from "./SnapshotRestarts.ts"
@@ -51,7 +51,7 @@ export interface ClientContext {
   /** Only a client of nodes has this. Redis moves its keys with their values. */
   readonly ringChanges?: RingChanges | undefined
   /** Knows which loaded entries may have missed a removal. A client of nodes gets it from its first store. */
-  distrust?: Distrust | undefined
+  faultEpochs?: FaultEpochs | undefined
   /** Only a client of nodes has this. */
   readonly nodes?: Nodes | undefined
   /** The last client with `nodes` that a service has called which a user has written from scratch. */

@@ -1,4 +1,4 @@
-/** The single nodes of a client, for the roll call and the ledger. Those are in the cache layer, which plain programs lack. */
+/** The single nodes of a client, for gossip and the ledger. Those are in the cache layer, which plain programs lack. */
 import type * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"

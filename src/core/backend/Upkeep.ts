@@ -1,4 +1,4 @@
-/** Runs the work that a client does on its nodes by itself, for the roll call and the ledger. */
+/** Runs the work that a client does on its nodes by itself, for gossip and the ledger. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -1,6 +1,6 @@
 /**
  * The record of the faults by which servers may have missed removals. It gives each scope, which is a set of keys, the
- * era of its last fault. Eras rise, so two copies of a ledger merge in any order. Its JSON is a stored format.
+ * number of its last fault, its fault epoch. Epochs rise, so two copies of a ledger merge in any order. Its JSON is a stored format.
  */
 import type { Json } from "./Json.ts"
 import { isRecord } from "./JsonCodec.ts"
@@ -18,29 +18,29 @@ export const everything = "*"
 /** Beyond so many scopes, the oldest are widened to {@link everything}. */
 const maxScopes = 16
 
-/** The era of the last fault, or 0 if there was none. */
+/** The epoch of the last fault, or 0 if there was none. */
 export const latest = (self: Ledger): number => Math.max(0, ...self.values())
 
 export const merge = (self: Ledger, other: Ledger): Ledger => {
   const all = new Map(self)
-  for (const [scope, era] of other) all.set(scope, Math.max(era, all.get(scope) ?? 0))
+  for (const [scope, epoch] of other) all.set(scope, Math.max(epoch, all.get(scope) ?? 0))
   const floor = Math.max(all.get(everything) ?? 0, [...all.values()].sort((a, b) => b - a)[maxScopes] ?? 0)
-  const later = [...all].filter(([, era]) => era > floor)
+  const later = [...all].filter(([, epoch]) => epoch > floor)
   return new Map(floor > 0 ? [[everything, floor], ...later] : later)
 }
 
 /**
- * The number of a new era. It is at least the time `now` in seconds, so that it exceeds the eras in a copy that a server
+ * The number of a new epoch. It is at least the time `now` in seconds, so that it exceeds the epochs in a copy that a server
  * has lost, and so that processes which meet one fault together agree.
  */
-export const eraAfter = (era: number, now: number): number => Math.max(era + 1, Math.floor(now / 1000))
+export const epochAfter = (epoch: number, now: number): number => Math.max(epoch + 1, Math.floor(now / 1000))
 
-/** Begins an era for some scopes. */
+/** Begins an epoch for some scopes. */
 export const advance = (self: Ledger, scopes: Iterable<string>, now: number): Ledger =>
-  merge(self, new Map(Array.from(scopes, (scope) => [scope, eraAfter(latest(self), now)])))
+  merge(self, new Map(Array.from(scopes, (scope) => [scope, epochAfter(latest(self), now)])))
 
 export const isSame = (self: Ledger, other: Ledger): boolean =>
-  self.size === other.size && [...self].every(([scope, era]) => other.get(scope) === era)
+  self.size === other.size && [...self].every(([scope, epoch]) => other.get(scope) === epoch)
 
 /** A ledger as a server holds it. `holder` says for whom it is up to date, in the terms of the back end. */
 export interface Copy {

@@ -143,9 +143,9 @@ export const make = (host: Host): LocalValues => {
     keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
       const [place, tags] = [placeOf(use, key), sideOf(use).index.add(tagKeys)]
       JsonValue.freeze(json)
-      const entry = Result.map(use.entries.format.read(value), ({ _tag, era, expiresAt, isKept, took }) => ({
+      const entry = Result.map(use.entries.format.read(value), ({ _tag, faultEpoch, expiresAt, isKept, took }) => ({
         _tag,
-        era,
+        faultEpoch,
         expiresAt,
         isKept,
         isLoaded: true,

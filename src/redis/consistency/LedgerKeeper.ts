@@ -1,13 +1,13 @@
 /**
- * Keeps the ledger of `Distrust` on Redis, and notices the masters that may lack removals. Each master has a copy, whose
+ * Keeps the ledger of `FaultEpochs` on Redis, and notices the masters that may lack removals. Each master has a copy, whose
  * `holder` is `<history>@<time>`: the history that it accounts for, and since when. So only the first client to meet a
- * restart or a promotion begins an era.
+ * restart or a promotion begins a fault epoch.
  *
  * A master's copy is read ahead of all other commands on a connection, so no read has to wait for it.
  */
 
 import type * as Clock from "effect/Clock"
-import { Distrust, type Keeper } from "../../core/backend/Distrust.ts"
+import { FaultEpochs, type Keeper } from "../../core/backend/FaultEpochs.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { parse } from "../../core/model/JsonCodec.ts"
 import * as Ledger from "../../core/model/Ledger.ts"
@@ -38,7 +38,7 @@ interface Visit {
   /** This is by the platform's monotonic clock, since it is compared with a server's uptime. */
   readonly since: number
   /** This is set until the client knows whether the master lacks removals. */
-  endDoubt: (() => void) | undefined
+  unhide: (() => void) | undefined
   isBusy: boolean
 }
 
@@ -48,11 +48,11 @@ interface Predecessor extends Visit {
 }
 
 export class LedgerKeeper implements Keeper {
-  readonly distrust: Distrust
+  readonly faultEpochs: FaultEpochs
   /**
    * A new client takes a master without a copy for one that has just had its fault. Redis tells the last use of a key
    * by whole seconds, so these reads keep a copy as recent as any entry, and soon write an evicted one again. Dating an
-   * era by the server's start would not do: it knows neither a promotion nor the later eras of a lost copy.
+   * epoch by the server's start would not do: it knows neither a promotion nor the later epochs of a lost copy.
    */
   readonly keepAlive = 500
   readonly #servers: Servers
@@ -68,7 +68,7 @@ export class LedgerKeeper implements Keeper {
   readonly #inquiries = new Set<Promise<unknown>>()
 
   constructor(servers: Servers, prefix: string, clock: Clock.Clock, warn: Warn) {
-    this.distrust = new Distrust(this, clock)
+    this.faultEpochs = new FaultEpochs(this, clock)
     this.#servers = servers
     this.#prefix = prefix
     this.#clock = clock
@@ -99,10 +99,10 @@ export class LedgerKeeper implements Keeper {
 
   /** Reads the copies of the masters that have a new connection. */
   onNewMasters(): void {
-    if (!this.distrust.isUsed) return
-    for (const [server, { endDoubt }] of this.#visits) {
+    if (!this.faultEpochs.isUsed) return
+    for (const [server, { unhide }] of this.#visits) {
       if (this.#servers.masters.includes(server)) continue
-      endDoubt?.()
+      unhide?.()
       this.#visits.delete(server)
     }
     for (const master of this.#servers.masters) {
@@ -126,13 +126,13 @@ export class LedgerKeeper implements Keeper {
   #visit(master: Server, connection: Connection): Visit {
     const before = this.#visits.get(master)
     if (before?.connection === connection) return before
-    before?.endDoubt?.()
+    before?.unhide?.()
     const { address, history } = master
     const isSuspect =
       history !== undefined &&
       (this.#predecessors.has(master) || (!history.isWhole && !this.#accounted.has(history.id)))
-    const endDoubt = isSuspect ? this.distrust.doubt(this.#scopeOf(master)) : undefined
-    const visit = { connection, address, history, since: performance.now(), endDoubt, isBusy: false }
+    const unhide = isSuspect ? this.faultEpochs.hideLocally(this.#scopeOf(master)) : undefined
+    const visit = { connection, address, history, since: performance.now(), unhide, isBusy: false }
     this.#visits.set(master, visit)
     return visit
   }
@@ -147,19 +147,19 @@ export class LedgerKeeper implements Keeper {
     const onReply: OnReply = (fault, text) => {
       visit.isBusy = false
       if (master.connection !== connection) return
-      if (!isFinal(fault)) return this.distrust.postpone()
+      if (!isFinal(fault)) return this.faultEpochs.retryOnNextRead()
       const copy = Ledger.fromJson(typeof text === "string" ? (parse(text) ?? null) : null)
-      const { era } = this.distrust
-      this.distrust.merge(copy.ledger)
+      const { latest } = this.faultEpochs
+      this.faultEpochs.merge(copy.ledger)
       const end = (mayLackRemovals: boolean) => {
         if (master.connection !== connection) return
         this.#settle(master, visit, mayLackRemovals)
         this.#write(master, visit, key, copy)
         // In a Cluster, the other masters get the news too, since slots and tags cross between them.
-        if (this.distrust.era === era) return
+        if (this.faultEpochs.latest === latest) return
         for (const other of this.#servers.masters) if (other !== master) this.#read(other)
       }
-      if (visit.endDoubt !== undefined && this.#mayLackRemovals(master, visit, copy)) this.#inquire(master, visit, end)
+      if (visit.unhide !== undefined && this.#mayLackRemovals(master, visit, copy)) this.#inquire(master, visit, end)
       else end(false)
     }
     // Outside a Cluster, the reads of one turn share a request.
@@ -183,9 +183,9 @@ export class LedgerKeeper implements Keeper {
   /** Asks a promoted master's predecessor whether anything is missing. Without an answer, something may be. */
   #inquire(master: Server, visit: Visit, end: (mayLackRemovals: boolean) => void): void {
     const { history } = visit
-    const { address, endDoubt, history: former } = this.#predecessors.get(master) ?? {}
+    const { address, unhide, history: former } = this.#predecessors.get(master) ?? {}
     const isElsewhere = address !== undefined && nameOf(address) !== nameOf(master.address ?? address)
-    if (history?.parent === undefined || former === undefined || endDoubt !== undefined || !isElsewhere) {
+    if (history?.parent === undefined || former === undefined || unhide !== undefined || !isElsewhere) {
       end(true)
       return
     }
@@ -196,23 +196,23 @@ export class LedgerKeeper implements Keeper {
       end(final?.runId !== former.runId || !inherits(history, final))
     })
     this.#inquiries.add(inquiry)
-    this.distrust.expire()
+    this.faultEpochs.expire()
   }
 
   #settle(master: Server, visit: Visit, mayLackRemovals: boolean): void {
     const left = this.#predecessors.get(master)?.history?.id
-    this.distrust.settle(...(mayLackRemovals ? [this.#scopeOf(master)] : []))
+    this.faultEpochs.settle(...(mayLackRemovals ? [this.#scopeOf(master)] : []))
     if (mayLackRemovals) this.#warn(warning, { node: master.name })
     if (visit.history !== undefined) this.#accounted.add(visit.history.id)
     if (left !== undefined && left !== visit.history?.id) this.#left.add(left)
     this.#predecessors.delete(master)
-    visit.endDoubt?.()
-    visit.endDoubt = undefined
+    visit.unhide?.()
+    visit.unhide = undefined
   }
 
   /** Replaces a master's copy if that is behind. A server that has had no fault gets none. */
   #write(master: Server, { history }: Visit, key: string, copy: Ledger.Copy): void {
-    const { ledger } = this.distrust
+    const { ledger } = this.faultEpochs
     const isNew = history?.isWhole === false && accountedSince(copy, history) === undefined
     const holder = isNew ? `${history.id}@${this.#clock.currentTimeMillisUnsafe()}` : copy.holder
     if (history?.isReplica === true || (holder === copy.holder && Ledger.isSame(ledger, copy.ledger))) return

@@ -9,7 +9,7 @@ it("merges copies in any order", () => {
     expect(Object.fromEntries(merged)).toEqual({ "*": 3, a: 7, b: 9 })
 })
 
-it("begins an era after all others, whatever the clock says", () => {
+it("begins a fault epoch after all others, whatever the clock says", () => {
   const eras = [0, 500_000].map((now) => Ledger.advance(of({ a: 100 }), ["b"], now).get("b"))
   expect(eras).toEqual([101, 500])
 })

@@ -22,11 +22,11 @@ const model = (servers: string, from: number): Run => [
   `--servers ${servers} --from ${from} --seeds 40 --stories 0`
 ]
 
-const distrust: Cut = ["core/backend/Distrust.ts", "if (era >= this.#trustedFrom) return false", "return false"]
+const faultEpochs: Cut = ["core/backend/FaultEpochs.ts", "if (epoch >= this.#trustedFrom) return false", "return false"]
 
 const mechanisms: Readonly<Record<string, readonly [Cut, Run, finding: RegExp]>> = {
-  "distrust on nodes": [distrust, model("nodes", firstLostRemovalSeed), /R[14], an old value/],
-  "distrust on Redis": [distrust, model("redis", firstLostRemovalSeed), /R[14], an old value/],
+  "fault epochs on nodes": [faultEpochs, model("nodes", firstLostRemovalSeed), /R[14], an old value/],
+  "fault epochs on Redis": [faultEpochs, model("redis", firstLostRemovalSeed), /R[14], an old value/],
   receipts: [
     ["server/node/WriteReceipts.ts", "this.#young.set(lane, { serial: idempotencyKey.serial, outcome })", ""],
     simulation("defaults"),
@@ -51,13 +51,13 @@ const mechanisms: Readonly<Record<string, readonly [Cut, Run, finding: RegExp]>>
     simulation("defaults"),
     /aFlushThatAnswersFlushedHasReachedEveryNode/
   ],
-  "the roll call": [
-    ["cache/partitions/RollCall.ts", "rollCall.isNeeded ? rollCall : undefined", "undefined"],
+  gossip: [
+    ["cache/partitions/Gossip.ts", "gossip.isNeeded ? gossip : undefined", "undefined"],
     simulation("partitions"),
     /noReadGetsWhatAWriteReplaced/
   ],
   forwarding: [
-    ["cache/partitions/Claims.ts", "yield* this.forwarding.send(writes, this.note, reached.keys())", ""],
+    ["cache/partitions/NodeReports.ts", "yield* this.forwarding.send(writes, this.record, reached.keys())", ""],
     simulation("partitions"),
     /noReadGetsWhatAWriteReplaced/
   ]

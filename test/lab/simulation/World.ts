@@ -387,7 +387,7 @@ class World {
   }
 
   private readonly onExecution = (execution: Execution): void => {
-    // The notes of the roll call belong to no command.
+    // The records of gossip belong to no command.
     if (!isPolled(execution.key)) this.executions.push(execution)
     const { command, key, message, node, process, value } = execution
     this.mark(`${node} ${process} ${command} ${key} ${message}`)

@@ -1,6 +1,6 @@
 /**
  * Mends the changes that rules have missed. A rule may name any key or tag, so it has nothing to invalidate them by. The
- * layer therefore begins an era of `Distrust` for all keys.
+ * layer therefore begins an era of `FaultEpochs` for all keys.
  *
  * Each rule has a mark in the cache, since no process may have seen the loss. The mark names the state of the database
  * and the era that accounts for it, so the other processes take that era and begin none.
@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
-import * as NodeKeeper from "../../../cache/distrust/NodeKeeper.ts"
+import * as NodeKeeper from "../../../cache/epochs/NodeKeeper.ts"
 import type { Backend } from "../../../core/backend/Backend.ts"
 import * as Batch from "../../../core/backend/Batch.ts"
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
@@ -79,16 +79,16 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
    * this process has seen, or to `"begin"` an era in any case.
    */
   let due: { readonly step: "compare" | "expect" | "begin" } | undefined
-  let endDoubts: ReadonlyArray<() => void> = []
+  let unhiders: ReadonlyArray<() => void> = []
   const owe = (step: "compare" | "expect" | "begin") => {
-    if (due === undefined) endDoubts = clients.map((distrust) => distrust.doubt(Ledger.everything))
+    if (due === undefined) unhiders = clients.map((faultEpochs) => faultEpochs.hideLocally(Ledger.everything))
     due = { step: due?.step === "begin" ? "begin" : step }
   }
-  const endDoubt = () => {
+  const unhide = () => {
     due = undefined
-    for (const end of endDoubts) end()
+    for (const end of unhiders) end()
   }
-  yield* Effect.addFinalizer(() => Effect.sync(endDoubt))
+  yield* Effect.addFinalizer(() => Effect.sync(unhide))
 
   let isStarting = true
   const reconcile = Effect.gen(function* () {
@@ -107,16 +107,16 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
       task !== undefined &&
       (task.step === "begin" || outdated.some((is) => is === true || (is === undefined && task.step === "expect")))
     if (isMissed)
-      for (const distrust of clients) yield* distrust.catchUp(clock.currentTimeMillisUnsafe()) ?? Effect.void
+      for (const faultEpochs of clients) yield* faultEpochs.catchUp(clock.currentTimeMillisUnsafe()) ?? Effect.void
     const known = Math.max(0, ...stored.map((mark) => mark?.era ?? 0))
-    const after = Math.max(known, ...clients.map(({ era }) => era))
-    const era = isMissed ? Ledger.eraAfter(after, clock.currentTimeMillisUnsafe()) : known
-    for (const distrust of clients) distrust.adopt(new Map([[Ledger.everything, era]]))
+    const after = Math.max(known, ...clients.map(({ latest }) => latest))
+    const era = isMissed ? Ledger.epochAfter(after, clock.currentTimeMillisUnsafe()) : known
+    for (const faultEpochs of clients) faultEpochs.adopt(new Map([[Ledger.everything, era]]))
     if (isMissed) yield* health.warn(message, rules.map(({ name }) => name).join(", "))
     const entries = [...Batch.zip(keys, states)].flatMap(([key, state], at) =>
       isMissed || stored[at] === undefined ? { key, value: { state, recovery, era }, ttl: Ttl.forever } : []
     )
-    if (due === task) endDoubt()
+    if (due === task) unhide()
     // A mark that is not stored costs the next process another era.
     if (entries.length > 0) yield* backend.put(entries)
   })

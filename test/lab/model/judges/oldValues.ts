@@ -17,10 +17,10 @@ import {
 /** The version that an `expireTags` writes lasts at least so long (V10). */
 const versionLife = 600_000
 
-/** The roll call ends an old value within so many milliseconds, and an outer one within as many more (V18). */
-const rollCallTakes = 1500
+/** Gossip ends an old value within so many milliseconds, and an outer one within as many more (V18). */
+const gossipTakes = 1500
 
-/** V18, V19: whether the roll call covers a value. It needs clients that take part, and a node that they all reach. */
+/** V18, V19: whether gossip covers a value. It needs clients that take part, and a node that they all reach. */
 const isOnRoll = ({ history: { program } }: Timeline, { entry: { options }, isWritten }: Value): boolean =>
   isWritten !== true &&
   options.expiry !== undefined &&
@@ -50,7 +50,7 @@ const holdsFrom = (time: Timeline, change: Change, observer: Caller, value?: Val
   )
   const toldBy =
     value !== undefined && !mayHaveFailed && isOnRoll(time, value)
-      ? ended + rollCallTakes * within(value).length
+      ? ended + gossipTakes * within(value).length
       : Infinity
   // V19: a client for one request is closed while it is cut off.
   if (by.isPerRequest && isDisturbed && isApart) return toldBy
@@ -189,7 +189,7 @@ const repeatedBy = (time: Timeline, change: Change, value: Value): number => {
  * R28: whether a read loads a value again after its server's fault. That takes the mark of a load, which plain JSON and
  * the previous release lack, and on Redis the right to ask for `INFO`.
  */
-export const isDistrustable = (
+export const mayEndByEpoch = (
   { history: { program } }: Timeline,
   { by, entry, isWritten }: Value,
   read: Read
@@ -207,7 +207,7 @@ export const dueFor = (time: Timeline, change: Change, read: Read, value: Value)
   const isBack = (stoppedAt: number) =>
     stoppedAt < read.ended && (change.entry === undefined || value.read === undefined || value.ended < stoppedAt)
   const repairs = rollbacksOf(time, change)
-    .filter((stoppedAt) => isBack(stoppedAt) && !isDistrustable(time, value, read))
+    .filter((stoppedAt) => isBack(stoppedAt) && !mayEndByEpoch(time, value, read))
     .map((stoppedAt) => (change.by?.isPerRequest ? Infinity : time.calmAfter(stoppedAt)))
   const holds = Math.max(isHiddenFrom(time, change, by) ? change.ended : holdsFrom(time, change, by, value), ...repairs)
   // V7: a near cache is late, but not for its own caller's changes. R4: a load does not read from it.

@@ -56,10 +56,10 @@ const isMoved = (history: History, old: Old, until: number): boolean =>
   history.scenario.faults.some(({ _tag, at }) => _tag === "nodes file" && at <= until) &&
   (!isLoaded(history, old) || old.age <= ledgerTakes)
 
-/** The roll call ends an old value within so many milliseconds. */
-const rollCallTakes = 1500
+/** Gossip ends an old value within so many milliseconds. */
+const gossipTakes = 1500
 
-/** Whether the roll call has had the time and the means to tell the reader of the write (V18). */
+/** Whether gossip has had the time and the means to tell the reader of the write (V18). */
 const isTold = (history: History, old: Old): boolean => {
   const { clients, faults, nodes } = history.scenario
   const [{ age }, [, , , readAt, reader], [, , , , writer]] = [old, old.read, old.write]
@@ -70,7 +70,7 @@ const isTold = (history: History, old: Old): boolean => {
   const reaches = (client: string) =>
     !own.some((fault) => "node" in fault && (!("client" in fault) || fault.client === client))
   return (
-    age > rollCallTakes + skew + Math.max(...plans.map(({ nearCache }) => nearCache?.ttl ?? 0)) &&
+    age > gossipTakes + skew + Math.max(...plans.map(({ nearCache }) => nearCache?.ttl ?? 0)) &&
     plans.every(({ failover }) => failover !== "none") &&
     own.every((fault) => "node" in fault || fault._tag === "wall clock") &&
     nodes.some(({ address }) => own.every((fault) => !("node" in fault) || fault.node !== address)) &&

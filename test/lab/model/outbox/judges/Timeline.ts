@@ -26,7 +26,7 @@ const attemptTimeout = 1000
 /** A layer checks the triggers so often, or at each poll if that is less often. */
 const checkInterval = 5000
 
-/** Every process knows of an era so long after another has begun it. */
+/** Every process knows of a fault epoch so long after another has begun it. */
 const eraDelay = 120_000
 
 /** A claim outlives a process that has crashed by so long. */
@@ -182,8 +182,8 @@ export class Timeline {
     return this.history.commits.some(({ disabled }) => disabled.includes(nameOf(source)))
   }
 
-  /** L33: whether a layer with rules may have begun an era in that time, for changes that they may have missed. */
-  mayDistrust(from: number, until: number): boolean {
+  /** L33: whether a layer with rules may have begun a fault epoch in that time, for changes that they may have missed. */
+  mayBeginEpoch(from: number, until: number): boolean {
     const { commits, lives, program, restarts } = this.history
     if (!program.stores.some(({ sources }) => sources.some(({ rule }) => rule))) return false
     const isAmiss = ({ disabled, touches, write }: Commit, at: number) =>
@@ -228,7 +228,7 @@ export class Timeline {
     if (at < reader.began && this.watches(reader.process, source)) return at
     const first = Math.min(...this.#livesOf(source).map((life) => this.#noticedBy(life, at, checkInterval)))
     if (source.rule === undefined) return first
-    // V17: a rule has no tags to expire, so each process finds the loss itself, or hears of another's era.
+    // V17: a rule has no tags to expire, so each process finds the loss itself, or hears of another's fault epoch.
     return Math.min(this.#noticedBy(reader, at, checkInterval), first + eraDelay)
   }
 

@@ -147,7 +147,7 @@ const excuseAfter = (timeline: Timeline, load: Load, earlier: ReadonlyArray<Load
   if (timeline.hasFailover(from, began)) return "a failover"
   const hasRestarted = troubles.some(({ at, is }) => is === "outage" && from < at && at < began)
   if (hasRestarted && program.server.kind === "redis") return "L13"
-  if (timeline.mayDistrust(from, began)) return "L33"
+  if (timeline.mayBeginEpoch(from, began)) return "L33"
   if (flushes.some((flush) => flush.began < began && from < timeline.heardBy(loader, flush.ended))) return "R1"
   if (declaresMore(timeline, read, last.read)) return "another declaration"
   if ([read, last.read].some((one) => pathOf(timeline, one) === "either")) return "either path"

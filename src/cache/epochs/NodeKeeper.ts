@@ -18,7 +18,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
-import { Distrust, type Keeper } from "../../core/backend/Distrust.ts"
+import { FaultEpochs, type Keeper } from "../../core/backend/FaultEpochs.ts"
 import type { Nodes, NodeView } from "../../core/backend/NodeAccess.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { Upkeep } from "../../core/backend/Upkeep.ts"
@@ -48,10 +48,10 @@ const sampleOf = (nodes: ReadonlyArray<string>) => {
   return Array.from({ length: size }, (_, at) => nodes[Math.floor((at * nodes.length) / size)] ?? "")
 }
 
-const eraOf = (ledger: Ledger.Ledger, scope: string) => ledger.get(scope) ?? ledger.get(Ledger.everything) ?? 0
+const epochOf = (ledger: Ledger.Ledger, scope: string) => ledger.get(scope) ?? ledger.get(Ledger.everything) ?? 0
 
 class NodeKeeper implements Keeper {
-  readonly distrust: Distrust
+  readonly faultEpochs: FaultEpochs
   readonly isolatesCallers: boolean
   readonly #context: ClientContext
   readonly #nodes: Nodes
@@ -72,7 +72,7 @@ class NodeKeeper implements Keeper {
   readonly #written = new Set<string>()
   #wroteAt = -Infinity
   #isFollowing = false
-  readonly #doubts = new Map<string, () => void>()
+  readonly #hidden = new Map<string, () => void>()
 
   constructor(context: ClientContext, nodes: Nodes) {
     this.#context = context
@@ -81,7 +81,7 @@ class NodeKeeper implements Keeper {
     this.#clock = Context.get(nodes.services, Clock.Clock)
     this.#isQuiet = context.isInProcess === true
     this.isolatesCallers = context.isolatesCallers
-    this.distrust = new Distrust(this, this.#clock)
+    this.faultEpochs = new FaultEpochs(this, this.#clock)
     this.#look()
     nodes.state.onChange(() => this.#look())
     nodes.names.listeners.add((node) => this.#onMisled(node))
@@ -110,13 +110,13 @@ class NodeKeeper implements Keeper {
   }
 
   sync(onRead: () => void): void {
-    this.#isQuiet &&= !this.#lacksHints && !this.distrust.hasSuspects && this.distrust.era === 0
+    this.#isQuiet &&= !this.#lacksHints && !this.faultEpochs.hasReportedFaults && this.faultEpochs.latest === 0
     if (this.#isQuiet || this.#context.tasks.isClosed) onRead()
     else this.#upkeep.fork(Effect.flatMap(this.#round(), this.#context.forkWrite)).addObserver(onRead)
   }
 
   get #owes(): boolean {
-    return !this.#isQuiet && (this.#written.size > 0 || this.distrust.hasSuspects)
+    return !this.#isQuiet && (this.#written.size > 0 || this.faultEpochs.hasReportedFaults)
   }
 
   #ownerIn(placement: string, key: string): string | undefined {
@@ -148,14 +148,15 @@ class NodeKeeper implements Keeper {
       // A write that is on its way may take the new placement.
       if (this.#clock.currentTimeMillisUnsafe() < this.#wroteAt + this.#context.deadline) this.#written.add(this.#own)
       // Processes that do not keep the ledger may have written by the former list too.
-      if (this.#listed !== listedBefore) for (const scope of this.#missedBy(before, [])) this.distrust.suspect(scope)
-      else this.distrust.expire()
-    } else if (this.#lacksHints && !lackedHints) this.distrust.expire()
+      if (this.#listed !== listedBefore)
+        for (const scope of this.#missedBy(before, [])) this.faultEpochs.reportFault(scope)
+      else this.faultEpochs.expire()
+    } else if (this.#lacksHints && !lackedHints) this.faultEpochs.expire()
     if (!this.#lacksHints) return
     // A Go server of version 1 starts from a snapshot, which may be an hour old.
     for (const { death, dialect, node } of states) {
       const hasRestarted = death === undefined && isDown(statesBefore.find((one) => one.node === node))
-      if (hasRestarted && dialect === "v1") this.distrust.suspect(Placement.without(this.#own, [node]))
+      if (hasRestarted && dialect === "v1") this.faultEpochs.reportFault(Placement.without(this.#own, [node]))
     }
   }
 
@@ -174,10 +175,10 @@ class NodeKeeper implements Keeper {
   #onMisled(node: string): void {
     if (this.#own === "") return
     const scope = Placement.without(this.#own, [node])
-    this.distrust.suspect(scope)
-    this.#doubts.get(node)?.()
-    if (this.#nodes.names.shared.has(node)) this.#doubts.set(node, this.distrust.doubt(scope))
-    else this.#doubts.delete(node)
+    this.faultEpochs.reportFault(scope)
+    this.#hidden.get(node)?.()
+    if (this.#nodes.names.shared.has(node)) this.#hidden.set(node, this.faultEpochs.hideLocally(scope))
+    else this.#hidden.delete(node)
   }
 
   /** Sees to it that a sync follows a write: at once if its placement is not the holder, and otherwise in time. */
@@ -186,12 +187,12 @@ class NodeKeeper implements Keeper {
     const isNew = this.#holder !== this.#own && !this.#written.has(this.#own) && !this.#isAlone(this.#own)
     this.#written.add(this.#own)
     this.#wroteAt = this.#clock.currentTimeMillisUnsafe()
-    if (isNew) this.distrust.sync()
+    if (isNew) this.faultEpochs.sync()
     if (this.#isQuiet || this.#isFollowing || this.isolatesCallers) return
     this.#isFollowing = true
-    this.#upkeep.fork(Effect.sleep(this.distrust.interval)).addObserver(() => {
+    this.#upkeep.fork(Effect.sleep(this.faultEpochs.interval)).addObserver(() => {
       this.#isFollowing = false
-      if (this.#owes) this.distrust.sync()
+      if (this.#owes) this.faultEpochs.sync()
     })
   }
 
@@ -227,22 +228,22 @@ class NodeKeeper implements Keeper {
     const live = () => this.#states.flatMap(({ death, node }) => (death === undefined ? node : []))
     const { answers, failed } = yield* this.#read(sampleOf(live()))
     if (answers.size === 0) return Effect.void
-    const { distrust } = this
+    const { faultEpochs } = this
     const own = this.#own
     const copies = [...answers.values()].filter((copy) => copy !== undefined)
-    for (const { ledger } of copies) distrust.merge(ledger)
+    for (const { ledger } of copies) faultEpochs.merge(ledger)
     // A process that only loads leaves the first copy too, or a client of one of its nodes would see no need for a holder.
     if (copies.length === 0 && !this.#isAlone(own)) this.#written.add(own)
     // A copy that has missed its holder's epoch is outdated, as on a node that refuses writes.
     const holders = copies.flatMap(({ holder, ledger }) =>
-      Placement.is(holder) && eraOf(ledger, holder) === eraOf(distrust.ledger, holder) ? holder : []
+      Placement.is(holder) && epochOf(ledger, holder) === epochOf(faultEpochs.ledger, holder) ? holder : []
     )
     const writers = own === "" ? [] : [...holders.map((one) => (this.#isAlone(one) ? own : one)), ...this.#written]
     const others = new Set(writers.filter((placement) => placement !== own))
-    distrust.settle(...[...others].flatMap((placement) => this.#missedBy(placement, failed)))
+    faultEpochs.settle(...[...others].flatMap((placement) => this.#missedBy(placement, failed)))
     this.#written.clear()
     this.#holder = writers.includes(own) ? own : ""
-    const next = { ledger: distrust.ledger, holder: this.#holder }
+    const next = { ledger: faultEpochs.ledger, holder: this.#holder }
     // A single node needs no holder until a client with other nodes has left a copy there.
     if (next.ledger.size === 0 && (next.holder === "" || (copies.length === 0 && this.#isAlone(own))))
       return Effect.void
@@ -260,9 +261,9 @@ class NodeKeeper implements Keeper {
 /**
  * Starts a client's fault epochs, and gives them. Those of nodes are made here, so that plain programs lack their code.
  */
-export const use = (given: ClientContext): Distrust | undefined => {
+export const use = (given: ClientContext): FaultEpochs | undefined => {
   const context = given.behind ?? given
-  context.distrust ??= context.nodes && new NodeKeeper(context, context.nodes).distrust
-  context.distrust?.use()
-  return context.distrust
+  context.faultEpochs ??= context.nodes && new NodeKeeper(context, context.nodes).faultEpochs
+  context.faultEpochs?.use()
+  return context.faultEpochs
 }

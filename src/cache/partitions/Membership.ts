@@ -27,26 +27,26 @@ export type Absence = typeof Absence.Type
 const Span = Schema.Tuple([Schema.Finite, Schema.Finite])
 export type Span = typeof Span.Type
 
-const Note = Schema.Struct({
+const Membership = Schema.Struct({
   absences: Schema.Array(Absence),
   /** The times of ended reports, in which a load may have used an old entry. */
   spans: Schema.Array(Span)
 })
-export type Note = typeof Note.Type
+export type Membership = typeof Membership.Type
 
-export const blank: Note = { absences: [], spans: [] }
+export const blank: Membership = { absences: [], spans: [] }
 
-const isNote = Schema.is(Note)
+const isMembership = Schema.is(Membership)
 
 /** The record that a node's JSON stands for. */
-export const of = (json: unknown): Note => (isNote(json) ? json : blank)
+export const of = (json: unknown): Membership => (isMembership(json) ? json : blank)
 
-export const absenceOf = ({ absences }: Note, node: string): Absence | undefined =>
+export const absenceOf = ({ absences }: Membership, node: string): Absence | undefined =>
   absences.find((absence) => absence.node === node)
 
 /** The report that a node is missing, if one stands. */
-export const claimOf = (note: Note, node: string): Absence | undefined => {
-  const absence = absenceOf(note, node)
+export const reportOf = (record: Membership, node: string): Absence | undefined => {
+  const absence = absenceOf(record, node)
   return absence !== undefined && absence.round % 2 === 1 ? absence : undefined
 }
 
@@ -66,7 +66,7 @@ const joined = (spans: ReadonlyArray<Span>): ReadonlyArray<Span> => {
 }
 
 /** All that the records say together. It leaves out the nodes that are not among `nodes`. */
-export const merge = (nodes: ReadonlyArray<string>, ...notes: ReadonlyArray<Note>): Note => {
+export const merge = (nodes: ReadonlyArray<string>, ...notes: ReadonlyArray<Membership>): Membership => {
   const byNode = Map.groupBy(
     notes.flatMap(({ absences }) => absences),
     ({ node }) => node
@@ -86,30 +86,33 @@ export const merge = (nodes: ReadonlyArray<string>, ...notes: ReadonlyArray<Note
 }
 
 /** Whether two results of {@link merge} say the same. */
-export const isSame = (one: Note, other: Note): boolean => JSON.stringify(one) === JSON.stringify(other)
+export const isSame = (one: Membership, other: Membership): boolean => JSON.stringify(one) === JSON.stringify(other)
 
 // Each of the following gives a change, which is to be merged.
 
 /** A report that a node is missing. One that stands already begins anew. */
-export const claim = (note: Note, node: string, now: number): Note => {
-  const round = (absenceOf(note, node)?.round ?? 0) | 1
+export const report = (record: Membership, node: string, now: number): Membership => {
+  const round = (absenceOf(record, node)?.round ?? 0) | 1
   return { absences: [{ node, round, since: now }], spans: [] }
 }
 
 /** Records that a client with this list of nodes goes by a report. */
-export const held = (claim: Absence, list: number): Note => ({ absences: [{ ...claim, lists: [list] }], spans: [] })
+export const held = (report: Absence, list: number): Membership => ({
+  absences: [{ ...report, lists: [list] }],
+  spans: []
+})
 
 /** A span begins so many milliseconds before its report, since writes precede the report, and clocks differ. */
 const margin = 500
 
 /** The span of a report that has ended. */
-export const ended = ({ since }: Absence, now: number): Note => ({
+export const ended = ({ since }: Absence, now: number): Membership => ({
   absences: [],
   spans: [[Math.min(since, now) - margin, now]]
 })
 
 /** The end of a report. `isWhole` says that the node has got the hints of all writes that it has missed. */
-export const withdrawal = (claim: Absence, isWhole: boolean, now: number): Note => ({
-  ...ended(claim, now),
-  absences: [{ ...claim, round: claim.round + 1, ...(!isWhole && { distrusted: now }) }]
+export const withdrawal = (report: Absence, isWhole: boolean, now: number): Membership => ({
+  ...ended(report, now),
+  absences: [{ ...report, round: report.round + 1, ...(!isWhole && { distrusted: now }) }]
 })

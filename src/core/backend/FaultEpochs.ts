@@ -1,11 +1,11 @@
 /**
- * Decides which loaded entries may have missed a removal, because their server has. An entry records the latest era
- * that its client knew when the load began. It is distrusted if the ledger has a later era for its key or for a tag:
+ * Decides which loaded entries may have missed a removal, because their server has. An entry records the latest epoch
+ * that its client knew when the load began. It is a miss if the ledger has a later epoch for its key or for a tag:
  *
- * 1. A process loads a key in era 0, and Redis saves a snapshot.
+ * 1. A process loads a key in epoch 0, and Redis saves a snapshot.
  * 2. Another process removes the key, and exits. Redis crashes, and starts from the snapshot.
- * 3. The first client to meet that Redis begins era 1 for its keys, and stores the ledger there.
- * 4. The entry of era 0 is a miss. Its load stores one of era 1, which is a hit for all processes.
+ * 3. The first client to meet that Redis begins epoch 1 for its keys, and stores the ledger there.
+ * 4. The entry of epoch 0 is a miss. Its load stores one of epoch 1, which is a hit for all processes.
  *
  * Nothing is removed, and no times of loads are compared. Each back end has a {@link Keeper}, which notices its faults.
  */
@@ -21,7 +21,7 @@ export interface Keeper {
   /** Once there has been a fault, a client in use syncs each so many milliseconds, for servers that evict unused keys. */
   readonly keepAlive?: number | undefined
   /**
-   * Merges the servers' copies into the client's, calls {@link Distrust.settle}, and stores the result. It calls `onRead`
+   * Merges the servers' copies into the client's, calls {@link FaultEpochs.settle}, and stores the result. It calls `onRead`
    * once, when reads may go on.
    */
   readonly sync: (onRead: () => void) => void
@@ -32,18 +32,18 @@ export interface Keeper {
 /** One fault often brings another, as when processes take a new list of nodes one by one. Times are milliseconds. */
 const alert = { lasts: 120_000, maxAge: 1000 }
 
-export class Distrust {
+export class FaultEpochs {
   readonly #keeper: Keeper
   readonly #clock: Clock.Clock
   ledger = Ledger.empty
-  /** The era of a load that begins at this moment. */
-  era = 0
+  /** The epoch of a load that begins at this moment. */
+  latest = 0
   /** False until a store uses the client, so that a program with only plain commands sends and stores nothing. */
   isUsed = false
-  /** The scopes whose era has yet to begin. */
-  readonly #suspects = new Set<string>()
-  readonly #doubts = new Set<{ readonly scope: string }>()
-  /** Entries from this era on are trusted, whatever their keys. */
+  /** The scopes whose epoch has yet to begin. */
+  readonly #reported = new Set<string>()
+  readonly #hidden = new Set<{ readonly scope: string }>()
+  /** Entries from this epoch on are trusted, whatever their keys. */
   #trustedFrom = 0
   /** When the last finished sync began, in milliseconds since 1970, and when the next one is due. */
   #readAt = -Infinity
@@ -64,8 +64,8 @@ export class Distrust {
     if (this.#keeper.isolatesCallers !== true) this.sync()
   }
 
-  get hasSuspects(): boolean {
-    return this.#suspects.size > 0
+  get hasReportedFaults(): boolean {
+    return this.#reported.size > 0
   }
 
   /** The milliseconds between two syncs of a client that is in use. */
@@ -73,9 +73,9 @@ export class Distrust {
     return this.#interval(this.#clock.currentTimeMillisUnsafe())
   }
 
-  /** The test that an ordinary hit passes. Otherwise {@link catchUp} and {@link distrusts} decide. */
-  vouches(era: number, now: number): boolean {
-    return era >= this.#trustedFrom && now < this.#dueAt && now >= this.#readAt
+  /** The test that an ordinary hit passes. Otherwise {@link catchUp} and {@link mayHaveMissedRemoval} decide. */
+  isTrusted(epoch: number, now: number): boolean {
+    return epoch >= this.#trustedFrom && now < this.#dueAt && now >= this.#readAt
   }
 
   /** Starts a sync if one is due. If the client's copy is too old to go by, it gives an effect that waits for that. */
@@ -95,34 +95,34 @@ export class Distrust {
   }
 
   /** Whether an entry that relies on these keys may have missed a removal. Without keys, any fault counts. */
-  distrusts(era: number, keys?: () => ReadonlyArray<string>): boolean {
-    if (era >= this.#trustedFrom) return false
+  mayHaveMissedRemoval(epoch: number, keys?: () => ReadonlyArray<string>): boolean {
+    if (epoch >= this.#trustedFrom) return false
     const own = keys?.()
     const covers = (scope: string) =>
       scope === Ledger.everything || own === undefined || own.some((key) => this.#keeper.covers(scope, key))
-    for (const [scope, begun] of this.ledger) if (era < begun && covers(scope)) return true
-    for (const { scope } of this.#doubts) if (covers(scope)) return true
-    return [...this.#suspects].some(covers)
+    for (const [scope, begun] of this.ledger) if (epoch < begun && covers(scope)) return true
+    for (const { scope } of this.#hidden) if (covers(scope)) return true
+    return [...this.#reported].some(covers)
   }
 
   /**
-   * Reports that the entries which were loaded until now may have missed removals. Their era begins when the servers'
+   * Reports that the entries which were loaded until now may have missed removals. Their epoch begins when the servers'
    * copies have been read, since it must be later than any that another process has begun.
    */
-  suspect(scope: string): void {
+  reportFault(scope: string): void {
     this.isUsed = true
-    this.#suspects.add(scope)
+    this.#reported.add(scope)
     this.#update()
     this.expire()
   }
 
-  /** Distrusts all entries of a scope, in this client alone, until the result is called. */
-  doubt(scope: string): () => void {
-    const doubt = { scope }
-    this.#doubts.add(doubt)
+  /** Hides all entries of a scope, in this client alone, until the result is called. */
+  hideLocally(scope: string): () => void {
+    const hidden = { scope }
+    this.#hidden.add(hidden)
     this.#update()
     return () => {
-      this.#doubts.delete(doubt)
+      this.#hidden.delete(hidden)
       this.#update()
     }
   }
@@ -136,7 +136,7 @@ export class Distrust {
   }
 
   /** Lets the next read start a sync. */
-  postpone(): void {
+  retryOnNextRead(): void {
     this.#dueAt = -Infinity
   }
 
@@ -150,7 +150,7 @@ export class Distrust {
     })
   }
 
-  /** Takes eras that have begun elsewhere than in the servers' copies, and passes them on. */
+  /** Takes epochs that have begun elsewhere than in the servers' copies, and passes them on. */
   adopt(other: Ledger.Ledger): void {
     const before = this.ledger
     this.merge(other)
@@ -161,17 +161,17 @@ export class Distrust {
     const merged = Ledger.merge(this.ledger, other)
     if (Ledger.isSame(merged, this.ledger)) return
     this.ledger = merged
-    this.era = Ledger.latest(merged)
-    this.#alertUntil = Math.min(this.era * 1000, this.#clock.currentTimeMillisUnsafe()) + alert.lasts
+    this.latest = Ledger.latest(merged)
+    this.#alertUntil = Math.min(this.latest * 1000, this.#clock.currentTimeMillisUnsafe()) + alert.lasts
     this.#dueAt = Math.min(this.#dueAt, this.#readAt + this.#interval(this.#readAt))
     this.#update()
   }
 
-  /** Begins an era for the suspects and for further scopes. */
+  /** Begins an epoch for the reported scopes and for further scopes. */
   settle(...scopes: ReadonlyArray<string>): void {
-    const all = [...this.#suspects, ...scopes]
+    const all = [...this.#reported, ...scopes]
     if (all.length === 0) return
-    this.#suspects.clear()
+    this.#reported.clear()
     this.merge(Ledger.advance(this.ledger, all, this.#clock.currentTimeMillisUnsafe()))
   }
 
@@ -193,10 +193,10 @@ export class Distrust {
   }
 
   #interval(now: number): number {
-    return Math.min(this.#maxAge(now) / 2, this.era > 0 ? (this.#keeper.keepAlive ?? Infinity) : Infinity)
+    return Math.min(this.#maxAge(now) / 2, this.latest > 0 ? (this.#keeper.keepAlive ?? Infinity) : Infinity)
   }
 
   #update(): void {
-    this.#trustedFrom = this.#suspects.size + this.#doubts.size > 0 ? Infinity : this.era
+    this.#trustedFrom = this.#reported.size + this.#hidden.size > 0 ? Infinity : this.latest
   }
 }

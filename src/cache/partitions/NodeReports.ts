@@ -16,7 +16,7 @@ import * as Ring from "../../core/ring/Ring.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
 import { Forwarding } from "./Forwarding.ts"
-import * as Note from "./Note.ts"
+import * as Membership from "./Membership.ts"
 
 /**
  * Once two nodes have been heard, the others get so many milliseconds, since a silent one must not hold reads up. One
@@ -35,7 +35,7 @@ const memory = 1000
 /** How a node has answered. Times are of the monotonic clock. */
 interface Peer {
   /** Its copy of the membership record. */
-  note: Note.Note
+  record: Membership.Membership
   answeredAt: number
   /** When the request was sent that has no outcome yet. */
   askedAt: number | undefined
@@ -51,16 +51,16 @@ export interface Host {
   readonly absent: () => ReadonlyArray<string>
   readonly fork: (work: Effect.Effect<void>) => void
   /** Called before a new report is stored. */
-  readonly onClaim: () => void
+  readonly onReport: () => void
   /** Called when an answer that no exchange waits for has brought news. */
   readonly onLateNews: () => void
   /** Runs when others keep reaching a node that is dead for this client. */
   readonly onPartition: (node: string) => Effect.Effect<void>
 }
 
-export class Claims {
+export class NodeReports {
   /** The merge of all records that this client has read, and of its own changes. */
-  note = Note.blank
+  record = Membership.blank
   /** When `record` last changed, in milliseconds since 1970. Any later time in it is from a clock that is ahead. */
   learnedAt = -Infinity
   /** The live nodes whose hints are being fetched. */
@@ -69,7 +69,7 @@ export class Claims {
   private readonly host: Host
   readonly #peers = new Map<string, Peer>()
   /** The reports under which this client uses fallback nodes. */
-  readonly #held = new Map<string, Note.Absence>()
+  readonly #held = new Map<string, Membership.Absence>()
   /** The absent nodes whose reports another client has withdrawn. */
   readonly #contested = new Set<string>()
   /** When the last exchange stopped waiting for answers. */
@@ -81,14 +81,16 @@ export class Claims {
   }
 
   /** Reads the nodes' records, acts on them, and stores what they lack. */
-  readonly call: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
+  readonly exchange: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     const writes = this.forwarding.take()
     const reached = yield* this.#read()
-    if (reached.size === 0 || (this.note === Note.blank && this.host.absent().length === 0)) return
-    yield* this.forwarding.send(writes, this.note, reached.keys())
+    if (reached.size === 0 || (this.record === Membership.blank && this.host.absent().length === 0)) return
+    yield* this.forwarding.send(writes, this.record, reached.keys())
     yield* this.#release([...reached.values()])
-    const found = this.note.absences.flatMap(({ node }) => (reached.has(node) && Note.claimOf(this.note, node)) || [])
-    yield* Effect.forEach(found, (claim) => this.#withdraw(claim), { concurrency: "unbounded", discard: true })
+    const found = this.record.absences.flatMap(
+      ({ node }) => (reached.has(node) && Membership.reportOf(this.record, node)) || []
+    )
+    yield* Effect.forEach(found, (report) => this.#withdraw(report), { concurrency: "unbounded", discard: true })
     for (const node of this.host.absent()) this.#hold(node)
     yield* Effect.forEach(reached, ([node, peer]) => this.#write(node, peer), {
       concurrency: "unbounded",
@@ -110,17 +112,17 @@ export class Claims {
   }
 
   /** Merges a record into this client's, and says whether it has brought news. */
-  #learn(news: Note.Note): boolean {
-    if (news === Note.blank) return false
-    const merged = Note.merge(Ring.nodes(this.#view.ring), this.note, news)
-    if (Note.isSame(merged, this.note)) return false
-    this.note = merged
+  #learn(news: Membership.Membership): boolean {
+    if (news === Membership.blank) return false
+    const merged = Membership.merge(Ring.nodes(this.#view.ring), this.record, news)
+    if (Membership.isSame(merged, this.record)) return false
+    this.record = merged
     this.learnedAt = this.#time
     return true
   }
 
   /** Asks the live nodes for their records, and gives those that have answered in time. */
-  #read = Effect.fnUntraced(function* (this: Claims) {
+  #read = Effect.fnUntraced(function* (this: NodeReports) {
     const { clock, fork, nodes } = this.host
     const startedAt = Fibers.now(clock)
     const lateFrom = Math.max(this.#readUntil, startedAt - memory)
@@ -133,7 +135,7 @@ export class Claims {
 
     const requests = [...live].flatMap((node) => {
       const peer = this.#peers.get(node) ?? {
-        note: Note.blank,
+        record: Membership.blank,
         answeredAt: -Infinity,
         askedAt: undefined,
         isLate: false
@@ -143,20 +145,20 @@ export class Claims {
       if (peer.isLate && startedAt < (peer.askedAt ?? -Infinity) + 10 * memory) return []
       if (!peer.isLate) awaited.add(peer)
       peer.askedAt = startedAt
-      const end = (note: Note.Note | undefined) => {
+      const end = (record: Membership.Membership | undefined) => {
         const now = Fibers.now(clock)
         peer.askedAt = undefined
-        peer.answeredAt = note === undefined ? -Infinity : now
+        peer.answeredAt = record === undefined ? -Infinity : now
         peer.isLate = now >= startedAt + patience
-        peer.note = note ?? peer.note
-        if (note !== undefined && this.#learn(note) && isOver) this.host.onLateNews()
+        peer.record = record ?? peer.record
+        if (record !== undefined && this.#learn(record) && isOver) this.host.onLateNews()
         awaited.delete(peer)
-        const hasTwo = note !== undefined && this.#peers.values().some((other) => other !== peer && isHeard(other))
+        const hasTwo = record !== undefined && this.#peers.values().some((other) => other !== peer && isHeard(other))
         if (hasTwo || awaited.size === 0) Later.complete(enough, Effect.void)
         if (awaited.size === 0) Later.complete(all, Effect.void)
       }
-      const note = Effect.map(nodes.get(node, gossipKey), (read) => Note.of(read._tag === "Hit" && read.value))
-      return [Effect.match(note, { onFailure: () => end(undefined), onSuccess: end })]
+      const record = Effect.map(nodes.get(node, gossipKey), (read) => Membership.of(read._tag === "Hit" && read.value))
+      return [Effect.match(record, { onFailure: () => end(undefined), onSuccess: end })]
     })
     for (const request of requests) fork(request)
     if (awaited.size > 0) {
@@ -170,17 +172,18 @@ export class Claims {
   })
 
   /** Lets go of the reports that no longer cover this client: those that are withdrawn, or that no node holds. */
-  #release = Effect.fnUntraced(function* (this: Claims, reached: ReadonlyArray<Peer>) {
+  #release = Effect.fnUntraced(function* (this: NodeReports, reached: ReadonlyArray<Peer>) {
     const { absent, clock, nodes, onPartition } = this.host
     for (const node of this.#contested) if (!absent().includes(node)) this.#contested.delete(node)
     for (const [node, held] of [...this.#held]) {
       const isAbsent = absent().includes(node)
-      const stands = Note.claimOf(this.note, node)?.round === held.round
-      if (isAbsent && stands && reached.some(({ note }) => Note.claimOf(note, node)?.round === held.round)) continue
+      const stands = Membership.reportOf(this.record, node)?.round === held.round
+      if (isAbsent && stands && reached.some(({ record }) => Membership.reportOf(record, node)?.round === held.round))
+        continue
       this.#held.delete(node)
-      this.#learn(Note.ended(held, this.#time))
+      this.#learn(Membership.ended(held, this.#time))
       if (!isAbsent) continue
-      if (stands) this.#claim(node)
+      if (stands) this.#report(node)
       else if (this.#contested.has(node)) yield* onPartition(node)
       else {
         // The node has probably just returned for everybody.
@@ -191,47 +194,48 @@ export class Claims {
   })
 
   /** Withdraws the report on a node that answers, once it has the hints of all nodes that may have taken its writes. */
-  #withdraw = Effect.fnUntraced(function* (this: Claims, claim: Note.Absence) {
+  #withdraw = Effect.fnUntraced(function* (this: NodeReports, report: Membership.Absence) {
     const { states } = this.#view.nodes
-    const age = this.#time - claim.since
-    const takesHints = states.find(({ node }) => node === claim.node)?.fences !== false
+    const age = this.#time - report.since
+    const takesHints = states.find(({ node }) => node === report.node)?.fences !== false
     const deliveries = states.flatMap(({ death, fences, node }) => {
-      if (node === claim.node) return []
+      if (node === report.node) return []
       // Whoever has made the report has not used a node that it was missing already.
-      const isUnused = (Note.claimOf(this.note, node)?.since ?? Infinity) <= claim.since
+      const isUnused = (Membership.reportOf(this.record, node)?.since ?? Infinity) <= report.since
       const hasHints = takesHints && death === undefined && fences !== false
-      const delivered = hasHints ? this.host.nodes.deliver(node, claim.node) : Effect.undefined
+      const delivered = hasHints ? this.host.nodes.deliver(node, report.node) : Effect.undefined
       return [Effect.map(delivered, (keptFor) => isUnused || (keptFor !== undefined && keptFor >= age))]
     })
-    this.repairing.add(claim.node)
+    this.repairing.add(report.node)
     const delivered = yield* Effect.all(deliveries, { concurrency: "unbounded" })
-    this.repairing.delete(claim.node)
+    this.repairing.delete(report.node)
     // A client with another list may have left hints on a node that this one lacks.
-    const isWhole = !delivered.includes(false) && (claim.lists ?? []).every((list) => list === this.#list)
-    this.#learn(Note.withdrawal(claim, isWhole, this.#time))
+    const isWhole = !delivered.includes(false) && (report.lists ?? []).every((list) => list === this.#list)
+    this.#learn(Membership.withdrawal(report, isWhole, this.#time))
   })
 
-  #claim(node: string): void {
-    this.host.onClaim()
-    this.#learn(Note.claim(this.note, node, this.#time))
+  #report(node: string): void {
+    this.host.onReport()
+    this.#learn(Membership.report(this.record, node, this.#time))
   }
 
   #hold(node: string): void {
-    if (Note.claimOf(this.note, node) === undefined) this.#claim(node)
-    const claim = Note.claimOf(this.note, node)
-    if (claim === undefined) return
-    this.#held.set(node, claim)
-    this.#learn(Note.held(claim, this.#list))
+    if (Membership.reportOf(this.record, node) === undefined) this.#report(node)
+    const report = Membership.reportOf(this.record, node)
+    if (report === undefined) return
+    this.#held.set(node, report)
+    this.#learn(Membership.held(report, this.#list))
   }
 
   #write(node: string, peer: Peer): Effect.Effect<void> {
-    const { note } = this
+    const { record } = this
     const addresses = Ring.nodes(this.#view.ring)
-    if (Note.isSame(Note.merge(addresses, peer.note), Note.merge(addresses, peer.note, note))) return Effect.void
-    return Effect.match(this.host.nodes.put(node, gossipKey, note), {
+    if (Membership.isSame(Membership.merge(addresses, peer.record), Membership.merge(addresses, peer.record, record)))
+      return Effect.void
+    return Effect.match(this.host.nodes.put(node, gossipKey, record), {
       onFailure: () => {},
       onSuccess: (written) => {
-        if (written === "STORED") peer.note = note
+        if (written === "STORED") peer.record = record
       }
     })
   }

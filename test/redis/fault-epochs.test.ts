@@ -120,7 +120,7 @@ describe.skipIf(!isInstalled)("after a restart from a snapshot", () => {
     )
   })
 
-  test("a reconnect and a flush begin no further era", function* () {
+  test("a reconnect and a flush begin no further fault epoch", function* () {
     const { options, server } = yield* single()
     const { read } = shop()
     yield* Effect.andThen(briefly(options, read), Servers.save(server))

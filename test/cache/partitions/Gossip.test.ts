@@ -292,7 +292,7 @@ test("an owner's entries end if its fallback node leaves the list with the hints
   expect([yield* read, yield* loadsIn(read)]).toEqual([db.row, 0])
 })
 
-describe("the price of the roll call", () => {
+describe("the price of gossip", () => {
   const onA = Array.from({ length: 4 }, (_, nth) => textOn("abc", "p:", nth))
   const all = [...onA, textOn("bac", "p:"), textOn("cab", "p:")]
   const readAll = (load: World["load"]) =>

@@ -18,8 +18,8 @@ import { Upkeep } from "../../core/backend/Upkeep.ts"
 import { warn } from "../../core/backend/WarningLog.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
-import { Claims, patience } from "./Claims.ts"
-import * as Note from "./Note.ts"
+import * as Membership from "./Membership.ts"
+import { NodeReports, patience } from "./NodeReports.ts"
 
 /**
  * A client in use begins an exchange every `interval`, and its reads wait if none has begun within the `lease`. One
@@ -39,9 +39,9 @@ const cutOff =
 export const isNeededIn = ({ nodes: { states } }: View): boolean =>
   states.length > 1 && !states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey)
 
-export class RollCall {
+export class Gossip {
   readonly nodes: Nodes
-  readonly claims: Claims
+  readonly reports: NodeReports
   isNeeded = false
   /** The dead nodes whose keys this client takes to fallback nodes. */
   absent: ReadonlyArray<string> = []
@@ -52,7 +52,7 @@ export class RollCall {
   #validUntil = -Infinity
   /** When the latest exchange began, and when the latest complete one did by the wall clock. */
   #startedAt = -Infinity
-  #calledAt = -Infinity
+  #exchangedAt = -Infinity
   /** The exchange that is running. Callers go on when `ready` is done. */
   #running: { readonly ready: Deferred.Deferred<void>; readonly done: Deferred.Deferred<void> } | undefined
   /** Counts the changes of `absent`. */
@@ -69,33 +69,33 @@ export class RollCall {
     this.nodes = nodes
     this.#upkeep = new Upkeep(context, nodes)
     this.#clock = Context.get(nodes.services, Clock.Clock)
-    this.claims = new Claims({
+    this.reports = new NodeReports({
       nodes,
       clock: this.#clock,
       absent: () => this.absent,
       fork: (work) => void this.#upkeep.fork(work),
-      onClaim: () => this.#expire(),
-      onLateNews: () => this.owe(),
+      onReport: () => this.#expire(),
+      onLateNews: () => this.scheduleExchange(),
       onPartition: (node) => warn(context, cutOff, "a partial partition", { subject: ["node", node] })
     })
     this.#look()
     nodes.state.onChange(() => this.#look())
     context.writeListeners.push({
-      beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.owe()),
-      beforeReplace: (...write) => void (this.isNeeded && this.claims.forwarding.add(...write)),
-      beforeFlush: () => this.owe()
+      beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.scheduleExchange()),
+      beforeReplace: (...write) => void (this.isNeeded && this.reports.forwarding.add(...write)),
+      beforeFlush: () => this.scheduleExchange()
     })
     this.#upkeep.onClose(Effect.sync(() => this.#close()))
   }
 
   /** This client knows of all reports that had ended by this time, in milliseconds since 1970. */
   get knownAt(): number {
-    return Math.max(this.#calledAt, this.claims.learnedAt, 0)
+    return Math.max(this.#exchangedAt, this.reports.learnedAt, 0)
   }
 
   /** Whether any client is known to have missed a node. Until then, no entry can have missed a write. */
   get hasNews(): boolean {
-    return this.claims.note !== Note.blank || this.absent.length > 0
+    return this.reports.record !== Membership.blank || this.absent.length > 0
   }
 
   /** Whether reads go on although the last exchange is too old, because the running one takes too long. */
@@ -107,9 +107,9 @@ export class RollCall {
    * Starts an exchange if one is due. If the last one is too old to trust entries by, it returns the wait for the new
    * one.
    */
-  attend(): Effect.Effect<void> | undefined {
+  catchUp(): Effect.Effect<void> | undefined {
     // A hit goes by the wall clock, which is cheaper to read.
-    const age = this.#clock.currentTimeMillisUnsafe() - this.#calledAt
+    const age = this.#clock.currentTimeMillisUnsafe() - this.#exchangedAt
     if (age >= 0 && age < this.#pace.interval && this.#dueAt !== -Infinity) return undefined
     const now = this.#now
     if (now < this.#dueAt || this.context.tasks.isClosed) return undefined
@@ -119,7 +119,7 @@ export class RollCall {
   }
 
   /** Makes sure that an exchange follows, also if the client then idles or closes. */
-  owe(): void {
+  scheduleExchange(): void {
     if (!this.isNeeded) return
     this.#isOwed = true
     if (this.context.isolatesCallers) return
@@ -129,8 +129,8 @@ export class RollCall {
 
   /** Follows a write. On Workers no timer may outlive its caller, so the exchange is made at once. */
   wrote(): Effect.Effect<void> | undefined {
-    this.owe()
-    return this.context.isolatesCallers ? this.#alone() : this.attend()
+    this.scheduleExchange()
+    return this.context.isolatesCallers ? this.#alone() : this.catchUp()
   }
 
   get #now(): number {
@@ -153,7 +153,7 @@ export class RollCall {
     this.#changes++
     if (this.absent.some((node) => !before.includes(node))) this.#expire()
     this.#dueAt = this.#startedAt = -Infinity
-    this.owe()
+    this.scheduleExchange()
   }
 
   #expire(): void {
@@ -161,15 +161,15 @@ export class RollCall {
   }
 
   /** Repeats the exchange until the absent nodes are the same at its end as at its start. */
-  #call = Effect.fnUntraced(function* (this: RollCall) {
+  #exchange = Effect.fnUntraced(function* (this: Gossip) {
     for (let seen = -1; seen !== this.#changes;) {
-      const [startedAt, calledAt] = [this.#now, this.#clock.currentTimeMillisUnsafe()]
+      const [startedAt, exchangedAt] = [this.#now, this.#clock.currentTimeMillisUnsafe()]
       seen = this.#changes
       this.#startedAt = startedAt
       this.#isOwed = false
-      yield* this.claims.call
+      yield* this.reports.exchange
       if (seen !== this.#changes) continue
-      this.#calledAt = calledAt
+      this.#exchangedAt = exchangedAt
       this.#dueAt = startedAt + this.#pace.interval
       // Distant nodes leave the next exchange as much time to end before reads wait for it.
       this.#validUntil = startedAt + this.#pace.lease + Math.min(this.#now - startedAt, patience)
@@ -181,7 +181,7 @@ export class RollCall {
     const running = { ready: Deferred.makeUnsafe<void>(), done: Deferred.makeUnsafe<void>() }
     this.#running = running
     const impatient = Effect.map(Effect.sleep(patience), () => Later.complete(running.ready, Effect.void))
-    this.#upkeep.fork(Effect.andThen(Effect.forkChild(impatient), this.#call())).addObserver(() => {
+    this.#upkeep.fork(Effect.andThen(Effect.forkChild(impatient), this.#exchange())).addObserver(() => {
       this.#running = undefined
       Later.complete(running.ready, Effect.void)
       Later.complete(running.done, Effect.void)
@@ -192,7 +192,7 @@ export class RollCall {
   /** An exchange of the caller's own, for a transport that isolates callers. */
   #alone(): Effect.Effect<void> {
     return Effect.suspend(() =>
-      Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#upkeep.fork(this.#call())), patience))
+      Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#upkeep.fork(this.#exchange())), patience))
     )
   }
 
@@ -200,7 +200,7 @@ export class RollCall {
   #follow(): void {
     if (this.#follower !== undefined || this.context.tasks.isClosed) return
     const isOwed = () => this.#isOwed || (!this.#isClosing && this.#startedAt < this.#owedAt)
-    const calls = Effect.gen({ self: this }, function* () {
+    const exchanges = Effect.gen({ self: this }, function* () {
       for (;;) {
         if (this.#running !== undefined) yield* Deferred.await(this.#running.done)
         if (!isOwed()) return
@@ -210,7 +210,7 @@ export class RollCall {
         if (this.#running === undefined && this.#startedAt <= before) this.#start()
       }
     })
-    const follower = this.#upkeep.fork(calls)
+    const follower = this.#upkeep.fork(exchanges)
     this.#follower = follower
     follower.addObserver(() => {
       if (this.#follower === follower) this.#follower = undefined
@@ -227,24 +227,24 @@ export class RollCall {
   }
 }
 
-const rollCalls = new WeakMap<ClientContext, RollCall>()
+const ofClients = new WeakMap<ClientContext, Gossip>()
 
 /** The gossip of a client, or of the last one that a wrapper has called, if it needs any. The first call starts it. */
-export const of = (given: ClientContext): RollCall | undefined => {
+export const of = (given: ClientContext): Gossip | undefined => {
   const context = given.behind ?? given
   // No partition divides the clients of nodes in this process, or those that never fail over.
   if (context.nodes === undefined || context.isInProcess === true || context.nodes.failover === "none") return undefined
-  let rollCall = rollCalls.get(context)
-  if (rollCall === undefined) {
-    rollCall = new RollCall(context, context.nodes)
-    rollCalls.set(context, rollCall)
+  let gossip = ofClients.get(context)
+  if (gossip === undefined) {
+    gossip = new Gossip(context, context.nodes)
+    ofClients.set(context, gossip)
   }
-  return rollCall.isNeeded ? rollCall : undefined
+  return gossip.isNeeded ? gossip : undefined
 }
 
 /** What a read has to wait for before it asks the cache, if anything. `readTimeout` is in milliseconds. */
 export const beforeRead = (context: ClientContext, readTimeout = Infinity): Effect.Effect<unknown> | undefined => {
-  const wait = of(context)?.attend()
+  const wait = of(context)?.catchUp()
   return wait === undefined || readTimeout >= patience ? wait : Effect.timeoutOption(wait, readTimeout)
 }
 
@@ -253,11 +253,11 @@ export const beforeRead = (context: ClientContext, readTimeout = Infinity): Effe
  * that.
  */
 export const beforeLoad = <A, E, R>(context: ClientContext, load: () => Effect.Effect<A, E, R>) => {
-  const rollCall = of(context)
-  if (rollCall === undefined || rollCall.absent.length === 0) return load()
+  const gossip = of(context)
+  if (gossip === undefined || gossip.absent.length === 0) return load()
   // The load may use an old copy, which only a later exchange can tell.
-  const owing = () => Effect.onExit(load(), () => Effect.sync(() => rollCall.owe()))
-  const wait = rollCall.attend()
+  const owing = () => Effect.onExit(load(), () => Effect.sync(() => gossip.scheduleExchange()))
+  const wait = gossip.catchUp()
   return wait === undefined ? owing() : Effect.flatMap(wait, owing)
 }
 
@@ -270,6 +270,6 @@ export const aroundWrite = <A, E, R>(context: ClientContext, write: Effect.Effec
     ? write
     : Effect.suspend(() => {
         // This also covers a write that fails, and is retried.
-        of(context)?.owe()
+        of(context)?.scheduleExchange()
         return Effect.tap(write, () => of(context)?.wrote() ?? Effect.void)
       })

@@ -23,7 +23,7 @@ export interface Content {
   readonly json: unknown
 }
 
-/** What the comparison needs of a suspect. */
+/** What the comparison needs of a candidate. */
 export interface Compared {
   readonly key: string
   readonly entry: Content
@@ -32,12 +32,12 @@ export interface Compared {
   paths: ReadonlyArray<Compare.Path>
 }
 
-export interface Suspect extends Compared {
+export interface Candidate extends Compared {
   readonly found: Found
   readonly entry: StoredEntry
 }
 
-export const suspectOf = (found: Found, entry: StoredEntry): Suspect => ({
+export const candidateOf = (found: Found, entry: StoredEntry): Candidate => ({
   key: found.key,
   found,
   entry,
@@ -50,18 +50,18 @@ interface Store<A, E, R> extends Pick<Call<A, E, R>, "entries"> {
 }
 
 /**
- * Records a load's result in the suspect, and returns whether its entry still differs from all loads. `exit` is
+ * Records a load's result in the candidate, and returns whether its entry still differs from all loads. `exit` is
  * undefined if the load left the key out.
  */
 export const differsAfter = <A, E, R>(
   store: Store<A, E, R>,
-  suspect: Compared,
+  candidate: Compared,
   exit: Exit.Exit<A, unknown> | undefined
 ): Effect.Effect<boolean, never, R> => {
   const differs = Effect.gen(function* () {
-    suspect.loads.push(yield* contentOf(store, suspect.key, exit))
-    suspect.paths = yield* pathsOf(store, suspect)
-    return suspect.paths.length > 0
+    candidate.loads.push(yield* contentOf(store, candidate.key, exit))
+    candidate.paths = yield* pathsOf(store, candidate)
+    return candidate.paths.length > 0
   })
   // A value that cannot be encoded cannot be compared.
   return ValueCodec.orElse(
@@ -91,9 +91,9 @@ const whole: ReadonlyArray<Compare.Path> = [[]]
 /** The parts in which the entry differs from all loads so far. */
 const pathsOf = <A, E, R>(
   store: Store<A, E, R>,
-  suspect: Compared
+  candidate: Compared
 ): Effect.Effect<ReadonlyArray<Compare.Path>, unknown, R> => {
-  const { entry, loads } = suspect
+  const { entry, loads } = candidate
   const kind = loads[0]?._tag
   if (loads.some(({ _tag }) => _tag !== kind)) return Effect.succeed([])
   // Different kinds of result count only if one is a value, since a failure and an absence both mean "no value".
@@ -103,7 +103,7 @@ const pathsOf = <A, E, R>(
     loads.map(({ json }) => json)
   )
   const mayDiffer = paths.length > 0 || store.settings.audit.equivalence !== undefined
-  return kind === "Value" && mayDiffer ? pathsOfDecoded(store, suspect) : Effect.succeed(paths)
+  return kind === "Value" && mayDiffer ? pathsOfDecoded(store, candidate) : Effect.succeed(paths)
 }
 
 /** Like `pathsOf`, but compares the decoded values that callers get, which may be equal although their JSON is not. */

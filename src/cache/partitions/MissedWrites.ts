@@ -5,27 +5,27 @@
 import type { Located } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as Ring from "../../core/ring/Ring.ts"
-import * as Note from "./Note.ts"
-import * as RollCall from "./RollCall.ts"
+import * as Gossip from "./Gossip.ts"
+import * as Membership from "./Membership.ts"
 
 /** What an entry records of its load, in milliseconds since 1970. */
 export interface Loaded {
   readonly loadedAt: number
   /** If it is made of other cached values: `Gossip.knownAt` when it took the first, and when it ended. */
-  readonly composed?: Note.Span | undefined
+  readonly composed?: Membership.Span | undefined
 }
 
 /** Whether a value that was loaded for this key and these tags must be loaded again. */
-export const concern = (
+export const mayAffect = (
   context: ClientContext,
   { key, origin }: Located,
   tagKeys: ReadonlyArray<string> | undefined,
   loaded: Loaded
 ): boolean => {
   if (origin === undefined)
-    return RollCall.of(context)?.hasNews === true && onClient(context, loaded, () => [key, ...(tagKeys ?? [])])
+    return Gossip.of(context)?.hasNews === true && onClient(context, loaded, () => [key, ...(tagKeys ?? [])])
   // A wrapper may have several clients, whose exchanges nothing else would start.
-  for (const { backend } of origin.places) RollCall.of(backend.context)?.attend()
+  for (const { backend } of origin.places) Gossip.of(backend.context)?.catchUp()
   // It renames all keys alike. If it hashes them, the tags may be on any node.
   return origin.places.some((place) =>
     onClient(place.backend.context, loaded, () =>
@@ -41,29 +41,32 @@ const onClient = (
   { composed, loadedAt }: Loaded,
   keys: () => ReadonlyArray<string> | undefined
 ): boolean => {
-  const rollCall = RollCall.of(context)
-  if (rollCall?.hasNews !== true) return false
-  const { absent, claims } = rollCall
-  const { learnedAt, note, repairing } = claims
+  const gossip = Gossip.of(context)
+  if (gossip?.hasNews !== true) return false
+  const { absent, reports } = gossip
+  const { learnedAt, record, repairing } = reports
   const precedes = (time: number, event = -Infinity) => time < Math.min(event, learnedAt)
-  if (composed !== undefined && note.spans.some(([from, until]) => composed[1] >= from && precedes(composed[0], until)))
+  if (
+    composed !== undefined &&
+    record.spans.some(([from, until]) => composed[1] >= from && precedes(composed[0], until))
+  )
     return true
 
-  const doubted = [
+  const affected = [
     ...absent.filter((node) => {
-      const claim = Note.claimOf(note, node)
-      return claim === undefined || precedes(loadedAt, claim.since)
+      const report = Membership.reportOf(record, node)
+      return report === undefined || precedes(loadedAt, report.since)
     }),
-    ...note.absences.flatMap(({ distrusted, node }) => (precedes(loadedAt, distrusted) ? node : [])),
-    ...(repairing.size > 0 && rollCall.isOverdue ? repairing : [])
+    ...record.absences.flatMap(({ distrusted, node }) => (precedes(loadedAt, distrusted) ? node : [])),
+    ...(repairing.size > 0 && gossip.isOverdue ? repairing : [])
   ]
-  if (doubted.length === 0) return false
-  const { nodes, ring } = rollCall.nodes.state.current
+  if (affected.length === 0) return false
+  const { nodes, ring } = gossip.nodes.state.current
   // A key concerns its dead owners, and the node that serves it.
-  const isDoubted = (key: string) =>
+  const isAffected = (key: string) =>
     Ring.find(ring, key, (position) => {
       const { death, node = "" } = nodes.states[position] ?? {}
-      return doubted.includes(node) || (death === undefined ? false : undefined)
+      return affected.includes(node) || (death === undefined ? false : undefined)
     })
-  return keys()?.some(isDoubted) ?? true
+  return keys()?.some(isAffected) ?? true
 }
