@@ -3,6 +3,8 @@
  * digests of their values, since any of them may be a token. The names and the digests are a stored format.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
+import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
+import * as Probes from "../../core/runtime/Probes.ts"
 import * as DeclaredTable from "./DeclaredTable.ts"
 import * as RuleNames from "./RuleNames.ts"
 import * as Secrets from "./Secrets.ts"
@@ -27,15 +29,29 @@ const digits = 16
 /** An expression for the digest of a text. */
 export const digestIn = (text: string): string => `left(${Secrets.hashed(text)}, ${digits})`
 
-/** The rows in which a column has one of these texts. */
+let sha256: ((text: string) => string) | undefined
+
+/** A load may name hundreds of values, and the runtime's own SHA-256 is three times as fast as the portable one. */
+const fastestSha256 = (): ((text: string) => string) => {
+  const { hash } = Object(NodeInternals.builtin("node:crypto"))
+  const native = (text: string): string => hash("sha256", text, "hex")
+  return Probes.once(() => native("é") === Sha256.hex("é"))() ? native : Sha256.hex
+}
+
+const digestOf = (text: string | null): string | null => {
+  sha256 ??= fastestSha256()
+  return text === null ? null : sha256(text).slice(0, digits)
+}
+
+/** Makes the function that gives the rows in which a column has one of some distinct texts. */
 export const where = (
   { all, schema, table }: DeclaredTable.Table,
-  column: string,
-  texts: ReadonlyArray<string | null>
-): DeclaredTable.Rows => {
-  const distinct = [...new Set(texts)]
-  if (distinct.length > DeclaredTable.maxWhereValues) return all
-  const digests = distinct.map((text) => (text === null ? null : Sha256.hex(text).slice(0, digits)))
-  const tags = TableTags.recorder(TableTags.ofTable(schema, table), nameOf(column))(digests)
-  return { ...all, tagsFor: (columns) => (columns.has(nameOf(column)) ? tags : all.tagsFor(columns)) }
+  column: string
+): ((texts: ReadonlyArray<string | null>) => DeclaredTable.Rows) => {
+  const name = nameOf(column)
+  const tagsOf = TableTags.recorder(TableTags.ofTable(schema, table), name)
+  return (texts) => {
+    const tags = tagsOf(texts.map(digestOf))
+    return { ...all, tagsFor: (columns) => (columns.has(name) ? tags : all.tagsFor(columns)) }
+  }
 }

@@ -32,7 +32,7 @@ export class Listed {
   ): ((texts: ReadonlyArray<string | null>) => Rows) | undefined {
     for (const table of tables) {
       const noted = this.#columnsOf(table.all.table)
-      if (table.isNamed && noted?.has(NamedTable.nameOf(name))) return (texts) => NamedTable.where(table, name, texts)
+      if (table.isNamed && noted?.has(NamedTable.nameOf(name))) return NamedTable.where(table, name)
       const declared = table.kinds?.get(name)
       if ((declared === kind || declared === "secret") && noted?.has(ColumnKinds.nameOf(name, declared)))
         return (texts) => table.where({ [name]: texts })
