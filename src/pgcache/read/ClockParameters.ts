@@ -7,6 +7,7 @@
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { Sent } from "../../tables/observe/Recording.ts"
+import * as Parsed from "../../tables/text/Parsed.ts"
 import { day, Scanner } from "../../tables/text/Times.ts"
 import type { Call } from "./Call.ts"
 import { isClient } from "./Kinds.ts"
@@ -65,7 +66,7 @@ const timesOf = <A, E, R>(
   const scanner = new Scanner((time, local) => found.push([time, local]), -Infinity, isClient)
   for (const { parameters, text } of statements) {
     scanner.scan(parameters)
-    scanner.scanText(text)
+    if (Parsed.of(text).hasTimes) scanner.scanText(text)
   }
   scanner.scan(load.innerArguments)
   if (found.length === 0) return []

@@ -12,6 +12,7 @@ import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import * as Eager from "../../core/runtime/Eager.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import { Catalog } from "../catalog/Catalog.ts"
 import * as Reach from "../catalog/Reach.ts"
@@ -26,9 +27,10 @@ import * as TableTags from "../declare/TableTags.ts"
 import * as ChangedTables from "../observe/ChangedTables.ts"
 import * as Causes from "../plan/Causes.ts"
 import * as Refusal from "../Refusal.ts"
+import * as Parsed from "../text/Parsed.ts"
 import * as PresentTime from "../text/PresentTime.ts"
 import type { Change } from "../text/Settings.ts"
-import * as Shape from "../text/Shape.ts"
+import type { Shape } from "../text/Shape.ts"
 import * as Targets from "../text/Targets.ts"
 import { Listed } from "./Listed.ts"
 import * as NamedTimes from "./NamedTimes.ts"
@@ -126,13 +128,10 @@ export interface Deriver {
 
 const changed = Plan.refused(Refusal.make("changed"))
 
-/** The room for what is remembered of statements' texts, in characters. */
-const roomForTexts = 1_000_000
-
 /** For writes, the catalog is checked again after so many milliseconds, and no longer trusted after twice as many. */
 const checkInterval = 1000
 
-const byText = <A>() => new Lru<string, A>(Infinity, roomForTexts, (text) => text.length + 200)
+const byText = <A>() => new Lru<string, A>(Infinity, Parsed.room, (text) => text.length + 200)
 
 const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string) => A): A => {
   const known = cache.use(text)
@@ -140,6 +139,78 @@ const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string)
   const made = make(text)
   cache.set(text, made)
   return made
+}
+
+interface Planned {
+  readonly statement: Statement
+  readonly shape: Shape
+  readonly plan: Plan.Plan
+  /** The catalog for which the plan holds, if it is PostgreSQL's. */
+  readonly catalog: Catalog | undefined
+}
+
+/** The load that has sent some statements. Its times are milliseconds since 1970. */
+interface Load {
+  /** The catalog when it began. */
+  readonly catalog: Catalog | undefined
+  readonly beganAt: number
+  readonly endedAt: number
+  readonly covered: ReadonlySet<string> | undefined
+}
+
+/** Of several refusals, the first one counts. These two give way to any other. */
+const rankOf = (refusal: Refusal.Refusal | undefined): number =>
+  refusal === undefined ? 0 : refusal.reason === "unmigrated" ? 1 : refusal.reason === "changed" ? 2 : 3
+
+/** Fills the plans of a load's statements with their values. It leaves the probes to its caller. */
+const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): Derived => {
+  const rows: Array<Rows> = []
+  const omitted: Array<Rows> = []
+  const probes: Array<Probe.Probe> = []
+  const narrowings: Array<ReadonlyArray<Scans.Scan>> = []
+  const unlisted: Array<string> = []
+  const definitions: Array<string> = []
+  const names: Array<string> = []
+  let time: string | undefined
+  let ignored: string | undefined
+  let refusal: Refusal.Refusal | undefined
+  let readsSettings = false
+  for (const { catalog, plan, shape, statement } of all) {
+    if (rankOf(plan.refusal) > rankOf(refusal)) refusal = plan.refusal
+    time ??= plan.time
+    if (NamedTimes.isAmong(statement.parameters, shape, plan.namedTimes)) time ??= "a parameter such as 'now'"
+    if (PresentTime.isPresent(statement.parameters, load.beganAt, load.endedAt))
+      time ??= "a parameter that is the present time"
+    readsSettings ||= plan.readsSettings
+    ignored ??= plan.ignored
+    for (const some of plan.omitted) omitted.push(some)
+    for (const name of plan.unlisted) if (!unlisted.includes(name)) unlisted.push(name)
+    for (const word of plan.definitions) {
+      const tag = catalog?.tagOf(word)
+      if (tag !== undefined && !definitions.includes(tag)) {
+        definitions.push(tag)
+        names.push(word)
+      }
+      // The statement may have run with the definition from before.
+      const hasChanged = catalog !== load.catalog && tag !== load.catalog?.tagOf(word)
+      if (hasChanged && rankOf(changed.refusal) > rankOf(refusal)) refusal = changed.refusal
+    }
+
+    const [withResult, withoutResult] = plan.narrowings
+    const ofResult = Values.of(withResult, statement, shape, plan.columns)
+    const scans = ofResult === undefined ? withoutResult : withResult
+    const known = ofResult ?? Values.of(scans, statement, shape, plan.columns) ?? new Map()
+    const needsProbe = scans.some(({ isJoined, whole }) => isJoined && !load.covered?.has(whole.table))
+    const isProbed = needsProbe && plan.refusal === undefined && !Probe.isRefused(scans)
+    const textsOf = Scans.withoutProbe(known)
+    for (const scan of scans) {
+      if (!scan.isJoined || !isProbed) for (const some of Scans.rowsOf(scan, textsOf, Causes.ofRefusal)) rows.push(some)
+    }
+    narrowings.push(scans)
+    for (const some of plan.hidden) rows.push(some)
+    if (isProbed) probes.push(new Probe.Probe(requests, scans, known, statement, plan.columns))
+  }
+  return { rows, omitted, probes, narrowings, unlisted, definitions, names, time, readsSettings, ignored, refusal }
 }
 
 export const make = ({
@@ -151,7 +222,7 @@ export const make = ({
   tables
 }: Options): Deriver => {
   const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction, probesEachLoad)]
-  const [shapes, setters] = [byText<Shape.Shape>(), byText<ReadonlyArray<Change>>()]
+  const setters = byText<ReadonlyArray<Change>>()
   const writes = byText<{ readonly tables: ReadonlyArray<string> | undefined }>()
   let planner: Planner | undefined
   /** When the last query has left that has found the catalog up to date. */
@@ -214,91 +285,53 @@ export const make = ({
     })
   })
 
-  const planOf = Effect.fnUntracedEager(function* (statement: Statement, shape: Shape.Shape, deadline: number) {
-    for (let attempt = 0; attempt < 2 && planner !== undefined; attempt++) {
-      const used = planner
-      const plan = yield* used.planOf(statement, shape, deadline)
-      if (plan !== outdated) return { plan, catalog: used.catalog }
+  /** The plan of a statement. If that shows the catalog to be outdated, the catalog is read again first. */
+  const planOf = (statement: Statement, deadline: number, attempts = 2): Effect.Effect<Planned> => {
+    const used = planner
+    const { shape } = Parsed.of(statement.text)
+    if (used === undefined || attempts === 0)
+      return Effect.succeed({ statement, shape, plan: used ? changed : withoutCatalog, catalog: undefined })
+    return Effect.flatMapEager(used.planOf(statement, shape, deadline), (plan) => {
+      if (plan !== outdated) return Effect.succeed({ statement, shape, plan, catalog: used.catalog })
       const update = oneAtATime(Effect.suspend(() => (planner === used ? readCatalog : Effect.void)))
-      yield* requests.ask(statement.source, Effect.ignore(update), deadline)
-    }
-    return { plan: planner === undefined ? withoutCatalog : changed, catalog: undefined }
-  })
+      const updated = requests.ask(statement.source, Effect.ignore(update), deadline)
+      return Effect.flatMap(updated, () => planOf(statement, deadline, attempts - 1))
+    })
+  }
 
-  const derive = Effect.fnUntracedEager(function* (
+  /** Adds the plans that `all` lacks, one after the other. It gives an `Exit` if they are known. */
+  const plansOf = (
     statements: ReadonlyArray<Statement>,
-    covered: ReadonlySet<string> | undefined,
-    first: Catalog | undefined,
-    beganAt: number,
-    defers: boolean
-  ): Effect.fn.Return<Derived> {
-    const [deadline, endedAt] = [RealTime.now() + limits.wait, Date.now()]
-    const [rows, unlisted, definitions] = [new Set<Rows>(), new Set<string>(), new Map<string, string>()]
-    const probes: Array<Probe.Probe> = []
-    const omitted: Array<Rows> = []
-    const narrowings: Array<ReadonlyArray<Scans.Scan>> = []
-    const refusals: Array<Refusal.Refusal | undefined> = []
-    let [time, ignored]: Array<string | undefined> = []
-    let readsSettings = false
-    for (const statement of statements) {
-      const shape = remembered(shapes, statement.text, Shape.of)
-      const { catalog, plan } = yield* planOf(statement, shape, deadline)
-      refusals.push(plan.refusal)
-      time ??= plan.time
-      if (NamedTimes.isAmong(statement.parameters, shape, plan.namedTimes)) time ??= "a parameter such as 'now'"
-      if (PresentTime.isPresent(statement.parameters, beganAt, endedAt)) time ??= "a parameter that is the present time"
-      readsSettings ||= plan.readsSettings
-      ignored ??= plan.ignored
-      for (const some of plan.omitted) omitted.push(some)
-      for (const name of plan.unlisted) unlisted.add(name)
-      for (const word of plan.definitions) {
-        const tag = catalog?.tagOf(word)
-        if (tag !== undefined) definitions.set(word, tag)
-        // The statement may have run with the definition from before.
-        if (tag !== first?.tagOf(word)) refusals.push(changed.refusal)
-      }
+    deadline: number,
+    all: Array<Planned>
+  ): Effect.Effect<ReadonlyArray<Planned>> => {
+    for (let statement = statements[all.length]; statement !== undefined; statement = statements[all.length]) {
+      const next = planOf(statement, deadline)
+      if (!Eager.isSuccess(next)) return Effect.flatMap(next, (one) => plansOf(statements, deadline, [...all, one]))
+      all.push(next.value)
+    }
+    return Effect.succeed(all)
+  }
 
-      const [withResult, withoutResult] = plan.narrowings
-      const ofResult = Values.of(withResult, statement, shape, plan.columns)
-      const scans = ofResult === undefined ? withoutResult : withResult
-      const known = ofResult ?? Values.of(scans, statement, shape, plan.columns) ?? new Map()
-      const needsProbe = scans.some(({ isJoined, whole }) => isJoined && !covered?.has(whole.table))
-      const isProbed = needsProbe && plan.refusal === undefined && !Probe.isRefused(scans)
-      const textsOf = Scans.withoutProbe(known)
-      for (const scan of scans) {
-        if (!scan.isJoined || !isProbed)
-          for (const some of Scans.rowsOf(scan, textsOf, Causes.ofRefusal)) rows.add(some)
-      }
-      narrowings.push(scans)
-      for (const some of plan.hidden) rows.add(some)
-      if (!isProbed) continue
-      const probe = new Probe.Probe(requests, scans, known, statement, plan.columns)
-      if (defers) probes.push(probe)
-      else for (const some of yield* probe.run(deadline, RealTime.now() + queueTime)) rows.add(some)
-    }
-    const found = refusals.filter((refusal) => refusal !== undefined)
-    return {
-      rows: [...rows],
-      omitted,
-      probes,
-      narrowings,
-      unlisted: [...unlisted],
-      definitions: [...definitions.values()],
-      names: [...definitions.keys()],
-      time,
-      readsSettings,
-      ignored,
-      refusal:
-        found.find(({ reason }) => reason !== "unmigrated" && reason !== "changed") ??
-        found.find(({ reason }) => reason === "changed") ??
-        found[0]
-    }
-  })
+  /** Runs the probes at once, and adds their rows. */
+  const probed = (derived: Derived, deadline: number): Effect.Effect<Derived> =>
+    Effect.map(
+      Effect.forEach(derived.probes, (probe) => probe.run(deadline, RealTime.now() + queueTime)),
+      (found) => ({ ...derived, rows: [...derived.rows, ...found.flat()], probes: [] })
+    )
 
   return {
     begin: (defers = false) => {
-      const [catalog, beganAt] = [planner?.catalog, Date.now()]
-      return (statements, covered) => derive(statements, covered, catalog, beganAt, defers)
+      const catalog = planner?.catalog
+      const beganAt = Date.now()
+      return (statements, covered) => {
+        const deadline = RealTime.now() + limits.wait
+        const load = { catalog, beganAt, endedAt: Date.now(), covered }
+        return Effect.flatMapEager(plansOf(statements, deadline, []), (all) => {
+          const derived = derive(all, load, requests)
+          return defers || derived.probes.length === 0 ? Effect.succeed(derived) : probed(derived, deadline)
+        })
+      }
     },
     changesBy: (text) => {
       const catalog = planner?.catalog

@@ -12,7 +12,8 @@ import { markerComment } from "../connection/Pool.ts"
 import * as Callers from "../observe/Callers.ts"
 import { type Line, Transaction } from "../observe/Recording.ts"
 import * as Waits from "../observe/Waits.ts"
-import * as Steps from "../text/Steps.ts"
+import * as Parsed from "../text/Parsed.ts"
+import type * as Steps from "../text/Steps.ts"
 import type { Lease, Lendable, Lender } from "./Lender.ts"
 import * as Observed from "./Observed.ts"
 import { type Holder, OpenTransaction } from "./OpenTransaction.ts"
@@ -62,7 +63,7 @@ const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): 
 
 /** The steps of a statement. A layer's own queries have none. */
 const stepsOf = ({ text }: Statement): ReadonlyArray<Steps.Step> =>
-  text?.endsWith(markerComment) ? [] : Steps.of(text)
+  text?.endsWith(markerComment) ? [] : Parsed.stepsOf(text)
 
 const onlyRead = (writer: Writer, steps: ReadonlyArray<Steps.Step>): boolean =>
   steps.every((step) => step.control === undefined && !mayWrite(writer, step.text))

@@ -1,7 +1,7 @@
 /** Follows the state of each connection of a pool of pg, also by the statements that `pool.query` and listeners send. */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import { openTransaction } from "../observe/Source.ts"
-import * as Steps from "../text/Steps.ts"
+import * as Parsed from "../text/Parsed.ts"
 import * as Observed from "./Observed.ts"
 import { statementOf } from "./PgQuery.ts"
 
@@ -22,7 +22,7 @@ export class PgSessions {
   /** `parts` are the arguments of a client's `query`. */
   onQuery(client: object, [query, values]: ReadonlyArray<unknown>): void {
     const [source, { parameters, text }] = [Observed.sourceOf(this.#writer), statementOf(query, values)]
-    const steps = Steps.of(text)
+    const steps = Parsed.stepsOf(text)
     for (const { control } of steps) {
       if (control === "begin") this.#inTransaction.add(client)
       else if (control !== undefined && this.#inTransaction.delete(client)) source?.undo(client, openTransaction)

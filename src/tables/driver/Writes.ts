@@ -5,9 +5,8 @@
 import * as Effect from "effect/Effect"
 import * as Outboxes from "../../cache/transactions/Outboxes.ts"
 import type { HookedTransaction } from "../../cache/transactions/WrappedClients.ts"
+import * as Parsed from "../text/Parsed.ts"
 import * as WriteDetection from "../text/WriteDetection.ts"
-
-const noFunctions: ReadonlySet<string> = new Set()
 
 /**
  * Whether a statement may write. Only an outbox knows the functions that write. Plain writes count even if no outbox
@@ -15,9 +14,7 @@ const noFunctions: ReadonlySet<string> = new Set()
  */
 export const mayWrite = (writer: Outboxes.Writer, text: string): boolean => {
   const outboxes = Outboxes.ofDriver(writer)
-  return outboxes.length === 0
-    ? WriteDetection.mayWrite(text, noFunctions)
-    : outboxes.some((outbox) => Outboxes.mayWrite(outbox, [text]))
+  return outboxes.length === 0 ? Parsed.of(text).mayWrite : outboxes.some((outbox) => Outboxes.mayWrite(outbox, [text]))
 }
 
 /** Whom a writer's wait blocks. `Outboxes.GivingWay` explains the members. */
@@ -66,7 +63,7 @@ export class Writes implements HookedTransaction {
 
   observe(text: string): void {
     if (this.hasWritten ? WriteDetection.changesCatalog(text) : mayWrite(this.#writer, text)) this.#sample = text
-    this.#isCertain ||= this.hasWritten && WriteDetection.mayWrite(text, noFunctions)
+    this.#isCertain ||= this.hasWritten && Parsed.of(text).mayWrite
   }
 
   /**

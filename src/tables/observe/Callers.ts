@@ -31,11 +31,15 @@ export const loads = (): EnclosingLoads.Loads => EnclosingLoads.ofCaller(Fiber.g
 export const isInBatch = (fiber: Watched.AnyFiber): boolean =>
   fiber.getRef(Watched.InBatch) || fiber.getRef(EnclosingLoads.IsPartOfBatch)
 
-const none: ReadonlyArray<Recording> = []
-
 /** The open recordings of some loads. */
-export const recordingsOf = (all: EnclosingLoads.Loads): ReadonlyArray<Recording> =>
-  all.length === 0 ? none : all.flatMap((load) => shared.recordings.get(load) ?? []).filter(({ isOpen }) => isOpen)
+export const recordingsOf = (all: EnclosingLoads.Loads): ReadonlyArray<Recording> => {
+  const found: Array<Recording> = []
+  for (const load of all) {
+    const recording = shared.recordings.get(load)
+    if (recording?.isOpen === true) found.push(recording)
+  }
+  return found
+}
 
 export const recordings = (): ReadonlyArray<Recording> => recordingsOf(loads())
 

@@ -17,7 +17,7 @@ import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as Pool from "../connection/Pool.ts"
 import * as ParameterTypes from "../text/ParameterTypes.ts"
-import * as Steps from "../text/Steps.ts"
+import * as Parsed from "../text/Parsed.ts"
 import * as Callers from "./Callers.ts"
 import * as Outputs from "./Outputs.ts"
 import * as Readers from "./Readers.ts"
@@ -57,7 +57,7 @@ const onUninstrumented = ([text, parameters]: Compiled, sql: SqlClient.SqlClient
   const [fiber, recordings] = [Fiber.getCurrent(), Callers.recordings()]
   if (fiber === undefined || recordings.length === 0) return
   if (instruments.has(Object(fiber.getRef(Statement.CurrentTransformer)))) return
-  record(recordings, source, { transaction: transactionOf(sql, fiber, recordings) }, Steps.of(text), parameters)
+  record(recordings, source, { transaction: transactionOf(sql, fiber, recordings) }, Parsed.stepsOf(text), parameters)
   for (const recording of recordings) recording.onUnseen("unseen/runtime")
 }
 
@@ -80,7 +80,7 @@ const watch = (statement: object, sql: SqlClient.SqlClient, source: Source, foll
     // The compiler calls itself with a third argument for a part of a statement.
     if (parts.length < 3 && !compiling.isObserved) onUninstrumented(compiled, sql, source)
     if (compilers.get(compiler) !== true) return compiled
-    const steps = Steps.of(compiled[0])
+    const steps = Parsed.stepsOf(compiled[0])
     for (const { control } of steps) {
       if (control === "begin") source.change(source, openTransaction)
       else if (control !== undefined) source.undo(source, openTransaction)
@@ -143,7 +143,7 @@ const onCompiled = (
   recordings: ReadonlyArray<Recording>
 ): void => {
   const line = { transaction: transactionOf(sql, fiber, recordings) }
-  const all = record(recordings, source, line, Steps.of(text), parameters)
+  const all = record(recordings, source, line, Parsed.stepsOf(text), parameters)
   // Such a span has ended already, as where tracing is off.
   if (span.status._tag !== "Started") return
   const endWait = Waits.excuse(fiber)

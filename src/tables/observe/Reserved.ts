@@ -2,13 +2,13 @@
 import * as Effect from "effect/Effect"
 import type * as SqlConnection from "effect/sql/SqlConnection"
 import { markerComment } from "../connection/Pool.ts"
-import * as Steps from "../text/Steps.ts"
+import * as Parsed from "../text/Parsed.ts"
 import type { Source } from "./Source.ts"
 
 const following = (connection: SqlConnection.Connection, source: Source): SqlConnection.Connection => {
   const follow = ([text, parameters]: ReadonlyArray<unknown>) => {
     if (typeof text === "string" && !text.endsWith(markerComment))
-      source.follow(Steps.of(text), Array.isArray(parameters) ? parameters : [], connection)
+      source.follow(Parsed.stepsOf(text), Array.isArray(parameters) ? parameters : [], connection)
   }
   return new Proxy(connection, {
     get: (_, name) => {

@@ -9,6 +9,7 @@ import { perProcess } from "../../core/model/perProcess.ts"
 import type { Pool } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import * as Refusal from "../Refusal.ts"
+import * as Parsed from "../text/Parsed.ts"
 import * as Setters from "../text/Setters.ts"
 import * as Settings from "../text/Settings.ts"
 import type { Step } from "../text/Steps.ts"
@@ -121,8 +122,9 @@ export class Source {
     for (const step of steps) {
       this.#temporary.follow(step, connection)
       if (step.control !== undefined) continue
-      const { changes } = Settings.of(step.text, parameters)
-      for (const change of [...changes, ...Setters.ofStatement(step.text, ofRoutinesIn)]) {
+      const parsed = Parsed.of(step.text)
+      const { changes } = parsed.effectsWith(parameters)
+      for (const change of [...changes, ...Setters.ofStatement(step.text, ofRoutinesIn, parsed.firstWord)]) {
         if (isSetUp && change._tag === "Set") this.#initial.getOrInsert(connection, new Set()).add(change.name)
         if (isSetUp) continue
         if (change._tag === "Temporary") this.#temporary.add(change.name, connection)

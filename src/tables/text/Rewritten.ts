@@ -22,7 +22,7 @@ const masked = (text: string): string => {
 const beforeQuery = String.raw`\s*\((?=\s*(?:select|with)\b)`
 
 const bracket = new RegExp(
-  String.raw`(?<![\w$.\x80-\uffff])(?:(exists)\s*\(|(not\s+)?(in)${beforeQuery}|(any|some)${beforeQuery})|[()]`,
+  String.raw`(?<![\w$.\x80-\uffff])(?:(?<exists>exists)\s*\(|(?<not>not\s+)?(?<isIn>in)${beforeQuery}|(?<any>any|some)${beforeQuery})|[()]`,
   "gi"
 )
 
@@ -33,7 +33,8 @@ const bracket = new RegExp(
 export const withPrintedTests = (text: string): { readonly text: string; readonly hasIn: boolean } => {
   const closers: Array<string> = []
   let [result, at, hasIn] = ["", 0, false]
-  for (const { 0: token, 1: exists, 2: not, 3: isIn, 4: any, index } of masked(text).matchAll(bracket)) {
+  for (const { 0: token, groups = {}, index } of masked(text).matchAll(bracket)) {
+    const { any, exists, isIn, not } = groups
     result += text.slice(at, index)
     at = index + token.length
     if (token === ")") result += closers.pop() ?? token

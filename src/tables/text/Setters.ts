@@ -80,9 +80,9 @@ export const changesOf = (source: string): ReadonlyArray<Settings.Change> => {
 /** What the code that a statement runs may change: its own as a `DO` block, and that of the routines which it calls. */
 export const ofStatement = (
   text: string,
-  ofRoutinesIn: (text: string) => ReadonlyArray<Settings.Change>
+  ofRoutinesIn: (text: string) => ReadonlyArray<Settings.Change>,
+  word = firstWordOf(text)
 ): ReadonlyArray<Settings.Change> => {
-  const word = firstWordOf(text)
   if (word !== "do") return isDefinition(word, text) ? [] : ofRoutinesIn(text)
   const body = bodyOf(text)
   return [...changesOf(body), ...ofRoutinesIn(statementsOf(body).join("\n;"))]

@@ -19,7 +19,7 @@ export interface Effects {
   readonly isAll: boolean
 }
 
-const none: Effects = { changes: [], isAll: false }
+export const none: Effects = { changes: [], isAll: false }
 
 /** Stands for the name of a setting that the text does not show. */
 export const unknownName = "a setting"
@@ -151,7 +151,7 @@ const temporaryOf = (text: string): string | undefined => {
     : words[keywords.slice(0, found.index + found[0].length).split(" ").length - 1]?.text
 }
 
-/** The effects of one statement. Each statement of an observed pool passes here, so most leave after one search. */
+/** The effects of one statement. */
 export const of = (text: string, parameters: ReadonlyArray<unknown>): Effects => {
   const word = firstWordOf(text)
   if (word === "set" || word === "reset") return ofSet(word, text)
