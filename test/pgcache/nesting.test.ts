@@ -1,13 +1,14 @@
 /** Queries inside other queries, inside resolvers, and beside stores. */
 
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Latch, Request, Schema } from "effect"
+import { Effect, Latch, Request, Scheduler, Schema } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.ts"
 import * as Requests from "../support/Requests.ts"
 import { until } from "../support/until.ts"
+import { bare, isHit } from "./bare.ts"
 import { inLayer, ofUser } from "./queries.ts"
 import { findName, isolated, names, run, serverLayer, start, users } from "./support.ts"
 
@@ -41,6 +42,18 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       title: string,
       body: Parameters<typeof inLayer<void, E, PgCache.PgCache | SqlClient.SqlClient | GhostDB>>[0]
     ) => it.effect(title, () => isolated(Effect.provide(inLayer(body), GhostDBTest)))
+
+    test("is cached three levels deep for a tenant whose context names a scheduler, as a request's does", (logged) =>
+      Effect.gen(function* () {
+        const inner = bare(findName)
+        const middle = bare((id: number) => inner(id))
+        const outer = bare((id: number) => middle(id))
+        yield* outer(1)
+        assert.deepStrictEqual([yield* isHit(outer(1)), yield* isHit(inner(1)), logged("GhostDB")], [true, true, []])
+      }).pipe(
+        GhostDB.withNamespace("tenant"),
+        Effect.provideService(Scheduler.Scheduler, new Scheduler.MixedScheduler())
+      ))
 
     for (const way of ["a miss", "a hit", "a fork", "a transaction", "a failure"] as const) {
       test(`inside another passes on its rows, after ${way}`, () =>

@@ -2,7 +2,8 @@
  * A frame represents one run of the user's loading effect, perhaps nested in another such run. User code runs between a
  * load and the reads inside it, so a read finds its enclosing load through the frame that its fiber inherits.
  */
-import type * as Effect from "effect/Effect"
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 import { version } from "../../core/backend/Backend.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
@@ -40,17 +41,25 @@ export const join = (joins: ReadonlyArray<Frame>): Frame => ({
 
 export const innermost = Fibers.inherited<Frame | undefined>(`effect-ghostdb/${version}/frame`, undefined, join)
 
-/** Runs an effect in a new frame that belongs to `loads`, and adds that frame to each of the `flights`. */
+/** A context with a new frame that belongs to `loads`. It adds that frame to each of the `flights`. */
+export const entered = <R>(
+  context: Context.Context<R>,
+  loads: Frame["loads"],
+  flights: ReadonlyArray<Framed>
+): Context.Context<R> =>
+  innermost.changedIn(context, (outer) => {
+    const own: Frame = { loads, outer, waiters: undefined }
+    for (const { frames } of flights) frames.push(own)
+    return own
+  })
+
+/** Runs an effect in such a frame. */
 export const enter = <A, E, R>(
   loads: Frame["loads"],
   flights: ReadonlyArray<Framed>,
   effect: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
-  innermost.locallyWith(effect, (outer) => {
-    const own: Frame = { loads, outer, waiters: undefined }
-    for (const { frames } of flights) frames.push(own)
-    return own
-  })
+  Effect.updateContext(effect, (context: Context.Context<R>) => entered(context, loads, flights))
 
 export function* outwards(first: Frame | undefined): Iterable<Frame> {
   for (let frame = first; frame !== undefined; frame = frame.outer) {

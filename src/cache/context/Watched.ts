@@ -54,6 +54,8 @@ class Watcher implements Supervisor.Supervisor {
   /** The first fibers of the running batches that watched fibers have begun. */
   readonly batches = new Set<AnyFiber>()
   onAnswer: OnAnswer | undefined = undefined
+  /** The context of the fiber that {@link fork} is starting. */
+  forked: Context.Context<never> | undefined = undefined
   /** The fibers that wait for something without a name, as a request is. They are examined only when somebody asks. */
   readonly #unexamined = new Set<AnyFiber>()
   readonly #requesters = new Set<AnyFiber>()
@@ -103,7 +105,7 @@ class Watcher implements Supervisor.Supervisor {
   }
 
   onStart(fiber: AnyFiber, parent: AnyFiber | undefined): void {
-    if (parent === undefined && this.#beginsBatch(fiber)) {
+    if (parent === undefined && fiber.context !== this.forked && this.#beginsBatch(fiber)) {
       fiber.setContext(marked(fiber))
       this.batches.add(fiber)
     }
@@ -145,18 +147,25 @@ export const isWatched = (fiber: AnyFiber): boolean => {
   return withWatcher(supervisor) === supervisor
 }
 
+/** A context whose new fibers are watched. */
+export const supervised = <R>(context: Context.Context<R>): Context.Context<R> => {
+  const ofForks = Context.get(context, Supervisor.Supervisor)
+  const supervisor = withWatcher(ofForks)
+  return supervisor === ofForks ? context : Context.add(context, Supervisor.Supervisor, supervisor)
+}
+
+/**
+ * A context without a mark of a batch. The mark is removed, not set to false, so that no context which a resolver
+ * provides to itself can cancel it.
+ */
+export const without = <R>(context: Context.Context<R>, mark: Mark): Context.Context<R> =>
+  // A reference is no requirement of an effect, so the context keeps its type.
+  Context.get(context, mark) ? (Context.omit(mark)(context) as typeof context) : context
+
 /** Runs an effect, watches its fiber and its forks, and takes a mark of a batch from it. */
 export const run = <A, E, R>(effect: Effect.Effect<A, E, R>, cleared: Mark): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
-    const ofForks = fiber.getRef(Supervisor.Supervisor)
-    const supervisor = withWatcher(ofForks)
-    // The mark is removed, not set to false, so that no context which a resolver provides to itself can cancel it. A
-    // reference is no requirement of an effect, so the context keeps its type.
-    const unmarked = fiber.getRef(cleared)
-      ? Effect.updateContext(effect, (context: Context.Context<R>) => Context.omit(cleared)(context) as typeof context)
-      : effect
-    const watched =
-      supervisor === ofForks ? unmarked : Effect.provideService(unmarked, Supervisor.Supervisor, supervisor)
+    const watched = Effect.updateContext(effect, (context: Context.Context<R>) => supervised(without(context, cleared)))
     if (isWatched(fiber)) return watched
     const own = EffectInternals.supervisorOf(fiber)
     EffectInternals.setSupervisor(fiber, withWatcher(own))
@@ -167,6 +176,14 @@ export const run = <A, E, R>(effect: Effect.Effect<A, E, R>, cleared: Mark): Eff
       return Effect.void
     })
   })
+
+/** Starts the fiber of a load. It has no parent, and may have just its starter's services, so it would pass for a batch. */
+export const fork = <A, E, R>(context: Context.Context<R>, effect: Effect.Effect<A, E, R>): Fiber.Fiber<A, E> => {
+  watcher.forked = context
+  const fiber = Effect.runForkWith(context)(effect)
+  watcher.forked = undefined
+  return fiber
+}
 
 /** The watched fibers that wait for a batch which does not know of them. */
 export const requesters = (): ReadonlyArray<AnyFiber> => watcher.requesters()

@@ -127,6 +127,8 @@ export interface Local<A> {
   readonly get: Effect.Effect<A>
   readonly of: (fiber: Fiber.Fiber<unknown, unknown>) => A
   readonly locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) => Effect.Effect<B, E, R>
+  /** A context with a changed value. */
+  readonly changedIn: <R>(context: Context.Context<R>, change: (value: A) => A) => Context.Context<R>
 }
 
 /**
@@ -166,6 +168,7 @@ export const inherited = <A>(
   return {
     get: Effect.withFiber((fiber) => Effect.succeed(valueIn(fiber.context))),
     of: (fiber) => valueIn(fiber.context),
+    changedIn: withValue,
     locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) =>
       Effect.updateContext(effect, (context: Context.Context<R>) => withValue(context, change))
   }

@@ -117,8 +117,9 @@ export class Admission {
     const { hasPosition, stake } = call
     this.#noteWaits(load)
     // An early return says nothing of the query's other keys.
-    if (content !== undefined && load.refusal?.reason !== "no_statement")
-      this.#refusals = load.isPrivate ? this.#refusals + 1 : 0
+    const isEarlyReturn = load.refusal?.reason === "no_statement"
+    if (isEarlyReturn && call.tally.hasShownStatement) return
+    if (content !== undefined && !isEarlyReturn) this.#refusals = load.isPrivate ? this.#refusals + 1 : 0
     // Neither does an outage.
     if (stake === undefined || !hasPosition) return
     this.#common.keys.onLoaded(stake.hash)

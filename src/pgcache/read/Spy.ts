@@ -69,6 +69,8 @@ const keyUnlessPlumbing = (name: string) => {
 class Window extends Map<string, unknown> implements Fibers.Lister {
   readonly spy: Spy
   readonly behind: Context.Context<never>
+  /** The last name that it has not found. Effect asks `has` after each such `get`. */
+  #absent: string | undefined
 
   constructor(spy: Spy, context: Context.Context<never>) {
     super()
@@ -81,6 +83,10 @@ class Window extends Map<string, unknown> implements Fibers.Lister {
   }
 
   override has(name: string): boolean {
+    return name !== this.#absent && this.#findsQuietly(name)
+  }
+
+  #findsQuietly(name: string): boolean {
     return quietly(() => Option.isSome(Context.getOption(this.behind, Services.keyOf(name))))
   }
 
@@ -91,7 +97,9 @@ class Window extends Map<string, unknown> implements Fibers.Lister {
 
   override get(name: string): unknown {
     if (name === Fibers.Lister.key) return this
-    const value = Context.getOrUndefined(this.behind, Services.keyOf(name))
+    const found = Context.getOption(this.behind, Services.keyOf(name))
+    if (Option.isNone(found)) this.#absent = name
+    const value = Option.getOrUndefined(found)
     if (muted === 0) this.spy.onGet(name, value, this.behind)
     // That is the type of this reference.
     return value !== undefined && name === Logger.CurrentLoggers.key ? quiet(value as Loggers) : value
@@ -169,8 +177,12 @@ export class Spy implements Waits.Reader {
     this.serviceReads++
     this.#share(name)
     if (this.read.has(name)) return
-    const callers = from === this.#caller ? value : quietly(() => Context.getOrUndefined(this.#caller, key))
+    const callers = from === this.#caller ? value : this.#ofCallerQuietly(key)
     if (callers === undefined || Object.is(callers, value)) this.#note(key)
+  }
+
+  #ofCallerQuietly(key: Context.Key<never, unknown>): unknown {
+    return quietly(() => Context.getOrUndefined(this.#caller, key))
   }
 
   /** The instances of `AsyncLocalStorage` that the load has read. */

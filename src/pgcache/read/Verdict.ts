@@ -7,8 +7,12 @@
  * that it lacks, or own the transaction that it has run in.
  */
 
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import type { Framed } from "../../cache/context/Frames.ts"
+import * as Watched from "../../cache/context/Watched.ts"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
@@ -20,9 +24,9 @@ import { Recording, type Unseen } from "../../tables/observe/Recording.ts"
 import * as Waits from "../../tables/observe/Waits.ts"
 import * as TimeCasts from "../../tables/plan/TimeCasts.ts"
 import * as Refusal from "../../tables/Refusal.ts"
+import * as Parsed from "../../tables/text/Parsed.ts"
 import { withoutComments } from "../../tables/text/Tokens.ts"
-import * as WriteDetection from "../../tables/text/WriteDetection.ts"
-import { tagsOf } from "../log/Log.ts"
+import { type Log, tagsOf } from "../log/Log.ts"
 import type { Call } from "./Call.ts"
 import * as Deadlines from "./Deadlines.ts"
 import type { Load } from "./Load.ts"
@@ -32,8 +36,6 @@ import * as Values from "./Values.ts"
 
 /** Prisma joins the calls of one tick into one statement, whoever has made them. */
 const ownTick = Effect.callback<void>((resume) => EventLoop.afterInput(() => resume(Effect.void)))
-
-const noFunctions: ReadonlySet<string> = new Set()
 
 const unwrapped =
   "GhostDB PgCache: a query has shown no statement, so only its reads say when it ends; if it asks pg, postgres.js or PGlite, wrap the pool in PgCache.driver, which protects you from a wrong reads, a load from a replica, and a transaction's uncommitted rows"
@@ -68,26 +70,42 @@ const ofTime = ({ ignored, time }: Derived): Refusal.Refusal | undefined => {
   return ignored === undefined ? undefined : Refusal.make("time/ignored", ignored)
 }
 
+/**
+ * Whether an async function has returned without a statement and without any input, as for an empty list of ids. PGlite
+ * answers without input too, so that counts only if the program is known to have wrapped a driver.
+ */
+const returnsAtOnce = <A, E, R>(
+  { tally }: Call<A, E, R>,
+  { hasAwaitedInput, statements, unseen }: Recording
+): boolean =>
+  unseen?.kind === "unseen/promise" &&
+  statements.length === 0 &&
+  !hasAwaitedInput &&
+  (Callers.hasDrivers() || tally.hasShownStatement)
+
 /** What speaks against a result unless its query's options say otherwise. */
 const doubtOf = <A, E, R>(
-  { query, tally }: Call<A, E, R>,
-  { spy }: Load,
+  call: Call<A, E, R>,
+  { spy, tags }: Load,
   recording: Recording
 ): Refusal.Refusal | undefined => {
+  const { query, tally } = call
+  if (tags.size === 0 && returnsAtOnce(call, recording)) return Refusal.make("no_statement")
   if (recording.readsClock && !query.hasTtl) return Refusal.make("time", "Effect's clock")
   if (recording.unseen !== undefined && !query.hasReads)
     return ofUnseen(recording.unseen, tally.hasShownStatement || recording.statements.length > 0)
   return spy?.readsRandom ? Refusal.make("random") : undefined
 }
 
-/** Takes on the rows that the statements have read. */
+/** Takes on the rows that the statements have read. It may give a warning. */
 const adopt = <A, E, R>(
   call: Call<A, E, R>,
   load: Load,
   recording: Recording,
   derived: Derived
-): Effect.Effect<void> => {
-  const [{ cache, query }, { definitions, probes, readsSettings, refusal }] = [call, derived]
+): Effect.Effect<void> | undefined => {
+  const { cache, query } = call
+  const { definitions, probes, readsSettings, refusal } = derived
   const time = ofTime(derived)
   cache.auditor?.onDerived(load, derived)
   if (refusal === undefined) call.tally.narrowed.add(derived)
@@ -118,13 +136,14 @@ const adopt = <A, E, R>(
   if (!load.isPrivate) for (const { source } of recording.statements) cache.sources?.use(source, readsSettings)
   return isExcused
     ? warnOnce(cache.context, `GhostDB PgCache: only reads say when a query ends, because ${refusal.message}`)
-    : Effect.void
+    : undefined
 }
 
 /** Judges what is known as soon as the function has ended, and says whether its rows are worth deriving. */
 const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, exit: Exit.Exit<A, E>): boolean => {
   const hasFailed = Exit.isFailure(exit)
-  const [{ query }, { refusal, statements }] = [call, recording]
+  const { query } = call
+  const { refusal, statements } = recording
   const changed = load.spy?.end()
   call.refresh()
   if (changed !== undefined) load.refuse(Refusal.make("mutated", StoreReads.wordsOf(query, changed)))
@@ -139,8 +158,7 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
   )
     load.refuse(Refusal.make("unseen/loader"))
   const isDerived = !hasFailed && load.position !== undefined
-  if (!isDerived && statements.some(({ text }) => WriteDetection.mayWrite(text, noFunctions)))
-    load.refuse(Refusal.make("writes"))
+  if (!isDerived && statements.some(({ text }) => Parsed.of(text).mayWrite)) load.refuse(Refusal.make("writes"))
   const doubt = doubtOf(call, load, recording)
   if (doubt !== undefined) load.keepPrivate(doubt)
   Deadlines.apply(call, load, recording, exit)
@@ -150,47 +168,81 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
   return isDerived && !load.isPrivate
 }
 
-/** Runs the effect of a load, while that counts as running. Only if it `mayStore` are its rows derived, inside `meanwhile`. */
-export const observed = <A, E, R>(
+/** Starts to note the services and stores that a load reads, and gives the context for its fiber. */
+const watch = <A, E, R>({ query }: Call<A, E, R>, load: Load, waits: Waits.Waits, context: Context.Context<R>) => {
+  const spy = new Spies.Spy(context, waits)
+  load.spy = spy
+  spy.onRead = shortLived((name) => {
+    query.services.learn([name], context)
+    load.onRead?.()
+  })
+  spy.watchStores(query)
+  if (!Spies.works()) spy.readAll()
+  return Observe.instrumented(Spies.works() ? spy.around(context) : context)
+}
+
+/** What a load needs whose result may be stored. The rows of any other are not derived. */
+export interface Storing<A, R> {
+  readonly flight: Framed
+  /** Runs a derivation that has to wait for plans. */
+  readonly whilePlanning: (loaded: A, derivation: Effect.Effect<Derived>) => Effect.Effect<Derived, never, R>
+}
+
+/** Runs the function of a load in a fiber of its own, judges what it has done, and derives its rows. */
+const observed = <A, E, R>(
   call: Call<A, E, R>,
   load: Load,
-  mayStore: boolean,
+  { deriver }: Log,
   effect: Effect.Effect<A, E, R>,
-  meanwhile: (loaded: A, derivation: Effect.Effect<Derived>) => Effect.Effect<Derived, never, R> = (_, all) => all
+  storing: Storing<A, R> | undefined
 ): Effect.Effect<A, E, R> => {
   const { cache, outer, query } = call
-  if (cache.log === undefined || (!mayStore && outer.length === 0 && cache.auditor === undefined)) return effect
-  const recording = new Recording(outer.flatMap((other) => other.recording ?? []))
-  const [waits, derive] = [Waits.watch(recording), cache.log.deriver.begin(true)]
+  const recording = new Recording(outer.map((other) => other.recording).filter((other) => other !== undefined))
+  const waits = Waits.watch(recording)
+  const derive = deriver.begin(true)
   load.recording = recording
   Deadlines.begin(call, load, recording)
-  const copied = mayStore ? Effect.flatMap(effect, (loaded) => Values.copyInLoad(call, load, loaded)) : effect
-  const run = Observe.inOwnFiber(load, recording, copied, (context) => {
-    const spy = new Spies.Spy(context, waits)
-    load.spy = spy
-    spy.onRead = shortLived((name) => {
-      query.services.learn([name], context)
-      load.onRead?.()
-    })
-    spy.watchStores(query)
-    if (!Spies.works()) spy.readAll()
-    return Observe.instrumented(Spies.works() ? spy.around(context) : context)
-  })
-  const begun = Callers.hasDrivers() && !query.hasReads ? Effect.andThen(ownTick, run) : run
+  const copied = storing ? Effect.flatMap(effect, (loaded) => Values.copyInLoad(call, load, loaded)) : effect
+  const forked = Observe.inOwnFiber(load, recording, copied, (context) =>
+    watch(call, load, waits, Watched.supervised(context))
+  )
+  const own = EnclosingLoads.aroundFork([load], forked, storing ? [storing.flight] : [])
+  const begun = Callers.hasDrivers() && !query.hasReads ? Effect.andThen(ownTick, own) : own
   return Effect.flatMap(Effect.exit(begun), (exit) => {
-    if (!judge(call, load, recording, exit) || !mayStore || Exit.isFailure(exit)) {
+    if (!judge(call, load, recording, exit) || storing === undefined || Exit.isFailure(exit)) {
       handOn(call, load, recording)
       return exit
     }
-    if (recording.statements.length > 0)
-      return Effect.flatMap(meanwhile(exit.value, derive(recording.statements)), (derived) =>
-        Effect.andThen(adopt(call, load, recording, derived), exit)
-      )
+    const afterWarning = (warning: Effect.Effect<void> | undefined) => (warning ? Effect.andThen(warning, exit) : exit)
+    if (recording.statements.length > 0) {
+      const derivation = derive(recording.statements)
+      const derived = Exit.isExit(derivation) ? derivation : storing.whilePlanning(exit.value, derivation)
+      return Effect.flatMapEager(derived, (rows) => afterWarning(adopt(call, load, recording, rows)))
+    }
     if (load.tags.size === 0) {
       load.keepPrivate(Refusal.make("no_statement"))
       handOn(call, load, recording)
     }
     const isUnwrapped = recording.hasUnseenPromise && !load.hasInner && !call.tally.hasShownStatement
-    return isUnwrapped ? Effect.andThen(warnOnce(cache.context, unwrapped, query.name), exit) : exit
+    return afterWarning(isUnwrapped ? warnOnce(cache.context, unwrapped, query.name) : undefined)
+  })
+}
+
+/** Runs the function of a call as this load. It is observed only if its result may be stored, or somebody needs its rows. */
+export const run = <A, E, R>(call: Call<A, E, R>, load: Load, storing?: Storing<A, R>): Effect.Effect<A, E, R> => {
+  const { cache, effect, id, outer, query } = call
+  const declared = Effect.withFiber((fiber) => {
+    load.begin(fiber, query.rowsOf(id))
+    return effect
+  })
+  const running = Effect.suspend(() => {
+    load.isRunning = true
+    return cache.log !== undefined && (storing !== undefined || outer.length > 0 || cache.auditor !== undefined)
+      ? observed(call, load, cache.log, declared, storing)
+      : EnclosingLoads.within([load], declared, storing && [storing.flight])
+  })
+  return Effect.onExit(running, () => {
+    load.end()
+    return Effect.void
   })
 }

@@ -3,6 +3,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Watched from "../../cache/context/Watched.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Callers from "./Callers.ts"
@@ -44,7 +45,7 @@ export const inOwnFiber = <A, E, R>(
   const joined = Effect.contextWith((context: Context.Context<R>) => {
     Callers.register(load, recording)
     recording.context = context
-    child = EnclosingLoads.carry(load, () => Effect.runForkWith(contextOf(context))(effect))
+    child = EnclosingLoads.carry(load, () => Watched.fork(contextOf(context), effect))
     return Fiber.join(child)
   })
   return Effect.onExit(joined, () =>

@@ -4,6 +4,7 @@ import * as Fiber from "effect/Fiber"
 import * as Watched from "../../cache/context/Watched.ts"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as Refusal from "../Refusal.ts"
+import * as Parsed from "../text/Parsed.ts"
 import * as Settings from "../text/Settings.ts"
 import type { Step } from "../text/Steps.ts"
 import type { Source } from "./Source.ts"
@@ -92,6 +93,8 @@ export class Recording {
   unseen: Unseen | undefined
   /** Whether such a wait was for a promise or a callback, as that for a pool without a hook is. */
   hasUnseenPromise = false
+  /** Whether such a promise has outlasted the ticks and microtasks, as one that waits for a socket does. */
+  hasAwaitedInput = false
   /** How often it has read Effect's clock, other than for a log. */
   clockReads = 0
   /** Whether one of its statements may have served other callers too, whose rows it has then read as well. */
@@ -204,7 +207,8 @@ export const record = (
       continue
     }
     if (recordings.length === 0) continue
-    const [{ transaction }, { changes, isAll }] = [line, Settings.of(step.text, given)]
+    const { transaction } = line
+    const { changes, isAll } = Parsed.of(step.text).effectsWith(given)
     for (const change of changes) {
       if (change._tag === "Temporary") for (const recording of recordings) recording.refuse("writes")
       else if (transaction !== undefined) transaction.follow(change)
@@ -213,12 +217,11 @@ export const record = (
         for (const recording of recordings) recording.refuse("session", change.name ?? "all settings")
     }
     if (isAll) continue
-    const [parameters, settings] = [given.map(copyOf), transaction?.settings ?? []]
     const sent: Sent = {
       source,
       text: step.text,
-      parameters,
-      settings,
+      parameters: given.map(copyOf),
+      settings: transaction?.settings ?? [],
       since: source.version,
       output: undefined,
       times: undefined

@@ -104,7 +104,9 @@ export class Waits {
     if (this.#promises === 0 || this.#pending > 0) return
     for (const fiber of this.fibers) {
       const runner = runners.get(fiber)
-      if (runner?.awaitsPromise === true && !isRequesting(runner, fiber)) this.recording.onUnseen("unseen/promise")
+      if (runner?.awaitsPromise !== true || isRequesting(runner, fiber)) continue
+      this.recording.hasAwaitedInput = true
+      this.recording.onUnseen("unseen/promise")
     }
   }
 }
@@ -291,10 +293,10 @@ export const excused = <A, E, R>(effect: Effect.Effect<A, E, R>, isIdle = false)
 
 /** Says that a wrapped driver works for these loads, until the result is called. */
 export const onDriver = (recordings: ReadonlyArray<Recording>): (() => void) => {
-  let all = recordings.flatMap(({ waits }) => waits ?? [])
-  for (const waits of all) waits.count(1)
+  let all = recordings
+  for (const { waits } of all) waits?.count(1)
   return () => {
-    for (const waits of all) waits.count(-1)
+    for (const { waits } of all) waits?.count(-1)
     all = []
   }
 }

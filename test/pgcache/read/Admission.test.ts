@@ -45,6 +45,18 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("a query that does not hit", (it) => {
     const test = (title, body, options) => it.effect(title, admitted(body, options))
 
+    test("goes on caching its other keys if an async function returns without a statement for some", function* ({
+      logged
+    }) {
+      const query = bare((id, hasWork) => (hasWork ? findName(id) : Effect.promise(async () => [])))
+      yield* query(1, true)
+      const { skipped } = yield* counted(300, (at) => query(at, false))
+      assert.deepStrictEqual([skipped, (yield* lastStats).notStored], [0, { no_statement: 300 }])
+      yield* query(2, true)
+      assert.isTrue(yield* isHit(query(2, true)))
+      assert.deepStrictEqual(logged("is not cached"), [])
+    })
+
     /** Of 199 steps, one is a trial. That costs a confirmation, and so does the call that finds its entry ended. */
     const assertSkipped = Effect.fnUntraced(function* (step) {
       const { confirmations, hits, loads } = yield* counted(199, step)

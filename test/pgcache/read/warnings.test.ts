@@ -70,6 +70,22 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       })()
     )
 
+    it.effect("is not given for an async function that returns before its statement on a wrapped pool", () =>
+      Effect.gen(function* () {
+        const [raw, lines] = [yield* drivers.pg, []]
+        const pool = PgCache.driver(raw)
+        const find = async (ids) =>
+          ids.length === 0 ? [] : (await pool.query("select name from users where id = any($1)", [ids])).rows
+        const query = bare((ids) => promised(() => find(ids)))
+        const program = Effect.andThen(Effect.replicateEffect(query([]), 3), PgCache.stats)
+        const Cache = PgCache.layer([users], { driver: yield* secondPool(raw) })
+        const Lines = Logger.layer([Logger.make(({ message }) => void lines.push(String(message)))])
+        const { queries } = yield* program.pipe(Effect.provide(Cache), Effect.provide(Lines))
+        assert.deepStrictEqual(queries.at(-1).notStored, { no_statement: 3 })
+        assert.notInclude(lines.join(), "is not cached")
+      }).pipe(Effect.scoped)
+    )
+
     it.effect("tells a temporary table and an open transaction from a setting", () =>
       Effect.gen(function* () {
         const [raw, lines] = [yield* drivers.pg, []]

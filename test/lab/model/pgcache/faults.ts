@@ -151,11 +151,11 @@ export const faults = {
     rule: "an old value",
     planted: replacing(
       Load.prototype,
-      "run",
-      (run) =>
-        function (this: Load, rowsOf, effect, observe, flights) {
+      "begin",
+      (begin) =>
+        function (this: Load, fiber, declared) {
           this.aheadOf = undefined
-          return run.bind(this)(rowsOf, effect, observe, flights)
+          return begin.call(this, fiber, declared)
         }
     )
   },
