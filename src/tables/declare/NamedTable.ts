@@ -3,8 +3,8 @@
  * digests of their values, since any of them may be a token. The names and the digests are a stored format.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
+import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
 import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
-import * as Probes from "../../core/runtime/Probes.ts"
 import * as DeclaredTable from "./DeclaredTable.ts"
 import * as RuleNames from "./RuleNames.ts"
 import * as Secrets from "./Secrets.ts"
@@ -35,7 +35,7 @@ let sha256: ((text: string) => string) | undefined
 const fastestSha256 = (): ((text: string) => string) => {
   const { hash } = Object(NodeInternals.builtin("node:crypto"))
   const native = (text: string): string => hash("sha256", text, "hex")
-  return Probes.once(() => native("é") === Sha256.hex("é"))() ? native : Sha256.hex
+  return FeatureTests.once(() => native("é") === Sha256.hex("é"))() ? native : Sha256.hex
 }
 
 const digestOf = (text: string | null): string | null => {
