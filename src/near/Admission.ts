@@ -1,7 +1,7 @@
 /**
- * Decides whether a full near cache takes in the result of a read that lacks several keys, a tag version among them.
- * Holding a key costs more than reading it, and is wasted if the key is evicted before its next use. So such a read
- * must be frequent.
+ * The admission policy of a full near cache, for a read of an entry with tags. Memory must hold the entry and the
+ * versions of all its tags, which costs more than reading them, and is wasted if they are evicted before their next
+ * use. So if a read lacks several keys, a tag version among them, they are held only once that read has come often.
  */
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import type { NearEntries } from "./NearEntries.ts"

@@ -1,4 +1,7 @@
-/** Finds the channel of a consistent near cache whose options name none that can confirm: that of the client beneath it. */
+/**
+ * Finds the default channel of a consistent near cache, on which servers report written keys and confirm that they have
+ * reported all. It is that of the client beneath the near cache, since a user's own channel cannot confirm.
+ */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"

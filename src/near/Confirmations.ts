@@ -2,8 +2,9 @@
  * Makes a near cache consistent. Memory answers a read only after the servers have confirmed that they have reported
  * every write from before that read. Writers do nothing for it, and no clocks are compared.
  *
- * A confirmation is asked for with a ticket, which is a tick of `ReadGroups`. It serves all reads with earlier ticks.
- * `Rounds.ts` decides when it is sent.
+ * Reads and requests for a confirmation take sequence numbers from one counter, `ReadGroups.tick`, and a confirmation
+ * serves all reads with lower numbers. The reads in one `NearCache.together` are a **read group**, and share a number.
+ * `Rounds.ts` decides when a request is sent.
  */
 
 import * as Clock from "effect/Clock"
@@ -59,7 +60,7 @@ export interface Confirmations {
   readonly end: () => void
 }
 
-/** A read, or a probe, that waits for a ticket after the tick `since`. */
+/** A read, or a probe of a silent channel, that waits for a confirmation with a higher sequence number than `since`. */
 interface Waiter {
   readonly since: number
   readonly resume: () => void
@@ -73,7 +74,7 @@ export const make = Effect.fnUntraced(function* (
   context: ClientContext,
   confirm: Confirm
 ): Effect.fn.Return<Confirmations, never, Scope.Scope> {
-  /** The latest ticket that is on its way or confirmed, and the latest that is confirmed. */
+  /** The highest sequence number that is on its way or confirmed, and the highest that is confirmed. */
   let [asked, confirmed] = [0, 0]
   let count = 0
   /** A confirmation would be lost before the channel's first message, and after its end. */
@@ -81,7 +82,7 @@ export const make = Effect.fnUntraced(function* (
   let lastingReason: string | undefined
   let waiting: Array<Waiter> = []
 
-  /** Ends the waits that began before a ticket. */
+  /** Ends the waits that began before a sequence number. */
   const release = (ticket: number) => {
     const all = waiting
     waiting = all.filter(({ since }) => since > ticket)
@@ -111,7 +112,7 @@ export const make = Effect.fnUntraced(function* (
     now: () => Fibers.now(clock),
     usesEventLoop: context.isInProcess !== true
   })
-  /** Sees to it that a ticket follows this tick. */
+  /** Sees to it that a confirmation is requested after this sequence number. */
   const ask = (since: number, readTimeout: number | undefined) => {
     if (since >= asked) rounds.request(timeoutOf(readTimeout))
   }
@@ -151,7 +152,10 @@ export const make = Effect.fnUntraced(function* (
 
   const breakerFor = (readTimeout: number | undefined) => breakerOf(timeoutOf(readTimeout))
 
-  /** Waits for a confirmation of a read that counts as begun at the tick `since`, and says whether it has come. */
+  /**
+   * Waits for a confirmation of a read that counts as begun at the sequence number `since`, and says whether it has
+   * come.
+   */
   const confirmSince = (since: number, readTimeout: number | undefined): Effect.Effect<boolean> => {
     if (since < confirmed) return Effect.succeed(true)
     const breaker = breakerFor(readTimeout)
@@ -196,7 +200,7 @@ export const make = Effect.fnUntraced(function* (
     count: () => count,
     receive: ({ _tag, confirms }) => {
       isListening = true
-      // The tickets on their way may be lost, and memory is empty anyway.
+      // The confirmations on their way may be lost, and memory is empty anyway.
       if (_tag === "All") giveUp(Infinity)
       if (confirms === undefined || confirms <= confirmed) return
       count++

@@ -168,7 +168,9 @@ const makeTier = (
   let misses = 0
   /** False while the channel may miss the writes of other processes. */
   let isNotified = true
-  /** False then too, and while it leaves a server out. Only values that were read from the others are safe without it. */
+  /**
+   * False then too, and while it leaves a server out. Local values need all servers, unlike those read from the others.
+   */
   let hearsAll = true
 
   const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true

@@ -70,12 +70,14 @@ interface Held {
   readonly jsonBytes: number
   keptBytes: number
   isWatched: boolean
-  /** True if a watched record was used since it was last due for eviction. Noting that costs less than moving it up. */
+  /**
+   * True if a watched record was used since it was last due for eviction. Flagging that costs less than moving it up.
+   */
   isUsed: boolean
   readonly onLeave: Extras["onLeave"] | undefined
 }
 
-/** Notes the use of a record by a watch, and says whether memory still has it. */
+/** Records the use of a record by a watch, and says whether memory still has it. */
 const useWatched = (record: Held | undefined): boolean => {
   if (record?.value === undefined) return false
   record.isWatched = true
@@ -263,7 +265,7 @@ export const make = (
     },
     blockAll: (lifetime) => blockAllUntil(now() + lifetime),
     willLive: (key, livesFor) => {
-      // If the entry lives longer than the near cache may hold it, its end need not be noted.
+      // If the entry lives longer than the near cache may hold it, its end need not be recorded.
       if (livesFor >= lifetime) ends.delete(key)
       else ends.set(key, now() + livesFor)
     },

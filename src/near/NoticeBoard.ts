@@ -59,7 +59,7 @@ export class NoticeBoard {
     this.report = report
   }
 
-  /** Notes keys that this process has written, for its next notice. */
+  /** Records keys that this process has written, for its next notice. */
   add(keys: Keys): void {
     this.#characters += sizeOf(keys)
     if (keys === null || this.#characters > maxCharacters) this.#waiting = null

@@ -1,6 +1,7 @@
 /**
- * How a consistent near cache reads entries and tag versions of which it has only some (the option `trustsMemory`). It
- * fetches the others, and takes the rest from memory once that is confirmed. Both take one round trip together.
+ * How a consistent near cache reads an entry and its tag versions if it holds only some of them. It fetches the others,
+ * and meanwhile asks the servers to confirm that they have reported all earlier writes, after which it may take the
+ * rest from memory. Both take one round trip together.
  */
 
 import * as Effect from "effect/Effect"

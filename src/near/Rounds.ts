@@ -1,7 +1,8 @@
 /**
- * Decides when a consistent near cache sends its next round, which asks every server for a confirmation. A lone
- * caller's round leaves at once, unless the last one was shared. Concurrent callers wait a little to share one, unless
- * one of them has just written. A round gets its ticket when it leaves, so nothing here can make a read old.
+ * Decides when a consistent near cache sends its next round, which asks every server to confirm that it has reported
+ * all earlier writes. Reads wait for that. A lone caller's round leaves at once, unless the last one was shared.
+ * Concurrent callers wait a little to share one, unless one of them has just written. A round gets its sequence number
+ * when it leaves, so nothing here can make a read old.
  */
 import * as ReadGroups from "../core/backend/ReadGroups.ts"
 import * as AsyncContext from "../core/runtime/AsyncContext.ts"
@@ -72,7 +73,7 @@ export class Rounds {
     AsyncContext.outside(() => EventLoop.inMicrotask(this.#send))
   }
 
-  /** Says that the round with this ticket is confirmed. */
+  /** Says that the round with this sequence number is confirmed. */
   confirmed(ticket: number): void {
     if (this.#timed !== undefined && this.#timed.ticket <= ticket) {
       this.#roundTime = this.sender.now() - this.#timed.sentAt

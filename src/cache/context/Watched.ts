@@ -1,6 +1,6 @@
 /**
  * Watches the fibers of loads and of tenants, by one `Supervisor`. Effect runs a resolver's batch with the context of
- * its first caller, and tells nobody of the others. So this module marks each batch that a watched fiber begins, and
+ * its first caller, and tells nobody of the others. So this module flags each batch that a watched fiber begins, and
  * knows which watched fibers have joined some batch.
  */
 import * as Context from "effect/Context"

@@ -1,6 +1,7 @@
 /**
- * Where the values of a store with plain JSON come from. Its entries have no mark of a load, so a read inside a write
- * can go only by the store's options, and by what this process has stored through it.
+ * Guesses whether the values of a store with plain JSON were loaded or put. A read inside a write skips loaded values,
+ * which may be older than the write, but must serve those that were put. Plain JSON has no flag for that, so the guess
+ * goes by the store's options, and by what this process has stored through it.
  */
 export class PlainOrigins {
   /** Whether a load can bring back every value, if the options say so. */

@@ -10,7 +10,7 @@ import type { Fixed } from "./StoreKeys.ts"
 /** The refusal of a key that belongs to another store. A read then goes without the cache. */
 export class ForeignKey extends Cause.IllegalArgumentError {}
 
-/** Only such a prefix claims its keys. With `v1` and `v10`, either store may have put `v105` there. */
+/** Only such a prefix owns its keys. With `v1` and `v10`, either store may have put `v105` there. */
 const endsWithSeparator = /[^\p{L}\p{N}]$/u
 
 const besideLonger = <K>(prefix: string, fix: (id: K) => Fixed<K>): ((id: K) => Fixed<K>) => {
@@ -33,8 +33,8 @@ const besideLonger = <K>(prefix: string, fix: (id: K) => Fixed<K>): ((id: K) => 
 }
 
 /**
- * Notes a store's prefix, and gives the function that makes its keys, which throws on a key of another store.
- * An empty prefix is the choice of a user who means such keys.
+ * Records a store's prefix, and gives the function that makes its keys, which throws on a key of another store. An
+ * empty prefix is the choice of a user who means such keys.
  */
 export const guarded = <K>(prefix: string, fix: (id: K) => Fixed<K>): ((id: K) => Fixed<K>) => {
   StorePrefixes.add(prefix)

@@ -1,7 +1,7 @@
 /**
- * The versions of a batch's inner keys, stored once for all its entries. Each entry depends on all of them, so a copy in
- * each would cost the square of the batch's size. An entry names its **record** by key and digest, and is a miss
- * without it.
+ * A batch load may read other cached keys, its inner keys, and each of its entries must end when one of those is
+ * written. A copy of their versions in each entry would cost the square of the batch's size. So they are stored once,
+ * in a **record** that each entry names by key and digest. An entry whose record is lost is a miss.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

@@ -1,6 +1,6 @@
 /**
- * Lets an outbox add the rows of a load's statements to those that the load declares. The cache layer knows no SQL, so
- * `outbox/declare/Derivation.ts` does the work.
+ * The hook by which the outbox adds tags to a load, for the rows that its SQL statements have read. A write of those
+ * rows then invalidates the entry. The cache layer knows no SQL, so `outbox/declare/Derivation.ts` does the work.
  */
 import type * as Effect from "effect/Effect"
 import { perProcess } from "../../core/model/perProcess.ts"

@@ -1,4 +1,7 @@
-/** The writer's part in the versions of keys (`core/ring/KeyVersion.ts`), where the server does not do it. */
+/**
+ * An entry that was made of another cached key records that key's version, so a write of the key must remove the
+ * version. Nodes and Redis's scripts do that themselves. This file sends the removal for the servers that do not.
+ */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { Backend, CommandError, KeyResult, Results, WriteOptions } from "../../core/backend/Backend.ts"

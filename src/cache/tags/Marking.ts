@@ -1,7 +1,10 @@
 /**
- * Writes the marks of tag versions, which `Marks.ts` explains. A marked version keeps its id, so its write is fenced: it
- * would otherwise undo an `expireTags` that came in between. All of this fails in an outage, even if the back end fails
- * open.
+ * Gives tag versions a new generation, which invalidates the entries that were loaded with the tag and spares those
+ * that were put (`Generations.ts`). The version keeps its id, so the write is conditional, under a fence: it would
+ * otherwise undo an `expireTags` that came in between. All of this fails in an outage, even if the back end fails open.
+ *
+ * To **close** a version is to end the loaded entries outside any namespace, as a tenant's write must. The next load
+ * there **opens** it again.
  */
 
 import * as Clock from "effect/Clock"
@@ -26,7 +29,9 @@ type State = TagState.Version | TagState.Missing
 
 type States = ReadonlyMap<string, State>
 
-/** Gives the marks to set on a state, or undefined if it needs none. `first` was the state when the call began. */
+/**
+ * Gives the generations to set on a state, or undefined if it needs none. `first` was the state when the call began.
+ */
 type Change = (state: State, first: State) => Marks.Marks | undefined
 
 const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
@@ -39,7 +44,9 @@ const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<
 /** A fallback node would report a "replace" to the tag's usual node, which would then end the written entries too. */
 const kindOf = (state: State): FillKind => (TagState.isOnFallback(state) ? "load" : "replace")
 
-/** Sets marks, and gives the states that result. It fails like an outage if a version is refused in all attempts. */
+/**
+ * Sets generations, and gives the states that result. It fails like an outage if a version is refused in all attempts.
+ */
 const mark = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
   const all = new Map(first)
   const marksFor = (key: string, state: State) => change(state, first.get(key) ?? state)
@@ -51,7 +58,7 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
     for (const [key, state] of states) {
       all.set(key, state)
       const marks = marksFor(key, state)
-      // A running load may not have met the tag yet, so a missing version needs the mark too.
+      // A running load may not have met the tag yet, so a missing version needs the generation too.
       const version = state._tag === "Version" ? state : TagState.first(state, now + TagVersions.shortestLife)
       if (marks === undefined) continue
       // Without a fence, writing a key's version could undo its removal. Removing it instead only costs loads.
@@ -90,7 +97,7 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
         return Effect.map(write(fenced, fill), (refused) => [...refused, ...broken])
       })
     }
-    // A full Redis has no room for a fence, but takes a version. Without its mark, the old values would stay.
+    // A full Redis has no room for a fence, but takes a version. Without its generation, the old values would stay.
     if (server.takesClaims?.() === true && open.length > 0 && !open.some((key) => wereFenced.has(key))) {
       const [keys, targets] = [open, open.map((key) => ({ key }))]
       open = yield* Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
@@ -117,7 +124,9 @@ const unmarked = Effect.suspend(() =>
   )
 )
 
-/** Whether somebody else has expired a tag or changed this mark since `first`, which has done the caller's work. */
+/**
+ * Whether somebody else has expired a tag or changed this generation since `first`, which has done the caller's work.
+ */
 const isOvertaken = (state: State, first: State, name: keyof Marks.Marks): boolean => {
   if (state._tag !== "Version") return false
   if (first._tag === "Version" && TagState.isSameBase(state, first)) return state[name] !== first[name]
@@ -131,7 +140,7 @@ export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: Rea
   yield* mark(backend, first, (state, first) => (isOvertaken(state, first, "loads") ? undefined : { loads: random() }))
 })
 
-/** A mark on a fallback node leaves no hint, so `onFallback` sees to it that the tags' owners get it too. */
+/** A fallback node does not pass a generation on, so `onFallback` sees to it that the tags' owners get it too. */
 export const hooksOf = ClientContext.slot(
   (): { onFallback?: (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<void> } => ({})
 )
@@ -156,8 +165,8 @@ export const close = (backend: Backend, outside: ReadonlyArray<string>): Effect.
   if (outside.length === 0) return Effect.void
   const closing: Change = (state, first) =>
     TagState.isClosed(state) || isOvertaken(state, first, "outside") ? undefined : { outside: Marks.closed }
-  // A load gets the version of a table or a key before it reads that, so a missing one needs no mark. A table's new
-  // version would also end all tenants' local values of that table.
+  // A load gets the version of a table or a key before it reads that, so a missing one needs no generation. A table's
+  // new version would also end all tenants' local values of that table.
   const isUsed = ([key, state]: readonly [string, State]) =>
     state._tag === "Version" || !(TableTagPrefix.isKey(key) || KeyVersion.is(key))
   return Effect.asVoid(

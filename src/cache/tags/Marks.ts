@@ -1,11 +1,12 @@
 /**
- * The marks of a tag's version, which end loaded entries and leave written ones. A version keeps its id when it gets a
- * mark, so a reader that knows no marks notices nothing. A loaded entry records the marks that it has seen before its
- * load, and is invalid once one of them has changed. `Marking.ts` writes them.
+ * The generations of a tag's version. A new one invalidates the entries that were loaded, and spares those that were
+ * put, which may have no other source. A version keeps its id when it gets a new generation, so a reader that knows no
+ * generations notices nothing. A loaded entry records the generations that it has seen before its load, and is invalid
+ * once one of them has changed. `GenerationWrites.ts` writes them.
  *
  * For example, a page outside any namespace and Acme's session both record the version `7f` of the tag `users`. Globex
  * expires `users`, which sets `outside` to `closed`. The page is invalid, and the session stays. The page's next load
- * opens the version with a random mark, and records that. Until it does, further tenants' expiries write nothing.
+ * opens the version with a random generation, and records that. Until it does, further tenants' expiries write nothing.
  *
  * A tenant's write of a key closes that key's version outside namespaces in the same way.
  */
@@ -13,13 +14,13 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 
 export interface Marks {
-  /** A new mark ends all loaded entries. The commit of an untracked transaction sets one. */
+  /** A new generation ends all loaded entries. The commit of an untracked transaction sets one. */
   readonly loads?: string | undefined
-  /** A new mark ends the loaded entries outside any namespace. A tenant's expiry sets it to {@link closed}. */
+  /** A new generation ends the loaded entries outside any namespace. A tenant's expiry sets it to {@link closed}. */
   readonly outside?: string | undefined
 }
 
-/** No loaded entry outside namespaces is valid under this mark, so a load must replace it first. */
+/** No loaded entry outside namespaces is valid under this generation, so a load must replace it first. */
 export const closed = "closed"
 
 /** What an entry records in place of `outside` if it follows the tag in a namespace. */
@@ -39,7 +40,7 @@ export const strip = (record: string): string => {
   return at < 0 ? record : record.slice(0, at)
 }
 
-/** Whether the marks of a version have ended a loaded entry. `seen` is what {@link recordOf} has given for it. */
+/** Whether the generations of a version have ended a loaded entry. `seen` is what {@link recordOf} has given for it. */
 export const haveEnded = (seen: string, marks: Marks): boolean =>
   seen !== recordOf(marks, true) && (marks.outside === closed || seen !== recordOf(marks, false))
 

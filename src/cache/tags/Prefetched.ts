@@ -1,5 +1,6 @@
 /**
- * What a load knows of its tags before it begins: which ones are expected, and the versions that its lookups have read.
+ * What a load knows of its tags before it begins: which ones its entries are expected to have, and their versions as
+ * far as the lookup has read them already. Using those saves the load a round trip.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -57,7 +58,7 @@ export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<st
 }
 
 /**
- * Creates the missing tag versions, except the `skipped` ones, while `load` takes its claims (its fences on Redis), so
+ * Creates the missing tag versions, except the `skipped` ones, while `load` takes its leases (its fences on Redis), so
  * that both share a round trip. `load` gets an effect that waits for the new states. The versions are provisional, so
  * the lifetime of a version for a wrongly guessed tag is shortened when the load ends.
  *

@@ -44,7 +44,7 @@ export class TagPatterns {
     return this.#rightLoads >= loadsToRecover
   }
 
-  /** Notes whether a load has needed all guessed versions that its lookup had found missing. */
+  /** Records whether a load has needed all guessed versions that its lookup had found missing. */
   noteLoad(wasRight: boolean): void {
     this.#rightLoads = wasRight ? this.#rightLoads + 1 : 0
   }

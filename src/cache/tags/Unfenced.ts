@@ -1,11 +1,12 @@
 /**
- * Keeps a mark from undoing an expiry on a server without fences, where nothing would refuse the mark's write:
+ * A new generation is set by reading a tag's version and writing it back. On a server without conditional writes
+ * (fences), that could undo an expiry which comes in between. This file prevents that:
  *
- * 1. A client takes the version's lock, leaves a sign, reads the version, and writes it back with its mark.
- * 2. Another client expires the tag in between, and then looks for the sign.
- * 3. It finds one, so it takes the lock, expires the tag again, and removes the sign.
+ * 1. A client takes the version's lock, leaves a flag, reads the version, and writes it back with its generation.
+ * 2. Another client expires the tag in between, and then looks for the flag.
+ * 3. It finds one, so it takes the lock, expires the tag again, and removes the flag.
  *
- * A client that finds no sign has written before any further mark will read, or another has done step 3 since.
+ * A client that finds no flag has written before any further step 1 will read, or another has done step 3 since.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -17,7 +18,7 @@ import * as Lock from "../flight/Lock.ts"
 
 const signOf = (key: string): string => ReservedKeys.lock(`marked:${key}`)
 
-/** A sign lasts this many seconds, which is far longer than any expiry takes. */
+/** A flag lasts this many seconds, which is far longer than any expiry takes. */
 const signLife = 600
 
 /** Runs work of at most three commands under the lock of a version. */
@@ -33,7 +34,7 @@ const locked = <A>(backend: Backend, key: string, work: Effect.Effect<A, Command
   })
 }
 
-/** Runs the read and the write of a mark. */
+/** Runs the read and the write of a generation. */
 export const marking = <A>(
   backend: Backend,
   key: string,
@@ -43,7 +44,7 @@ export const marking = <A>(
   return locked(backend, key, Effect.andThen(sign, mark))
 }
 
-/** Follows an expiry of these tags, and repeats it by `expire` where a mark may have undone it. */
+/** Follows an expiry of these tags, and repeats it by `expire` where the write of a generation may have undone it. */
 export const afterExpiry = Effect.fnUntraced(function* (
   backend: Backend,
   keys: ReadonlyArray<string>,

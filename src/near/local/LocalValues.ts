@@ -1,6 +1,7 @@
 /**
- * The values that only this process has. One is valid while the unbroken channel of a consistent near cache has reported
- * none of its tags since its load began. So it records no tag versions, and no server stores it.
+ * Cached values that only this process has, those of a query with `local: true`. They live in a consistent near cache,
+ * to which the servers report each write of a tag. A value is valid while none of its tags has been reported since its
+ * load began, and the connection has not broken. So it records no tag versions, and no server stores it.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

@@ -1,12 +1,13 @@
 /**
- * The tags of the local values. All values with a tag point at one record, which a report marks and takes out of the
- * index. So a report costs the same however many values it ends.
+ * An index from tags to the values that only this process holds. All values with a tag point at one record. When a
+ * server reports a write of the tag, that record is flagged as dirty and taken out of the index. So a write costs the
+ * same however many values it invalidates.
  */
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 
 interface Tag {
   readonly key: string
-  /** Its place among the marks. */
+  /** Its index in `dirty`. */
   readonly slot: number
   /** How many values have it. */
   users: number
@@ -18,13 +19,13 @@ const bytesOfTag = 160
 export class TagIndex {
   readonly #tags = new Map<string, Tag>()
   /**
-   * For each slot, its record, and whether that is marked. The marks lie side by side, because after each write, a hit
+   * For each slot, its record, and whether that is dirty. The flags lie side by side, because after each write, a hit
    * looks at those of all its tags, and the records are spread over the heap.
    */
   readonly #records: Array<Tag | undefined> = []
   readonly marks: Array<0 | 1> = []
   readonly #freeSlots: Array<number> = []
-  /** How many records were marked. While that stays the same, a hit looks at none. */
+  /** How many records have become dirty. While that stays the same, a hit looks at none. */
   writes = 0
 
   add(tagKeys: ReadonlyArray<string>): IndexedTags {
@@ -94,7 +95,7 @@ export class IndexedTags {
     return this.#names
   }
 
-  /** Whether a tag has been marked. A value that has left memory cannot know, and says so after any write. */
+  /** Whether a tag is dirty. A value that has left memory cannot know, and says so after any write. */
   isWritten(): boolean {
     const { marks, writes } = this.#index
     if (this.#checkedAt === writes) return false

@@ -1,6 +1,10 @@
 /**
- * Tells running loads whether their tags were written. A load may learn a tag only after its query, so all reported
- * tags are listed while any load runs.
+ * Tells a running load whether its tags were written since it began, so that its value must not be kept. It serves the
+ * values that only this process holds, which learn of writes by the servers' reports alone. A load may learn a tag only
+ * after its query, so all reported tags are listed while any load runs.
+ *
+ * For example, a load begins after report 4. Report 5 names `user:7`. The load then finds that its value has that tag,
+ * and since 5 is after 4, the value is not kept.
  */
 import type { TagWatch } from "../../cache/load/LocalPath.ts"
 
@@ -12,7 +16,7 @@ interface Watching {
   readonly since: number
   readonly known: ReadonlySet<string>
   readonly onOwnWrite: () => void
-  /** Once reports are lost, only these tags can still be judged. They were known, and unwritten until then. */
+  /** Set once reports may be lost. Every tag then counts as written, except these, which the load had known before. */
   judgeable: ReadonlySet<string> | undefined
 }
 
@@ -30,7 +34,7 @@ export class TagWatches {
     this.isHidden = isHidden
   }
 
-  /** Starts a watch. Unless `hearsAll`, a write may go unreported, so it vouches for no tag. */
+  /** Starts to watch for a load with the `known` tags. If the channel may lose reports, every tag counts as written. */
   start(known: ReadonlySet<string>, hearsAll: boolean, onOwnWrite: () => void): TagWatch {
     const watching = { since: this.#count, known, onOwnWrite, judgeable: hearsAll ? undefined : none }
     this.#running.add(watching)
