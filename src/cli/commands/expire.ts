@@ -4,7 +4,7 @@ import type * as Option from "effect/Option"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import { GhostDB } from "../../GhostDB.ts"
 import { type CacheOptions, underPrefix, withClient } from "../connect/client.ts"
-import { noting } from "../connect/ringNotes.ts"
+import { warningRole } from "../connect/ringNotes.ts"
 import * as ExpireTags from "../entries/ExpireTags.ts"
 import { ownerOf } from "../line/tenant.ts"
 import { NegativeAnswer } from "../terminal/exit.ts"
@@ -21,9 +21,9 @@ const invalidate = Effect.fnUntraced(function* <A, E>(
   { connection, namespace }: Options,
   run: (db: GhostDBService, scope: ExpireTags.Scope) => Effect.Effect<A, E>
 ) {
-  const role = noting()
+  const role = warningRole()
   const owner = yield* ownerOf(namespace)
-  const scope = { namespace, owner, underPrefix: yield* underPrefix(connection), hasOtherRing: role.hasNoted }
+  const scope = { namespace, owner, underPrefix: yield* underPrefix(connection), hasOtherRing: role.hasWarned }
   return yield* withClient(
     connection,
     Effect.flatMap(GhostDB, (db) => run(db, scope)),

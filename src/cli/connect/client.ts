@@ -11,7 +11,7 @@ import { forCommandLine } from "../terminal/faults.ts"
 import { printNote, toJson } from "../terminal/output.ts"
 import { type ConnectionOptions, readCertificates, withKeylessClient, withPlacingClient } from "./nodeClient.ts"
 import * as Redis from "./redisClient.ts"
-import type { Noting } from "./ringNotes.ts"
+import type { WarningRole } from "./ringNotes.ts"
 
 /** The connection options of a command that works on both GhostDB nodes and Redis. */
 export interface CacheOptions extends ConnectionOptions, Redis.StoreOptions {}
@@ -76,7 +76,7 @@ export const withRedis = Effect.fnUntraced(function* <A, E, R>(
 export const withClient = Effect.fnUntraced(function* <A, E, R>(
   options: CacheOptions,
   self: Effect.Effect<A, E, R | GhostDB>,
-  { keyless = false, role }: { readonly keyless?: boolean; readonly role?: Noting } = {}
+  { keyless = false, role }: { readonly keyless?: boolean; readonly role?: WarningRole } = {}
 ) {
   const store = redisUrlsOf(options)
   if (store !== undefined) return yield* withRedis(options, store, self)

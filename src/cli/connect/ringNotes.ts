@@ -17,35 +17,35 @@ export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<n
     : Effect.void
 
 /**
- * How a command that names no key takes part in the comparison of hash rings: it ignores all differences. `claims` is
+ * How a command that names no key takes part in the comparison of hash rings: it ignores all differences. `announces` is
  * false for every command, so that nodes never record a command's ring, and a wrong option causes no warnings in
  * running programs.
  */
-export const indifferent: RingId.Role = { claims: false, onDifference: () => Effect.void }
+export const indifferent: RingId.Role = { announces: false, onDifference: () => Effect.void }
 
 /**
  * How a command that maps keys to nodes takes part in the comparison of hash rings: it prints a warning if running
  * programs use another ring.
  */
-export interface Noting extends RingId.Role {
+export interface WarningRole extends RingId.Role {
   /** Whether a node has reported that running programs use another ring. */
-  readonly hasNoted: () => boolean
+  readonly hasWarned: () => boolean
 }
 
 /** The warning that the clients of a node have a ring with this difference to the command's. */
 export const otherRingText = (node: string, difference: string): string =>
   `the programs that use ${node} have another ring, and keep keys on other nodes: ${difference}. Check --nodes and --replicas`
 
-/** Makes a {@link Noting} role, which prints a note once for each difference between the rings. */
-export const noting = (): Noting => {
-  const noted = new Set<string>()
+/** Makes a {@link WarningRole} role, which prints a note once for each difference between the rings. */
+export const warningRole = (): WarningRole => {
+  const warned = new Set<string>()
   return {
-    claims: false,
-    hasNoted: () => noted.size > 0,
+    announces: false,
+    hasWarned: () => warned.size > 0,
     onDifference: (node, own, others) => {
       const difference = RingId.difference(own, others)
-      if (noted.has(difference)) return Effect.void
-      noted.add(difference)
+      if (warned.has(difference)) return Effect.void
+      warned.add(difference)
       return printNote(`ghostdb: ${otherRingText(node, difference)}`)
     }
   }

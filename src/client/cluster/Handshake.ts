@@ -75,7 +75,8 @@ export const make = Effect.fnUntraced(function* (
         before.set(node, count)
         const greeted = rings.exchange(
           node,
-          (claim) => request(connections, node, Dialects.greetWith(claim), endsAt - grace, { urgent: true }),
+          (announcement) =>
+            request(connections, node, Dialects.greetWith(announcement), endsAt - grace, { urgent: true }),
           ({ ring }) => ring
         )
         return Effect.matchEffect(greeted, {

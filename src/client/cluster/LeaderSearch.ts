@@ -13,7 +13,7 @@ import type { Connections } from "../transport/Transport.ts"
 import * as ClusterState from "./ClusterState.ts"
 import type { Suspicion } from "./FailureDetector.ts"
 import { type Handshake, headroom } from "./Handshake.ts"
-import { type Claim, hostOf, isBelieved, shortestElection } from "./LeaderVotes.ts"
+import { type Contender, hostOf, isBelieved, shortestElection } from "./LeaderVotes.ts"
 import { request } from "./ownRequest.ts"
 import * as RaftMembers from "./RaftMembers.ts"
 import type { Revival } from "./Revival.ts"
@@ -77,7 +77,7 @@ export const make = Effect.fnUntraced(function* (
       nodes.map(({ node }) => node),
       endsAt,
       port,
-      (claim) => isBelieved(asked, claim, votes, lastLeader.former(), port)
+      (contender) => isBelieved(asked, contender, votes, lastLeader.former(), port)
     )
     refusals = refused
     if (Option.isSome(found)) {
@@ -193,7 +193,7 @@ const followVotes = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
   endsAt: number,
   port: number,
-  isBelieved: (claim: Claim) => boolean
+  isBelieved: (contender: Contender) => boolean
 ) {
   const findAt = (address: string) => {
     const host = hostOf(address, port)

@@ -17,7 +17,7 @@ const followerTimeout = 3000
  * A member's claim to be the leader, which it makes by answering a leader-only command. `isEmpty` is true if it
  * reported no entries.
  */
-export interface Claim {
+export interface Contender {
   readonly node: string
   readonly isEmpty: boolean
 }
@@ -82,7 +82,7 @@ export class Votes {
  */
 export const isBelieved = (
   state: ClusterState.ClusterState,
-  { isEmpty, node }: Claim,
+  { isEmpty, node }: Contender,
   votes: Votes,
   former: FormerLeader | undefined,
   port: number

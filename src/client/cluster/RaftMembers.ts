@@ -11,7 +11,7 @@ import type { Connections } from "../transport/Transport.ts"
 import * as ClusterState from "./ClusterState.ts"
 import type { Suspicion } from "./FailureDetector.ts"
 import { type Handshake, isTimeout } from "./Handshake.ts"
-import { type Claim, Votes } from "./LeaderVotes.ts"
+import { type Contender, Votes } from "./LeaderVotes.ts"
 import { request } from "./ownRequest.ts"
 import type { StateRef } from "./StateRef.ts"
 
@@ -47,19 +47,19 @@ const ask = <A>(
   endsAt: number
 ): Effect.Effect<Option.Option<A>> => {
   // A silent member holds up every search, so that callers with a short timeout never get as far as trying it.
-  const note = (fault: Fault) =>
+  const recordFault = (fault: Fault) =>
     Effect.suspend(() => {
       if (ClusterState.classify(fault) === "refusal") refusals.set(node, { ...fault, node })
       return isTimeout(fault) ? unanswered(node) : Effect.void
     })
   return handshake.handshake(node, endsAt).pipe(
-    Effect.tapError(note),
+    Effect.tapError(recordFault),
     Effect.filterOrFail(({ dialect }) => dialect === "raft"),
     Effect.flatMap((protocol) =>
       // An unreachable member is marked dead here. While other members serve, commands may never go to this one, so
       // only the search would notice.
       Effect.tapError(request(connections, node, toRequest(protocol), endsAt), (fault) =>
-        ClusterState.classify(fault) === "down" ? timedOut(node, fault) : note(fault)
+        ClusterState.classify(fault) === "down" ? timedOut(node, fault) : recordFault(fault)
       )
     ),
     Effect.option
@@ -109,7 +109,7 @@ export const findLeading = (
   self: RaftMembers,
   nodes: ReadonlyArray<string>,
   endsAt: number,
-  isBelieved: (claim: Claim) => boolean
+  isBelieved: (contender: Contender) => boolean
 ): Effect.Effect<Option.Option<{ readonly node: string; readonly askedAt: number }>> =>
   Effect.suspend(() => {
     const askedAt = self.now()

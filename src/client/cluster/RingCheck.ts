@@ -22,7 +22,7 @@ export interface RingCheck {
    */
   readonly exchange: <A, E>(
     node: string,
-    send: (claim: RingId.Claim) => Effect.Effect<A, E>,
+    send: (announcement: RingId.Announcement) => Effect.Effect<A, E>,
     ringIn: (answer: A) => string | undefined
   ) => Effect.Effect<A, E>
   /**
@@ -51,7 +51,7 @@ export const idOf = (ring: Ring.Ring): string => {
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   connections: Connections,
-  { claims, onDifference }: RingId.Role
+  { announces, onDifference }: RingId.Role
 ): Effect.fn.Return<RingCheck, never, Scope.Scope> {
   const clock = yield* Clock.Clock
   const scope = yield* Effect.scope
@@ -82,8 +82,8 @@ export const make = Effect.fnUntraced(function* (
     Effect.suspend(() => {
       const sent = own
       const agreed = known.get(node)?.agreed
-      const claim = claims ? { Ring: sent, Was: agreed === sent ? undefined : agreed } : { Ring: "" }
-      return Effect.tap(send(claim), (answer) => compare(node, sent, ringIn(answer)))
+      const announcement = announces ? { Ring: sent, Was: agreed === sent ? undefined : agreed } : { Ring: "" }
+      return Effect.tap(send(announcement), (answer) => compare(node, sent, ringIn(answer)))
     })
 
   const remind = () => {
@@ -92,7 +92,7 @@ export const make = Effect.fnUntraced(function* (
       if (!ClusterState.isLive(ref.current, node)) continue
       const reminded = exchange(
         node,
-        (claim) => request(connections, node, reminder(claim), remindAt),
+        (announcement) => request(connections, node, reminder(announcement), remindAt),
         (id) => id
       )
       Effect.runForkWith(runtime)(Fibers.forkIn(scope)(Effect.interruptible(Effect.ignore(reminded))))

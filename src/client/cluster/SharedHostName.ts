@@ -136,7 +136,7 @@ export const make = Effect.fnUntraced(function* (
   const runtime = yield* Effect.context()
   const nodes = new Map<string, Watched>()
 
-  const note = (node: string, isShared: boolean) => {
+  const setShared = (node: string, isShared: boolean) => {
     if (isShared) shared.add(node)
     else if (!shared.delete(node)) return
     for (const tell of listeners) tell(node)
@@ -154,7 +154,7 @@ export const make = Effect.fnUntraced(function* (
     // Where a name has moved, only the clients of its old node see both, so the others go by their report.
     const isShared = found?.mistake !== undefined || found?.isReported === true
     watched.addresses = isShared ? undefined : text
-    note(node, isShared)
+    setShared(node, isShared)
     watched.dueAt = Fibers.now(clock) + lookupInterval
     if (found?.mistake !== undefined) yield* onMistake(node, found.mistake)
   })
@@ -172,7 +172,7 @@ export const make = Effect.fnUntraced(function* (
     },
     forget: (node) => {
       nodes.delete(node)
-      note(node, false)
+      setShared(node, false)
     }
   }
 })

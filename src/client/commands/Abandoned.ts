@@ -39,7 +39,7 @@ export interface Abandoned {
 }
 
 /** What goes on for one node. */
-interface Inquiry {
+interface NodeCheck {
   /** Withdraws the request that is kept. */
   withdraw: (() => void) | undefined
   isProbing: boolean
@@ -73,44 +73,44 @@ export const make = Effect.fnUntraced(function* ({
 }: Options): Effect.fn.Return<Abandoned, never, Scope.Scope> {
   const scope = yield* Effect.scope
   const runFork = Effect.runForkWith(yield* Effect.context())
-  const inquiries = new Map<string, Inquiry>()
+  const checks = new Map<string, NodeCheck>()
   let isClosed = false
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       isClosed = true
-      for (const { withdraw } of inquiries.values()) withdraw?.()
+      for (const { withdraw } of checks.values()) withdraw?.()
     })
   )
 
   const fork = (work: Effect.Effect<unknown>) =>
     AsyncContext.outside(() => runFork(Effect.forkIn(Effect.interruptible(work), scope)))
 
-  const open = (node: string): Inquiry => {
-    const inquiry = inquiries.get(node) ?? { withdraw: undefined, isProbing: false, watches: new Map() }
-    inquiries.set(node, inquiry)
-    return inquiry
+  const open = (node: string): NodeCheck => {
+    const check = checks.get(node) ?? { withdraw: undefined, isProbing: false, watches: new Map() }
+    checks.set(node, check)
+    return check
   }
 
   const endWatches = (node: string) => {
-    const watches = inquiries.get(node)?.watches
+    const watches = checks.get(node)?.watches
     for (const waiting of watches?.values() ?? []) waiting.end()
     watches?.clear()
   }
 
-  const closeIfDone = (node: string, { isProbing, withdraw }: Inquiry) => {
+  const closeIfDone = (node: string, { isProbing, withdraw }: NodeCheck) => {
     if (isProbing || withdraw !== undefined) return
     endWatches(node)
-    inquiries.delete(node)
+    checks.delete(node)
   }
 
   const startProbe = (node: string, fault?: Fault) => {
-    if (isClosed || inquiries.get(node)?.isProbing || !ClusterState.isLive(cluster.state.current, node)) return
-    const inquiry = open(node)
-    inquiry.isProbing = true
+    if (isClosed || checks.get(node)?.isProbing || !ClusterState.isLive(cluster.state.current, node)) return
+    const check = open(node)
+    check.isProbing = true
     const end = Effect.sync(() => {
-      inquiry.isProbing = false
+      check.isProbing = false
       endWatches(node)
-      closeIfDone(node, inquiry)
+      closeIfDone(node, check)
     })
     fork(Effect.ensuring(probe(node, fault), end))
   }
@@ -126,14 +126,14 @@ export const make = Effect.fnUntraced(function* ({
   }
 
   const keep = (node: string, withdraw: () => void): OnOutcome | undefined => {
-    if (isClosed || inquiries.get(node)?.withdraw !== undefined) return undefined
-    const inquiry = open(node)
-    inquiry.withdraw = withdraw
+    if (isClosed || checks.get(node)?.withdraw !== undefined) return undefined
+    const check = open(node)
+    check.withdraw = withdraw
     return (outcome) => {
-      if (inquiry.withdraw !== withdraw) return
+      if (check.withdraw !== withdraw) return
       if (outcome !== undefined) report(node, outcome)
-      inquiry.withdraw = undefined
-      closeIfDone(node, inquiry)
+      check.withdraw = undefined
+      closeIfDone(node, check)
       withdraw()
     }
   }
@@ -155,7 +155,7 @@ export const make = Effect.fnUntraced(function* ({
     waitFor: (node, shared) => Effect.onInterrupt(shared, () => Effect.sync(() => takeOver(node, shared))),
     report,
     endWatch: (node, breaker, waiting) => {
-      const watches = inquiries.get(node)?.watches
+      const watches = checks.get(node)?.watches
       if (watches === undefined || watches.has(breaker)) waiting.end()
       else watches.set(breaker, waiting)
     }

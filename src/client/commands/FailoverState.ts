@@ -81,7 +81,7 @@ const attempt = (node: string, route: Destination["route"]): Step => ({ _tag: "A
 const fail = (failures: ReadonlyArray<NodeFailure>): Step => ({ _tag: "Fail", failures })
 
 /** Adds a failure, unless the node has failed in this way before, as it may while a command waits. */
-const noted = (failures: ReadonlyArray<NodeFailure>, failure: NodeFailure): ReadonlyArray<NodeFailure> =>
+const withFailure = (failures: ReadonlyArray<NodeFailure>, failure: NodeFailure): ReadonlyArray<NodeFailure> =>
   failures.some(({ node, reason }) => node === failure.node && reason === failure.reason)
     ? failures
     : [...failures, failure]
@@ -106,7 +106,7 @@ const exhausted = (
 /** The failures to report when the deadline has passed between attempts, while the command waited or searched. */
 const timedOut = ({ deferredBy, failures }: Progress, state: ClusterState.ClusterState): ReadonlyArray<NodeFailure> => {
   if (deferredBy === undefined) return failures.length > 0 ? failures : ClusterState.deaths(state)
-  return noted(failures, lateHandoff(deferredBy))
+  return withFailure(failures, lateHandoff(deferredBy))
 }
 
 /** The failure of a command that a node has redirected, and whose deadline has passed since. */
@@ -121,7 +121,7 @@ export const afterDeferral = (progress: Progress, node: string): Progress => ({ 
 
 /** All attempts on the node have failed. */
 export const afterFailure = (progress: Progress, failure: NodeFailure, verdict: FailureVerdict): Progress => {
-  const failures = noted(progress.failures, failure)
+  const failures = withFailure(progress.failures, failure)
   switch (verdict) {
     case "retry":
       return progress
@@ -164,11 +164,14 @@ export const awaitingLeader = (
   let { failures } = progress
   let ended = refusals.size > 0
   for (const { death, dialect, node } of state.nodes.states) {
-    if (death !== undefined) failures = noted(failures, death)
+    if (death !== undefined) failures = withFailure(failures, death)
     else if (dialect === "raft") {
       const refusal = refusals.get(node)
       ended &&= refusal !== undefined && !ClusterState.isRepeatable(refusal)
-      failures = noted(failures, refusal ?? { node, reason: "NotLeader", detail: "the raft cluster has no leader" })
+      failures = withFailure(
+        failures,
+        refusal ?? { node, reason: "NotLeader", detail: "the raft cluster has no leader" }
+      )
     }
   }
   return { ...progress, failures, ended }

@@ -2,7 +2,7 @@
 import * as Schema from "effect/Schema"
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { parse } from "../../core/model/JsonCodec.ts"
-import type { Claim } from "../../core/model/RingId.ts"
+import type { Announcement } from "../../core/model/RingId.ts"
 import { bad, notOk, ok } from "./Decode.ts"
 import { hasFence, hasRing, hasSharedName, replacesEntries } from "./Extensions.ts"
 import { envelopes, gobj } from "./Gobj.ts"
@@ -78,9 +78,9 @@ export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
 }
 
 /** A handshake that also compares rings. */
-export const greetWith = (claim: Claim): typeof greet => ({
+export const greetWith = (announcement: Announcement): typeof greet => ({
   ...greet,
-  encode: () => JSON.stringify({ Replaces: null, Fence: "", ...claim })
+  encode: () => JSON.stringify({ Replaces: null, Fence: "", ...announcement })
 })
 
 /**

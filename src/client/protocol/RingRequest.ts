@@ -1,12 +1,12 @@
 /** The command `ring`, by which a client reminds a node of its ring. */
-import type { Claim } from "../../core/model/RingId.ts"
+import type { Announcement } from "../../core/model/RingId.ts"
 import { bad, fromJson, ok } from "./Decode.ts"
 import { hasRing } from "./Extensions.ts"
 import type { OwnRequest } from "./HandoffRequests.ts"
 
 /** The request that tells a node the client's ring. The answer is the id of the ring that the node's clients use. */
-export const reminder = (claim: Claim): OwnRequest<string> => ({
+export const reminder = (announcement: Announcement): OwnRequest<string> => ({
   command: "ring",
-  encode: () => JSON.stringify(claim),
+  encode: () => JSON.stringify(announcement),
   decode: fromJson((document) => (hasRing(document) ? ok(document.Ring) : bad("the body names no ring")))
 })

@@ -95,8 +95,8 @@ class Name {
    * Whether `NameServers.knowAtOnce` has just predicted a quick lookup for this name. Its lookup may then borrow the
    * thread that is normally left to the rest of the program.
    */
-  isVouchedFor = false
-  vouchAt = 0
+  isPredictedQuick = false
+  predictAt = 0
   /**
    * Whether a lookup was slow on the borrowed thread, although it was predicted to be quick. The name may borrow that
    * thread again only after a quick lookup.
@@ -146,7 +146,7 @@ class Lookups {
     const patience = followsSlow ? shortPatience : Math.min(awaitedShare * user.attemptTimeout, lostAfter)
     // An answer that has arrived while the process was blocked is read first.
     after(Math.max(name.since + patience - now, 0), () => setImmediate(() => name.standIn(waiter)))
-    after(borrowAfter, () => this.vouchFor(name))
+    after(borrowAfter, () => this.predictSpeed(name))
     this.proceed()
   }
 
@@ -163,14 +163,14 @@ class Lookups {
    * If the name's lookup is held up, asks the name servers directly whether they know the name. If they do, the lookup
    * may borrow an extra thread, so that it does not wait behind names that get no answer.
    */
-  private vouchFor(name: Name): void {
+  private predictSpeed(name: Name): void {
     const now = performance.now()
     const isHeldUp = name.running === 0 || (name.running === 1 && now >= name.since + repeatAfter)
-    if (!this.due.has(name) || !isHeldUp || name.hasMisled || now < name.vouchAt) return
-    name.vouchAt = now + repeatAfter
+    if (!this.due.has(name) || !isHeldUp || name.hasMisled || now < name.predictAt) return
+    name.predictAt = now + repeatAfter
     NameServers.knowAtOnce(name.host).then(
       (isKnown) => {
-        name.isVouchedFor = isKnown && this.due.has(name)
+        name.isPredictedQuick = isKnown && this.due.has(name)
         this.proceed()
       },
       () => {}
@@ -188,7 +188,9 @@ class Lookups {
       const isBorrowed = this.running === ownThreads()
       const waiting = isBorrowed ? [] : [...this.due].filter(({ running }) => running === 0)
       const next =
-        [...this.due].find(({ isVouchedFor }) => isVouchedFor) ?? waiting.find(({ wasSlow }) => !wasSlow) ?? waiting[0]
+        [...this.due].find(({ isPredictedQuick }) => isPredictedQuick) ??
+        waiting.find(({ wasSlow }) => !wasSlow) ??
+        waiting[0]
       if (next === undefined) return
       AsyncContext.outside(() => this.start(next, isBorrowed))
     }
@@ -208,7 +210,7 @@ class Lookups {
         name.endedAt = performance.now()
         name.wasSlow = name.endedAt > startedAt + slowAfter
         name.hasMisled = name.wasSlow && (isBorrowed || name.hasMisled)
-        name.isVouchedFor = false
+        name.isPredictedQuick = false
         name.answer(error, addresses)
       }
       this.proceed()
@@ -216,7 +218,7 @@ class Lookups {
     const timer = after(lostAfter, () => end(Object.assign(new Error("no answer"), { code: "EAI_AGAIN" }), []))
     this.running++
     name.running++
-    name.isVouchedFor = false
+    name.isPredictedQuick = false
     // The answer is delayed by a tick, so that the socket that has asked has its listeners by then.
     const endSoon: OnAnswer = (error, addresses = []) => process.nextTick(end, error, addresses)
     try {

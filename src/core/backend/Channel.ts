@@ -49,7 +49,7 @@ export interface Invalidations {
  *
  * @internal
  */
-export type Confirm = (ticket: number, refuse: (lastingReason?: string) => void) => void
+export type Confirm = (sequenceNumber: number, refuse: (lastingReason?: string) => void) => void
 
 /** Takes a message of a channel. */
 export type Receive = (message: Timed) => void

@@ -29,7 +29,7 @@ export const has = ({ context, wrapper }: Backend, key: string): boolean =>
   wrapper === undefined && watchedBy(context).keys?.use(key)?.isPut === true
 
 /** Runs a write, and notes its answers. With `isFill`, its values were loaded. */
-export const noting = <A extends string>(
+export const recording = <A extends string>(
   context: ClientContext,
   targets: ReadonlyArray<{ readonly key: string; readonly ttl?: unknown }>,
   isFill: boolean,

@@ -70,18 +70,18 @@ export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
     getMany: backend.getMany,
     ...aroundWrites(backend, (targets, options, send, command) => {
       const { afterWrite } = hooksOf(backend.context)
-      const noted: typeof send = (own) => {
+      const recorded: typeof send = (own) => {
         if (command !== "add" && own?.fill !== "load" && backend.wrapper === undefined)
           for (const listener of backend.context.writeListeners)
             listener.beforeReplace?.(targets, own?.fill === "replace")
-        return LaterPuts.noting(backend.context, targets, own?.fill !== undefined, send(own))
+        return LaterPuts.recording(backend.context, targets, own?.fill !== undefined, send(own))
       }
-      if (options?.fill === "load") return noted(options)
+      if (options?.fill === "load") return recorded(options)
       const keys = targets.map(({ key }) => key)
       const write: typeof send =
         afterWrite === undefined || options?.keepsVersions === true
-          ? noted
-          : (own) => Effect.flatMap(noted(own), (results) => afterWrite(backend, keys, own, results))
+          ? recorded
+          : (own) => Effect.flatMap(recorded(own), (results) => afterWrite(backend, keys, own, results))
       if (options?.fill === "replace") return Effect.withFiber((fiber) => ReadGroups.writing(fiber, write(options)))
       return announce(backend.context, keys, options, write, spares)
     }),

@@ -6,7 +6,7 @@ export interface Role {
   /**
    * Whether nodes may record this client's ring as the one in use. Otherwise the client only asks which ring that is.
    */
-  readonly claims: boolean
+  readonly announces: boolean
   /**
    * Called when a node reports that other clients use a different ring, with the ids of this client's ring and theirs.
    */
@@ -19,7 +19,7 @@ export interface Role {
 }
 
 /** What a client tells a node about its ring, so that the node can compare it with the ring of other clients. */
-export interface Claim {
+export interface Announcement {
   /** The id of the client's ring. It is empty if the client only asks which ring the other clients use. */
   readonly Ring: string
   /** The ring on which the client and the node last agreed, if the client has changed it since. */

@@ -350,7 +350,7 @@ export const namesTransactions = (): boolean => isKeyProven
  * Runs a transaction without a database, to check that `transactionKey` finds it. Effect's SQL module is unstable, so
  * it is not among the imports above: a program that uses no SQL must start without it.
  */
-const probeTransaction = async (): Promise<boolean> => {
+const testTransactionKey = async (): Promise<boolean> => {
   try {
     const SqlClient = await import("effect/sql/SqlClient")
     const transactionService = Context.Service<never, readonly [conn: object, depth: number]>("effect-ghostdb/probe")
@@ -388,7 +388,7 @@ export const check = async (report: (missing: FeatureTests.Missing) => void): Pr
   }
   if (!showsChildren()) lacks("the member _children of a fiber", "the reads in together do not share a confirmation")
   if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")
-  isKeyProven = await probeTransaction()
+  isKeyProven = await testTransactionKey()
   if (!isKeyProven) {
     lacks(
       "the reference effect/sql/CurrentTransactionService",

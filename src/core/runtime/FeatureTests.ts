@@ -9,13 +9,13 @@ export interface Missing {
 }
 
 /** Runs a probe at its first use, and keeps the verdict. A probe that throws, or still runs, has failed. */
-export const once = (probe: () => boolean): (() => boolean) => {
+export const once = (test: () => boolean): (() => boolean) => {
   let verdict: boolean | undefined
   return () => {
     if (verdict !== undefined) return verdict
     verdict = false
     try {
-      verdict = probe()
+      verdict = test()
     } catch {}
     return verdict
   }

@@ -18,7 +18,7 @@ const withKey = new Set<unknown>(["KeyError", "LoadTimeout"])
  */
 const mayShowValue = Symbol.for("effect-ghostdb/mayShowValue")
 
-const mark = (error: object, value: boolean) =>
+const flag = (error: object, value: boolean) =>
   Reflect.defineProperty(error, mayShowValue, { value, configurable: true })
 
 /** Whether the message of the error may hold a value, as that of a decoder does. Tracers also show its `cause`. */
@@ -33,7 +33,7 @@ const holdsValue = (error: unknown, depth = 0): boolean => {
  * log errors and spans record them. The error's `issue` still has the value.
  */
 export const withoutValue = (error: Schema.SchemaError, ast: SchemaAST.AST): Schema.SchemaError => {
-  mark(error, false)
+  flag(error, false)
   // The message is made when it is read, since an error that counts as a miss needs none.
   const text = () => SchemaMessages.of(error, ast)
   Object.defineProperty(error, "message", { get: text, configurable: true })
@@ -46,7 +46,7 @@ export const withoutValue = (error: Schema.SchemaError, ast: SchemaAST.AST): Sch
  * still sees its message, but logs and spans do not show it.
  */
 export const thrownBySchema = (defect: unknown): unknown => {
-  if (Predicate.isObject(defect)) mark(defect, true)
+  if (Predicate.isObject(defect)) flag(defect, true)
   return defect
 }
 

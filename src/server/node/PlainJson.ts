@@ -59,12 +59,12 @@ const afterString = (text: DataView, from: number, last: number): number => {
     // the constant. The first subtraction finds control characters and the quote, which the XOR has swapped with the
     // space, and the second finds the backslash. A borrow may mark later bytes too, so only the lowest mark counts.
     const word = text.getInt32(at, true)
-    const marks = (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word & 0x80808080
-    if (marks === 0) {
+    const found = (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word & 0x80808080
+    if (found === 0) {
       at += 4
       continue
     }
-    at += (31 - Math.clz32(marks ^ (marks - 1))) >>> 3
+    at += (31 - Math.clz32(found ^ (found - 1))) >>> 3
     const byte = text.getUint8(at)
     if (byte === quote) return at + 1
     if (byte !== backslash || at > last) break

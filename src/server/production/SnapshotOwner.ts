@@ -20,7 +20,7 @@ const silent = "a node that does not answer"
 
 const ignore = () => {}
 
-const markOf = (file: string): string => `${file}.owner`
+const socketOf = (file: string): string => `${file}.owner`
 
 /**
  * Runs `use` with a short path to the same file. A socket's path is cut after 107 characters, which would put the
@@ -42,7 +42,7 @@ const withShortPath = async <A>(file: string, use: (path: string) => Promise<A>)
  */
 export const ownerOf = (file: string, self: string): Promise<string | undefined> =>
   withShortPath(
-    markOf(file),
+    socketOf(file),
     (path) =>
       new Promise((resolve) => {
         let answer = ""
@@ -59,7 +59,7 @@ export const ownerOf = (file: string, self: string): Promise<string | undefined>
   )
 
 /** The socket by which a node shows that it owns a snapshot file. */
-export interface Mark {
+export interface Ownership {
   /**
    * Whether the socket is still this node's: of two nodes that start at the same moment, the second one may have
    * replaced it.
@@ -76,7 +76,7 @@ export interface Mark {
  * Claims a snapshot file that has no owner, by listening on its ownership socket. `self` is this node's name. `onAsked`
  * is called with the name of each other node that asks who owns the file.
  */
-export const mark = async (file: string, self: string, onAsked: (node: string) => void): Promise<Mark> => {
+export const acquire = async (file: string, self: string, onAsked: (node: string) => void): Promise<Ownership> => {
   const sockets = new Set<net.Socket>()
   let isEnding = false
   const server = net.createServer((socket) => {
@@ -103,13 +103,13 @@ export const mark = async (file: string, self: string, onAsked: (node: string) =
   )
   const { ino } = await fs.stat(made)
   // The rename atomically replaces whatever an earlier owner has left there.
-  await fs.rename(made, markOf(file)).catch(async (error) => {
+  await fs.rename(made, socketOf(file)).catch(async (error) => {
     server.close()
     await fs.rm(made, { force: true })
     throw error
   })
   const holds = () =>
-    fs.stat(markOf(file)).then(
+    fs.stat(socketOf(file)).then(
       (found) => found.ino === ino,
       () => false
     )
@@ -119,7 +119,7 @@ export const mark = async (file: string, self: string, onAsked: (node: string) =
       isEnding = true
     },
     remove: async () => {
-      if (await holds()) await fs.rm(markOf(file), { force: true })
+      if (await holds()) await fs.rm(socketOf(file), { force: true })
       server.close()
       for (const socket of sockets) socket.destroy()
     }

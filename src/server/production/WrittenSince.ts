@@ -23,9 +23,9 @@ const decoder = new TextDecoder()
 
 /**
  * The offsets of the header's fields: whether all keys were written, whether a tag version was, the node's
- * {@link HandoffMarks}, the two halves of the hash's secret, and the id of the machine's boot.
+ * {@link SavedHandoff}, the two halves of the hash's secret, and the id of the machine's boot.
  */
-const header = { all: 0, tagVersion: 1, marks: 2, low: 8, high: 12, boot: 16 } as const
+const header = { all: 0, tagVersion: 1, handoff: 2, low: 8, high: 12, boot: 16 } as const
 const headerBytes = 32
 const size = headerBytes + bits / 8
 
@@ -37,7 +37,7 @@ const why = { flushed: 1, incomplete: 2 } as const
  *
  * COMPAT(0.1.0, data): The records of that release have zeros here, which must claim nothing.
  */
-interface HandoffMarks {
+interface SavedHandoff {
   /**
    * The time from which the node may have missed writes, in milliseconds since the epoch; undefined if it has missed
    * none.
@@ -48,19 +48,19 @@ interface HandoffMarks {
 }
 
 /**
- * The size of `HandoffMarks` in the file. They are stored as one number, whose lowest bit is `hasAllHints` and whose
+ * The size of `SavedHandoff` in the file. They are stored as one number, whose lowest bit is `hasAllHints` and whose
  * other bits are `behindSince + 1`.
  */
-const marksBytes = header.low - header.marks
+const handoffBytes = header.low - header.handoff
 
-const marksOf = (bytes: Buffer): HandoffMarks => {
-  const number = bytes.readUIntLE(header.marks, marksBytes)
+const handoffOf = (bytes: Buffer): SavedHandoff => {
+  const number = bytes.readUIntLE(header.handoff, handoffBytes)
   return { behindSince: number < 2 ? undefined : Math.floor(number / 2) - 1, hasAllHints: number % 2 === 1 }
 }
 
-const putMarks = (bytes: Buffer, { behindSince, hasAllHints }: HandoffMarks): void => {
+const putHandoff = (bytes: Buffer, { behindSince, hasAllHints }: SavedHandoff): void => {
   const time = behindSince === undefined ? 0 : Math.min(Math.max(Math.floor(behindSince), 0) + 1, 2 ** 46)
-  bytes.writeUIntLE(2 * time + Number(hasAllHints), header.marks, marksBytes)
+  bytes.writeUIntLE(2 * time + Number(hasAllHints), header.handoff, handoffBytes)
 }
 
 const bootIdBytes = headerBytes - header.boot
@@ -116,7 +116,7 @@ export class WrittenSince implements WriteLog {
   private readonly bytes: Buffer
   private readonly hash: KeyHash
   private readonly file: number
-  private marks: HandoffMarks
+  private handoff: SavedHandoff
 
   /** Creates the record's file, or continues the file that a killed node has left. Throws if it cannot be written. */
   constructor(snapshot: string, id: string, behindSince?: number) {
@@ -126,8 +126,8 @@ export class WrittenSince implements WriteLog {
     const found = contentOf(this.path)
     this.bytes = found ?? Buffer.alloc(size)
     if (found === undefined) randomBytes(8).copy(this.bytes, header.low)
-    this.marks = { behindSince, hasAllHints: found === undefined || marksOf(found).hasAllHints }
-    putMarks(this.bytes, this.marks)
+    this.handoff = { behindSince, hasAllHints: found === undefined || handoffOf(found).hasAllHints }
+    putHandoff(this.bytes, this.handoff)
     bootId().copy(this.bytes, header.boot)
     this.hash = hashOf(this.bytes)
     this.file = fs.openSync(this.path, found === undefined ? "wx+" : "r+", 0o600)
@@ -156,11 +156,11 @@ export class WrittenSince implements WriteLog {
   }
 
   hinted(): void {
-    if (this.marks.hasAllHints) this.mark({ ...this.marks, hasAllHints: false })
+    if (this.handoff.hasAllHints) this.saveHandoff({ ...this.handoff, hasAllHints: false })
   }
 
   behind(behindSince: number | undefined): void {
-    if (behindSince !== this.marks.behindSince) this.mark({ ...this.marks, behindSince })
+    if (behindSince !== this.handoff.behindSince) this.saveHandoff({ ...this.handoff, behindSince })
   }
 
   /**
@@ -193,11 +193,11 @@ export class WrittenSince implements WriteLog {
     this.save(at, Buffer.of(byte | bit))
   }
 
-  private mark(marks: HandoffMarks): void {
+  private saveHandoff(handoff: SavedHandoff): void {
     const next = Buffer.alloc(headerBytes)
-    putMarks(next, marks)
-    this.save(header.marks, next.subarray(header.marks, header.low))
-    this.marks = marks
+    putHandoff(next, handoff)
+    this.save(header.handoff, next.subarray(header.handoff, header.low))
+    this.handoff = handoff
   }
 
   /**
@@ -233,7 +233,7 @@ export const read = (snapshot: string, id: string): Found | undefined => {
   const bytes = contentOf(pathOf(snapshot, id))
   if (bytes === undefined) return undefined
   const hash = hashOf(bytes)
-  const { behindSince, hasAllHints } = marksOf(bytes)
+  const { behindSince, hasAllHints } = handoffOf(bytes)
   const lostTagVersion = bytes[header.tagVersion] !== 0 || bytes[header.all] !== 0
   return {
     until: behindSince ?? fs.statSync(pathOf(snapshot, id)).mtimeMs,
