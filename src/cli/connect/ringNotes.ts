@@ -36,7 +36,7 @@ export interface WarningRole extends RingId.Role {
 export const otherRingText = (node: string, difference: string): string =>
   `the programs that use ${node} have another ring, and keep keys on other nodes: ${difference}. Check --nodes and --replicas`
 
-/** Makes a {@link WarningRole} role, which prints a note once for each difference between the rings. */
+/** Makes a {@link WarningRole}, which prints a note once for each difference between the rings. */
 export const warningRole = (): WarningRole => {
   const warned = new Set<string>()
   return {

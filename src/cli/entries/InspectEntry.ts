@@ -79,7 +79,7 @@ const guessPrefix = Effect.fnUntraced(function* (
 
 /**
  * Whether a client would load an entry again, because its server may have missed a removal. The command takes no part
- * in gossip, since its report of a node that an operator cannot reach would cost all clients their hits.
+ * in gossip: if it reported a node that only the operator cannot reach, all clients would lose their hits.
  */
 const mayHaveMissedRemoval = Effect.fnUntraced(function* (
   { context }: Backend,

@@ -1,6 +1,7 @@
 /**
- * Describes an entry that the processes of `PgCache.layerShared` share. Its readers judge it by PostgreSQL's log, which
- * the command does not have, so it can tell only whether the TTL is over.
+ * Describes, for `ghostdb get --explain`, a query's result that the processes of `PgCache.layerShared` share. They
+ * check it against the change records in PostgreSQL, which the command cannot read, so it can tell only whether the TTL
+ * is over.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

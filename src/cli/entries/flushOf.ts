@@ -1,4 +1,4 @@
-/** A flush for the command and its page. */
+/** Flushes the cache for `ghostdb flush` and for the page of `ghostdb ui`. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"

@@ -1,4 +1,7 @@
-/** Carries the writes of the command and its page to processes that are cut off from a node. */
+/**
+ * A program that cannot reach a node puts that node's keys on a fallback node. This file carries a write of the
+ * `ghostdb` command to those nodes too, so that an operator's delete also ends such copies.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { Forwarding } from "../../cache/partitions/Forwarding.ts"
@@ -9,8 +12,9 @@ import { gossipKey } from "../../core/model/FallbackFields.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 
 /**
- * Runs a write, and forwards it to the fallback nodes as a program's gossip does, so that it also ends what a cut-off
- * process has put there. The command only reads the notes: its claim of a node would cost all clients their hits.
+ * Runs a write, and forwards it to the fallback nodes. The command reads the gossip record, in which programs say which
+ * nodes they miss, but never writes it: if it reported a node that only the operator cannot reach, all clients would
+ * lose their hits.
  */
 export const forwarded = Effect.fnUntraced(function* <A, E, R>(db: GhostDBService, write: Effect.Effect<A, E, R>) {
   const { nodes, writeListeners } = Service.backendOf(db).context

@@ -1,4 +1,4 @@
-/** How full the nodes are, for `top` and `ui`. */
+/** Asks the nodes how much of their memory they use, for `ghostdb top` and `ghostdb ui`. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Monitor from "../../client/operator/Monitor.ts"

@@ -134,7 +134,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
       if (!ref.current.nodes.has(owner)) return false
       const absence = of(owner)
       const away = awayFor(owner)
-      // The attempt that found the owner dead began up to `attemptTimeout` before its death was noted.
+      // The attempt that found the owner dead began up to `attemptTimeout` before its death was recorded.
       const mayBeBack = away !== undefined && age <= away + attemptTimeout && absence.terms.get(node) !== term
       const terms = mayBeBack ? absence.newTerms : absence.terms
       terms.set(node, term)

@@ -1,10 +1,11 @@
 /**
- * Relates the monotonic clocks of two nodes, so that an owner can tell which of its values are later than a fallback
- * node's hint. The client reads the two clocks in turn. If the fallback node's shows 100, and after that the owner's
- * shows 5,103, then the owner's is ahead by at most 5,003.
+ * Estimates the offset between the monotonic clocks of two nodes. While a key's owner is unreachable, a fallback node
+ * records each write with its time (a hint). When the owner gets the hint, it must tell whether its own value was
+ * written later, so the time has to be converted.
  *
- * The bound errs by the travel time between the two readings, and only to the safe side: a hint then seems later than
- * it was, and still ends every earlier value.
+ * The client reads the two clocks in turn. If the fallback node's shows 100, and after that the owner's shows 5,103,
+ * then the owner's is ahead by at most 5,003. That bound errs by the travel time between the readings, and only to the
+ * safe side: a hint then seems later than it was, and still ends every earlier value.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -12,7 +13,7 @@ import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Status } from "../../core/model/HandoffMessages.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
-/** A node's clock. Times of different incarnations cannot be compared. */
+/** A node's clock. Times from before and after a restart or pause (another incarnation) cannot be compared. */
 export type Reading = Pick<Status, "clock" | "incarnation">
 
 /** Both clocks are read again up to so many times, since one pair of readings may have been held up. */

@@ -1,5 +1,6 @@
 /**
- * Assembles a client's cluster from its parts: the state, handshakes, handoffs, revival and the leader search.
+ * Assembles a client's view of its nodes from its parts: their state, the first ping of each (the handshake), the
+ * revival of dead nodes, the handoff of the writes that those have missed, and the search for a raft leader.
  */
 
 import * as Clock from "effect/Clock"

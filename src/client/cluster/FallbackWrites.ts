@@ -1,7 +1,7 @@
 /**
- * Tracks the writes of this client on fallback nodes without the hinted handoff, such as GhostDB's published servers.
- * The written entries are deleted when the owner is back. Otherwise the owner's next outage would bring back old
- * values.
+ * Remembers what this client has written on a fallback node (the node that serves a key while its owner is dead), if
+ * that is one of GhostDB's Go servers. Those entries are deleted when the owner is back, or its next outage would bring
+ * back old values. This package's nodes drop such entries by themselves.
  */
 
 import * as Clock from "effect/Clock"

@@ -1,4 +1,7 @@
-/** The handshake: a ping that determines a node's dialect, at first use and whenever it may have changed. */
+/**
+ * The handshake: a ping that finds out a node's dialect, which is the version of GhostDB's protocol that it speaks. It
+ * is sent at first use, and whenever the node may have been replaced.
+ */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"

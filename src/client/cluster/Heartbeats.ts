@@ -1,7 +1,7 @@
 /**
- * Tells the fallback nodes that a client has used that it still misses their owners. A fallback node gives up the
- * entries of an outage that nobody attests any longer, since the owner may have served meanwhile. A heartbeat is a
- * `get` in the owner's place, so a node needs no message for it.
+ * While a node is dead, fallback nodes serve its keys. They keep those entries only as long as some client says that it
+ * still cannot reach the node, since that may otherwise have taken writes meanwhile. This file sends that heartbeat to
+ * each fallback node that the client has used. It is an ordinary `get` that names the absent node.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -18,9 +18,9 @@ import * as Routing from "./Routing.ts"
 import type { StateRef } from "./StateRef.ts"
 
 /**
- * The milliseconds between heartbeats. For a silent owner, that is less than a new client waits for it, so their
- * reports overlap even through a proxy that keeps no connections. For one that refuses, they only renew the lease of
- * `server/handoff/Witnesses.ts`.
+ * The milliseconds between heartbeats. For a node that times out, that is less than a new client waits for it, so the
+ * outages that two clients report overlap, even through a proxy that keeps no connections. For one that refuses
+ * connections, they only have to come within the 30 seconds for which a fallback node counts a connection.
  */
 const intervals = { silent: 500, down: 10_000 }
 

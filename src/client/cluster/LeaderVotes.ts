@@ -1,4 +1,4 @@
-/** Decides which member leads, from the answers of raft members: the leader that each names, and who claims to lead. */
+/** Decides which member leads, from the answers of raft members: the leader that each names, and who acts as one. */
 import * as NodeAddress from "../../core/model/NodeAddress.ts"
 import * as ClusterState from "./ClusterState.ts"
 
@@ -14,8 +14,7 @@ export const shortestElection = 1000
 const followerTimeout = 3000
 
 /**
- * A member's claim to be the leader, which it makes by answering a leader-only command. `isEmpty` is true if it
- * reported no entries.
+ * A member that acts as the leader, by answering a leader-only command. `isEmpty` is true if it reported no entries.
  */
 export interface Contender {
   readonly node: string
@@ -73,8 +72,8 @@ export class Votes {
 }
 
 /**
- * Whether to believe a member that claims to lead. If its connection was lost, it may have been restarted empty, and
- * lead a cluster of its own. So a majority must name its host.
+ * Whether to believe a member that acts as the leader. If its connection was lost, it may have been restarted empty,
+ * and lead a cluster of its own. So a majority must name its host.
  *
  * That is not enough for an empty member that was the leader before, because the other members still name it for some
  * seconds. Such a member is believed in the first second after the client has lost it as the leader, when it cannot

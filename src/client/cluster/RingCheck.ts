@@ -1,6 +1,7 @@
 /**
- * Compares a client's ring with the ring that each node knows from its other clients. That is a part of the handshake,
- * so even a script with one command hears of a difference. Times are milliseconds of the monotonic clock.
+ * Compares a client's hash ring with the one that each node knows from its other clients, since clients with different
+ * rings miss each other's writes. That is a part of the first ping, so even a script with one command hears of a
+ * difference. Times are milliseconds of the monotonic clock.
  */
 
 import * as Clock from "effect/Clock"
@@ -17,8 +18,8 @@ import type { StateRef } from "./StateRef.ts"
 
 export interface RingCheck {
   /**
-   * Sends a request with `send`, which gets the id of the client's ring to include (the claim). If `ringIn` finds the
-   * id of a ring in the answer, the two are compared.
+   * Sends a request with `send`, which gets the id of the client's ring to include (the announcement). If `ringIn`
+   * finds the id of a ring in the answer, the two are compared.
    */
   readonly exchange: <A, E>(
     node: string,

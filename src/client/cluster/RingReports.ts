@@ -1,4 +1,4 @@
-/** Reports the new lists of nodes by which keys move. */
+/** Tells listeners when a client takes a new list of nodes that moves keys between nodes. */
 import type { RingChange, RingChanges } from "../../core/backend/RingChanges.ts"
 import * as Ring from "../../core/ring/Ring.ts"
 import { idOf } from "./RingCheck.ts"

@@ -1,5 +1,5 @@
 /**
- * Finds namesakes: several nodes behind one name, as behind a headless service or a load balancer, or after a name has
+ * Detects several nodes behind one host name, as behind a headless service or a load balancer, or after a name has
  * moved while its old node still runs. Each process stays with the node that it has reached, and misses the writes on
  * the other nodes. Times are milliseconds of the monotonic clock.
  */

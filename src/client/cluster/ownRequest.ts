@@ -8,8 +8,8 @@ import { inOrder } from "../transport/PostOnly.ts"
 import type { Connections } from "../transport/Transport.ts"
 
 /**
- * The fault for a handoff redirect in the reply to one of the client's own requests. A node may redirect only a command
- * on a key whose request has the JSON member `Fence`.
+ * The fault for a handoff redirect in the reply to one of the client's own requests. A node redirects only commands on
+ * keys, when it must first catch up on the writes that it has missed.
  */
 const unexpectedRedirect: Fault = { reason: "BadReply", detail: "the reply is an unexpected redirect" }
 

@@ -1,9 +1,10 @@
 /**
- * Failure detection for commands whose callers have left, as after an `Effect.timeout`. An interruption says nothing
- * about a node, so the client lets the request run to its own time limit. If it fails, a probe retries in its place,
- * and the node gets the verdict that a waiting caller would have reached.
+ * Detects a dead node even if all callers stop waiting first, as with an `Effect.timeout` that is shorter than the
+ * client's own. An interruption says nothing about a node, so without this file the node would never be found dead.
  *
- * One request and one probe for each node are enough for that, so no more are kept here.
+ * The client lets an abandoned request run to its own time limit. If it fails, a probe (a `get` of a reserved key)
+ * makes the retries that the caller would have made, and the node is judged as usual. One request and one probe for
+ * each node are enough, so other abandoned requests are withdrawn.
  */
 
 import * as Clock from "effect/Clock"
@@ -34,16 +35,18 @@ export interface Abandoned {
   readonly waitFor: <A, E extends Fault>(node: string, shared: Effect.Effect<A, E>) => Effect.Effect<A, E>
   /** Judges the outcome of an attempt that its caller will not follow up. */
   readonly report: (node: string, outcome: Reply | Fault) => void
-  /** Ends a circuit breaker's watch of an abandoned read, once the node has answered or has its verdict. */
+  /** Keeps an abandoned read in its circuit breaker's queue until the node has answered or was judged. */
   readonly endWatch: (node: string, breaker: object, waiting: Waiting) => void
 }
 
-/** What goes on for one node. */
+/** The abandoned request and the probe that decide whether one node is dead. */
 interface NodeCheck {
   /** Withdraws the request that is kept. */
   withdraw: (() => void) | undefined
   isProbing: boolean
-  /** The first watch of each circuit breaker, which judges only its oldest request. */
+  /**
+   * The first abandoned read of each circuit breaker. Later ones are not needed, since a breaker times only its oldest.
+   */
   readonly watches: Map<object, Waiting>
 }
 
@@ -166,8 +169,8 @@ export const make = Effect.fnUntraced(function* ({
 const burstTime = 100
 
 /**
- * For a transport that isolates callers, where no work may outlive its caller. Nothing is kept or probed. Later calls
- * take the place of retries: each burst of failed attempts counts once towards `failureThreshold`.
+ * The variant for runtimes where no work may outlive its caller, such as Cloudflare Workers. Nothing is kept or probed.
+ * Later calls take the place of retries: each burst of failed attempts counts once towards `failureThreshold`.
  */
 export const isolated = Effect.fnUntraced(function* (cluster: Cluster): Effect.fn.Return<Abandoned> {
   const clock = yield* Clock.Clock

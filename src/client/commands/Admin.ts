@@ -1,4 +1,4 @@
-/** The commands that take no key, on nodes. */
+/** The commands that take no key, such as `flush` and `ping`, for a client of nodes. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -95,7 +95,8 @@ const flush = (env: Environment): Admin["flush"] =>
     const dead = () => ClusterState.deaths(env.cluster.state.current).map(({ node }) => node)
     const deadBefore = new Set(dead())
     return flushLive.pipe(
-      // A flush leaves a hint only for the nodes that it names as dead, so one that has found a node dead is repeated.
+      // Only the nodes that a flush names as dead learn of it when they return, so a flush that has found a node dead
+      // is repeated.
       Effect.tap(() => (deadBefore.isSupersetOf(new Set(dead())) ? Effect.void : Effect.ignore(flushLive))),
       Effect.map(({ answered, complete }) => (complete && !hasMissedNode(env, answered) ? "FLUSHED" : "ERR_FLUSH")),
       Effect.ensuring(Effect.sync(() => writes.forEach((write) => void write.end())))

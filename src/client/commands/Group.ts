@@ -1,4 +1,7 @@
-/** The keys of a batch that go to one node together. */
+/**
+ * The requests of a multi-key command (a batch) that go to one node together. A group tells the batch of each outcome,
+ * and can outlive a caller who is interrupted, so that the node's failure is still noticed.
+ */
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { JsonText, Reply } from "../../core/model/Wire.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
@@ -14,7 +17,7 @@ export interface GroupOwner {
   readonly onFault: (group: Group, index: number, fault: Fault) => void
 }
 
-/** It is a class and not an object literal, for the same reason as `KeyRequest` in protocol/. */
+/** It is a class, since V8 may allocate object literals in the old generation, where they keep a whole batch alive. */
 export class Group implements Exchanges {
   readonly to: NodeState
   readonly protocol: Protocol

@@ -1,4 +1,7 @@
-/** Puts idempotency keys on the writes that go to nodes. `core/model/IdempotencyKey.ts` explains them. */
+/**
+ * Adds an idempotency key, the JSON member `Stamp`, to each write that goes to a node. By it the node applies a retried
+ * write only once, and refuses one that arrives so late that it could undo a newer write.
+ */
 import * as Effect from "effect/Effect"
 import { IdempotentWrite } from "../../core/backend/IdempotentWrite.ts"
 import * as IdempotencyKey from "../../core/model/IdempotencyKey.ts"
@@ -15,8 +18,8 @@ const tooLate: Decoded<never> = {
 }
 
 /**
- * A node refuses a late write only if its key was written meanwhile, so it can be strict. The server behind a gateway
- * cannot tell, and would refuse too many.
+ * The milliseconds after which a write counts as late. A node refuses a late write only if its key was written
+ * meanwhile, so it can be strict. The server behind a gateway cannot tell, and would refuse too many.
  */
 const withinOn = ({ settings: { attemptTimeout, deadline } }: Environment, to: NodeState | undefined): number =>
   Math.min(attemptTimeout, deadline) / (to?.fencesByKey === true ? 1 : 10)
@@ -58,7 +61,7 @@ export class IdempotentRequest<A> implements Request<A> {
   }
 }
 
-/** Runs a write of keys with an idempotency key for each. `relayed` is the idempotency key of a gateway's client, for a single key. */
+/** Runs a write with an idempotency key for each entry. A gateway passes on its client's as `relayed`. */
 export const withIdempotencyKeys = <A, B>(
   env: Environment,
   command: ManyCommand<A>,

@@ -1,4 +1,7 @@
-/** Sends single requests so that they can outlive their callers, for which `Abandoned.ts` has the reason. */
+/**
+ * Sends single requests so that they can outlive a caller who is interrupted. Their outcome then goes to `Abandoned`,
+ * which still needs it to find out whether the node is dead.
+ */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Fault } from "../../core/model/GhostDBError.ts"

@@ -1,4 +1,7 @@
-/** Requests for one node's own entry, whatever the ring says. No metric or span shows them. */
+/**
+ * Reads and writes an entry on one given node, bypassing the hash ring. That is for the records that every node holds,
+ * such as the gossip about unreachable nodes. No metric or span shows these requests.
+ */
 import * as Effect from "effect/Effect"
 import type { Nodes } from "../../core/backend/NodeAccess.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
@@ -18,7 +21,7 @@ const ask = Effect.fnUntraced(function* <A>(
 ): Effect.fn.Return<A, Fault> {
   const { cluster } = env
   const deadline = now(env) + env.settings.deadline
-  // Each step of a handoff redirects once.
+  // A node that catches up after an outage redirects the request once for each step that the client must take.
   for (let left = 4; left > 0; left--) {
     const { dialect } = yield* cluster.handshake(node, deadline)
     const to = cluster.state.current.nodes.get(node)
@@ -30,7 +33,7 @@ const ask = Effect.fnUntraced(function* <A>(
     const { fault } = decoded
     if (fault.reason !== "Redirected") return yield* Effect.fail(fault)
     const { redirect } = fault
-    // Unlike a command, gossip waits until the hints have arrived.
+    // Unlike a command, this waits until the owner has learned which of its keys were written on this node.
     yield* redirect._tag === "HasHints" && ClusterState.isLive(cluster.state.current, redirect.owner)
       ? cluster.deliver(node, redirect.owner)
       : cluster.follow(node, redirect, deadline)

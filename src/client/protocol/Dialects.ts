@@ -1,4 +1,7 @@
-/** The dialects by name, and the ping that tells them apart. */
+/**
+ * The protocol of each dialect (a version of GhostDB's servers: `v1`, `v2` or `raft`), and the ping that tells them
+ * apart.
+ */
 import * as Schema from "effect/Schema"
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { parse } from "../../core/model/JsonCodec.ts"
@@ -84,8 +87,8 @@ export const greetWith = (announcement: Announcement): typeof greet => ({
 })
 
 /**
- * A handshake that also asks whether a client has found another node behind this node's host name. If `Namesake` is
- * true, it reports such a finding to the node.
+ * A handshake that also asks whether a client has found another node behind this node's host name. If `Namesake`, as
+ * the wire calls that, is true, it reports such a finding to the node.
  */
 export const greetAbout = (Namesake: boolean): typeof greet => ({
   ...greet,

@@ -1,6 +1,8 @@
 /**
  * The members that this package's nodes add to replies, in all dialects. Each has a schema of its own, so a member of
  * another type counts as absent, and a reply is checked only for the members that its request has asked for.
+ *
+ * A fence is a token that comes with a miss. The node refuses the loaded value if its key was written since.
  */
 import * as Schema from "effect/Schema"
 import { isIdOrEmpty } from "../../core/model/RingId.ts"

@@ -1,4 +1,8 @@
-/** The requests of the hinted handoff, and what it adds to commands on keys. `server/handoff/README.md` explains it. */
+/**
+ * The requests of the hinted handoff. While a key's owner is unreachable, a fallback node serves the key, and records
+ * its writes as hints. This file adds the absent owners to the commands that go there, and makes the requests by which
+ * a client later carries the hints to the owner.
+ */
 
 import * as HandoffMessages from "../../core/model/HandoffMessages.ts"
 import { bad, fromJson, ok } from "./Decode.ts"

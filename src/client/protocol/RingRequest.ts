@@ -1,4 +1,6 @@
-/** The command `ring`, by which a client reminds a node of its ring. */
+/**
+ * The command `ring`, by which a client tells a node the id of its hash ring, to learn whether other clients differ.
+ */
 import type { Announcement } from "../../core/model/RingId.ts"
 import { bad, fromJson, ok } from "./Decode.ts"
 import { hasRing } from "./Extensions.ts"

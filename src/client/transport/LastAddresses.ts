@@ -1,7 +1,8 @@
 /**
- * Guards the last addresses of a node's name, which stand in for a slow lookup. Another node may have one of them by
- * now, and would confirm writes that the named node never gets. So such an address is used only if the node that the
- * process knows under that name answers a ping there. Otherwise the connection waits for the lookup, or times out.
+ * When a DNS lookup is slow, a connection may use the addresses of the previous one. But another node may have one of
+ * them by now, and would confirm writes that the named node never gets. So this file pings such an address first, and
+ * allows it only if the node that the process knows under that name answers. Otherwise the connection waits for the
+ * lookup, or times out.
  *
  * A restart changes a node's identity too. So a lookup that ends after such a check makes the process forget the
  * identity, or a name whose lookups are all slow would never connect again. Go servers have no identity to check.
@@ -22,7 +23,7 @@ const identityIn = (reply: Reply): string | undefined => {
   return greeting.ok ? Fence.issuerOf(greeting.answer.fence) : undefined
 }
 
-/** Notes which node has answered a ping under a name. */
+/** Records which node has answered a ping under a name. */
 export const greeted = (name: string, reply: Reply): void => {
   const identity = identityIn(reply)
   if (identity !== undefined) identities().set(name, identity)

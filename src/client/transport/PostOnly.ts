@@ -1,4 +1,7 @@
-/** What the client adds to transports that can only `post`: requests in order, exchanges, and many posts at once. */
+/**
+ * A transport need only implement `post`. This file builds its optional operations from that: requests that must arrive
+ * in order, a request with callbacks for its outcome (an exchange), and many posts at once.
+ */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -101,7 +101,7 @@ export interface Names {
   readonly addressesOf: (node: string) => Effect.Effect<ReadonlyArray<string> | undefined>
   /** Posts on a new connection to one address of a node's name. A failure says nothing about the node. */
   readonly postAt: (address: string) => Connections["post"]
-  /** These are told when a server has answered at an address that its node's name turns out to have left. */
+  /** Listeners for when a server has answered at a cached address that DNS no longer gives for the node. */
   readonly onMisled: Set<(node: string) => void>
 }
 

@@ -1,4 +1,4 @@
-/** Faults of the transports that do not use http/, which has its own. */
+/** The failures that the transports over `fetch` and `HttpClient` report. The socket transport has its own. */
 import type { Fault } from "../../core/model/GhostDBError.ts"
 
 /** The deadline passed before the request was sent. */

@@ -1,6 +1,10 @@
 /**
  * The interface between the cache layer and whatever stores its entries. Nodes and Redis implement it, middleware such
  * as the near cache turns one back end into another, and `Service.ts` derives the public service from it.
+ *
+ * Two words recur. A **fence** is a token that is taken before a value is loaded from its source, so that the server
+ * can refuse the value if its key was written meanwhile. A **tag version** is a small entry that is replaced when its
+ * tag expires, which ends all entries that have recorded the old one.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -91,7 +95,7 @@ export interface Backend extends Commands {
   readonly wrapper?: { readonly spreads: Backend | undefined; readonly beneath?: Backend | undefined } | undefined
   /**
    * Whether a load currently needs a separate round trip to get its fence, and the server is known to give one. This is
-   * the case on Redis, where a fence is called a claim.
+   * the case on Redis, where a fence is a lease.
    */
   readonly takesClaims?: (() => boolean) | undefined
   /**
@@ -175,8 +179,8 @@ export interface Options {
 
 export interface FenceOptions extends Options {
   /**
-   * The fence is a watch on an empty key. It goes on holding when the key is loaded, refreshed or removed, and leaves
-   * nothing under the key.
+   * Asks for a watch: a fence on an empty key that only a `put` or an `add` without a fence voids. It leaves nothing
+   * under the key.
    */
   readonly isWatch?: boolean | undefined
 }
@@ -202,8 +206,8 @@ export interface ReadManyOptions extends ReadOptions {
    */
   readonly onResult?: ((index: number, result: KeyResult<Read>) => void) | undefined
   /**
-   * Says whether a key is a guess: a key that the caller reads in advance and can do without. A back end may leave such
-   * keys unread if their server is slow. `Guesses.ts` says when.
+   * Says whether a key is a guess: a key that the caller prefetches and can do without. A back end may leave such keys
+   * unread if their server is slow.
    */
   readonly isGuess?: ((key: string) => boolean) | undefined
   /**
@@ -217,7 +221,7 @@ export interface ReadManyOptions extends ReadOptions {
 
 export interface WriteOptions extends Options {
   /**
-   * Marks a write as a fill, which stores the result of a load. Such a write ends a load, so it does not cancel the
+   * Set if the write is a fill, which stores the result of a load. Such a write ends a load, so it does not cancel the
    * loads in flight as other writes do.
    */
   readonly fill?: FillKind | undefined
@@ -234,8 +238,8 @@ export interface WriteOptions extends Options {
   /** Called if a back end that `keepsOrder` may have stored an entry of a `put` after a later one, as with a retry. */
   readonly onReordered?: (() => void) | undefined
   /**
-   * The idempotency key with which a gateway has got the write of one key, so that the server recognizes the repeats of that
-   * gateway's client. Its time is that of this process.
+   * Set by a gateway that passes on a client's write of one key, so that the server recognizes that client's repeats.
+   * Its time is by this process's clock.
    */
   readonly idempotencyKey?: IdempotencyKey | undefined
   /** Gives the value to send in the place of an entry's own, once an earlier attempt may have stored that.

@@ -1,4 +1,8 @@
-/** The messages by which near caches learn of other processes' writes, and the channel that carries them. */
+/**
+ * The messages by which near caches (caches in a process's own memory) learn of other processes' writes, and the
+ * channel that carries them. A consistent near cache also asks the channel for a **confirmation** before it answers:
+ * proof that it has heard of every write that has returned so far.
+ */
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 
@@ -44,8 +48,8 @@ export interface Invalidations {
 
 /**
  * Asks the servers to confirm that they have reported every write that has returned so far. When all have, the stream
- * has a message whose `confirms` is the ticket. Otherwise `refuse` is called, with a reason if that may not pass by
- * itself, or the stream has an `All`.
+ * has a message whose `confirms` is the sequence number. Otherwise `refuse` is called, with a reason if that may not
+ * pass by itself, or the stream has an `All`.
  *
  * @internal
  */
@@ -72,7 +76,10 @@ export interface Direct {
  */
 export type Timed = Invalidation & {
   readonly until?: number | undefined
-  /** The ticket of a confirmation. It travels in the stream, so that it cannot overtake the writes that it covers. */
+  /**
+   * The sequence number of a confirmation. It travels in the stream, so that it cannot overtake the writes that it
+   * covers.
+   */
   readonly confirms?: number | undefined
   /** With `All`: until the next one, the channel does not listen to some server, which other processes may write to. */
   readonly isPartial?: boolean | undefined

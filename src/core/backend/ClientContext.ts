@@ -1,4 +1,7 @@
-/** What all back ends of one client share: where background work runs, who listens, and the cache layer's state. */
+/**
+ * The state that belongs to one client, whichever middleware wraps its back end: the scope of its background work, the
+ * listeners for its writes and events, and a few facts about its servers.
+ */
 
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -29,7 +32,7 @@ export interface ClientContext {
   /** A command takes at most this many milliseconds. */
   readonly deadline: number
   readonly requestLimit?: RequestLimit | undefined
-  /** True if work can vanish when the request that started it ends: see `Transport.Connections`. */
+  /** True if work can vanish when the request that started it ends, as on Cloudflare Workers. */
   readonly isolatesCallers: boolean
   /** True if the servers are in this process, as in a test, so that no other process reads their entries. */
   readonly isInProcess?: boolean | undefined
@@ -54,7 +57,7 @@ export interface ClientContext {
   faultEpochs?: FaultEpochs | undefined
   /** Only a client of nodes has this. */
   readonly nodes?: Nodes | undefined
-  /** The last client with `nodes` that a service has called which a user has written from scratch. */
+  /** For a service that a user has written from scratch: the client of nodes that it has called last. */
   behind?: ClientContext | undefined
   /** True if the log may show the text of keys and tags. */
   readonly keysInLogs?: boolean | undefined

@@ -1,6 +1,7 @@
 /**
- * Attaches to an error the `Origin` of its read: the clients and keys that the read has reached through a user's
- * wrapper. Callers need it to share one load even if the read has failed.
+ * Attaches to the error of a read its `Origin`: the clients and keys that the read has really reached. A user's wrapper
+ * around the service may rename keys, as for each tenant, so two callers may share a load only if their reads have the
+ * same origin. That must be known even if the reads have failed.
  */
 import type { NoMoreServers } from "../model/GhostDBError.ts"
 import type { Origin } from "./Backend.ts"

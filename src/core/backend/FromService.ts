@@ -2,10 +2,10 @@
  * The back end of a service that a user has written, or has wrapped around a client. It calls the service's commands,
  * one key at a time.
  *
- * A slow load must not overwrite a newer write. So this adapter notes which clients and keys each read reaches (its
- * places), takes fences there, and adds them to the puts that arrive at the same places. A wrapper may therefore rename
- * keys, or forward to any client. If a loaded value is stored in any other way, the adapter warns once. If a read shows
- * no such place, its callers share no result.
+ * A slow load must not overwrite a newer write. So this adapter records which clients and keys each read reaches (its
+ * places), takes fences there (tokens by which a server refuses a value if its key was written since), and adds them to
+ * the puts that arrive at the same places. A wrapper may therefore rename keys, or forward to any client. If a loaded
+ * value is stored in any other way, the adapter warns once. If a read shows no such place, its callers share no result.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

@@ -1,6 +1,7 @@
 /**
- * A read of many keys may include guesses: keys that its caller will probably need. A wrong guess must not make the
- * read depend on another server, so the read does not wait long for the guesses alone.
+ * A read of many keys may include **guesses**: keys that it prefetches because its caller will probably need them. A
+ * wrong guess must not make the read wait for a slow server. So once the needed keys are answered, the guesses get only
+ * a short grace period, and then count as unread.
  */
 import * as Result from "effect/Result"
 import { Miss } from "../model/Answer.ts"

@@ -1,4 +1,9 @@
-/** Gives the writes of one client their idempotency keys, which `core/model/IdempotencyKey.ts` explains. */
+/**
+ * The sender's side of idempotent writes. Each write gets an idempotency key, which all its retries repeat, so that a
+ * server applies it once. The key has the sender's name, a serial number, and a **lane**: a slot that holds one write
+ * in flight, for which the server remembers the last outcome. It also has the time of sending, so that a server can
+ * refuse a write that arrives late. `core/model/IdempotencyKey.ts` has the servers' rules.
+ */
 import type * as Clock from "effect/Clock"
 import { type IdempotencyKey, keptFor, type Numbered, newSender } from "../model/IdempotencyKey.ts"
 

@@ -1,8 +1,8 @@
 /**
- * Carries options and fences through a user's wrapper around the service, which itself passes on only a key, a value
- * and a TTL. While `FromService` calls a wrapper, it leaves an interceptor in the fiber, and each service of this
- * package that the wrapper reaches hands its command to the interceptor. Everything else that a back end needs is
- * passed as an argument.
+ * A user may wrap the service, as in `{ ...db, get }`. Such a wrapper passes on only a key, a value and a TTL, and
+ * would lose the options and fences of a store's commands. So while `FromService` calls a wrapper, it leaves an
+ * interceptor in the fiber. Each service of this package that the wrapper reaches hands its command to the interceptor,
+ * which adds them again.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"

@@ -1,6 +1,8 @@
 /**
- * Notes which keys a client has put since their removal, so that a repeat of that removal can leave them out. Plain JSON
- * needs this, because it does not show whether it was put or loaded.
+ * Records which keys a client has put since it removed them. Some removals are sent again later, as after a
+ * transaction's commit, to end any value that was loaded from the old rows meanwhile. That repeat must not delete a
+ * value that the program has put since. An entry of plain JSON does not show whether it was put or loaded, so the
+ * client remembers its own puts here.
  */
 import * as Effect from "effect/Effect"
 import { perOwner } from "../model/perProcess.ts"
@@ -8,7 +10,7 @@ import { Lru } from "../runtime/Lru.ts"
 import type { Backend, Results } from "./Backend.ts"
 import type { ClientContext } from "./ClientContext.ts"
 
-/** A client watches this many keys. It cannot wait for each repeat, since none follows a rollback. */
+/** The most keys that a client watches. A key cannot be kept until its repeat, since none follows a rollback. */
 const mostKeys = 10_000
 
 interface Watched {
@@ -28,7 +30,7 @@ export const watch = ({ context }: Backend, keys: ReadonlyArray<string>): void =
 export const has = ({ context, wrapper }: Backend, key: string): boolean =>
   wrapper === undefined && watchedBy(context).keys?.use(key)?.isPut === true
 
-/** Runs a write, and notes its answers. With `isFill`, its values were loaded. */
+/** Runs a write, and records its answers. With `isFill`, its values were loaded. */
 export const recording = <A extends string>(
   context: ClientContext,
   targets: ReadonlyArray<{ readonly key: string; readonly ttl?: unknown }>,

@@ -1,6 +1,7 @@
 /**
- * Middleware turns one back end into another. This file has the helpers that several kinds of middleware share, and
- * `announcingWrites`, which every client has.
+ * Middleware turns one back end (a store of entries, such as a client of nodes) into another, as a near cache does.
+ * This file has the helpers that several kinds share, and `announcingWrites`, the middleware by which every client
+ * tells its loads in flight that their keys are about to be written.
  */
 
 import * as Clock from "effect/Clock"
@@ -49,7 +50,10 @@ export const aroundWrites = (backend: Backend, around: AroundWrite): Pick<Comman
     )
 })
 
-/** Follows each write that ends the versions of its keys. It gives the results that the write's caller gets. */
+/**
+ * Runs after each write that invalidates the entries that were made from its keys. It gives the results that the
+ * write's caller gets.
+ */
 export type AfterWrite = <A extends string>(
   backend: Backend,
   keys: ReadonlyArray<string>,

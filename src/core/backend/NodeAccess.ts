@@ -1,4 +1,8 @@
-/** The single nodes of a client, for gossip and the ledger. Those are in the cache layer, which plain programs lack. */
+/**
+ * Access to each node of a client, bypassing the hash ring. The cache layer uses it for two records that every node
+ * holds: the gossip record of which nodes clients cannot reach, and the ledger of faults in which nodes may have missed
+ * removals.
+ */
 import type * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -18,8 +22,8 @@ export interface Nodes {
   readonly get: (node: string, key: string) => Effect.Effect<Read, Fault>
   readonly put: (node: string, key: string, value: unknown) => Effect.Effect<Written, Fault>
   /**
-   * Passes a node's hints on to their owner. It gives the milliseconds for which that node has kept its hints, or
-   * undefined if they have not arrived.
+   * Passes a node's hints (the keys that were written there while `owner` was unreachable) on to the owner. It gives
+   * the milliseconds for which that node has kept its hints, or undefined if they have not arrived.
    */
   readonly deliver: (node: string, owner: string) => Effect.Effect<number | undefined>
   /**

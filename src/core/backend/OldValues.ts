@@ -1,4 +1,7 @@
-/** A `put` that has not stored its value removes the one that it was to replace, which is known to be old. */
+/**
+ * Cleans up after a `put` that has not stored its value, as when that is too large. The key's previous value is then
+ * known to be outdated, so it is deleted.
+ */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { Written } from "../model/Answer.ts"

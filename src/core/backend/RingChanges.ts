@@ -1,6 +1,6 @@
 /**
- * The changes of a client's list of nodes, by which keys can move to nodes that have old values. A node that dies or
- * returns is no such change, and neither is another order of the list.
+ * Tells when a client's list of nodes changes. Keys then move between nodes, and may land on a node that still has old
+ * values for them. A node that dies or returns is no such change, and neither is another order of the list.
  */
 
 export interface RingChanges {

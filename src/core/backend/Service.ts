@@ -1,4 +1,8 @@
-/** Derives the public service from a back end, and finds the back end of any service. */
+/**
+ * Builds the public `GhostDB` service from a back end (the internal interface of a client of nodes or of Redis), and
+ * finds the back end behind any service. A **wrapper** is a service that a user has written around a client, as in
+ * `{ ...db, get }`. Its members must not be bypassed, so its back end is an adapter that calls them.
+ */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"

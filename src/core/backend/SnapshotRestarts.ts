@@ -1,6 +1,6 @@
 /**
- * The restarts from a snapshot of a client's servers, also those from before the client's start. A snapshot can be
- * minutes old, so it may bring back entries whose invalidations no process remembers.
+ * Lists the times that a client's Redis servers have restarted from a snapshot, also before the client's start, and
+ * tells listeners of new ones. A snapshot can be minutes old, so it may bring back entries that were invalidated since.
  */
 
 export class SnapshotRestarts {

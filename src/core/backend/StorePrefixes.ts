@@ -1,7 +1,10 @@
-/** The prefixes of this process's stores, in the order in which they were first seen. */
+/**
+ * The key prefixes of all stores in this process, in the order in which they were first seen. They are used to detect
+ * prefixes that overlap.
+ */
 import { perProcess } from "../model/perProcess.ts"
 
-/** A program may make a store for each of its users. The stores of its modules come first. */
+/** The limit is for programs that make a store for each user. Stores that modules define come first, and so fit. */
 const mostPrefixes = 10_000
 
 export const all = perProcess("Stores/prefixes", () => new Set<string>())

@@ -1,4 +1,8 @@
-/** Passes the messages of one of this package's channels to the near caches that listen, in order. */
+/**
+ * Delivers a channel's invalidation messages, in order, to the near caches (caches in this process's memory) that
+ * listen to it. A consistent near cache asks the servers for a confirmation before it answers, and gets the messages by
+ * a faster way than a stream.
+ */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"

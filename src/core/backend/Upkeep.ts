@@ -1,4 +1,7 @@
-/** Runs the work that a client does on its nodes by itself, for gossip and the ledger. */
+/**
+ * Runs a client's own background work on its nodes, such as gossip about unreachable nodes. The work has the client's
+ * services, and not those of the caller who happened to trigger it.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

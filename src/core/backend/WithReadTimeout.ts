@@ -1,4 +1,7 @@
-/** Middleware for the reads of a store with `readTimeout`: each command that they send carries that option. */
+/**
+ * Middleware for a store with the option `readTimeout`: it adds that timeout to each command that the store's reads
+ * send.
+ */
 import type { Backend, Options } from "./Backend.ts"
 import { aroundWrites, withMiddleware } from "./Middleware.ts"
 

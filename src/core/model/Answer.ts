@@ -1,4 +1,7 @@
-/** A server's answers to the commands on keys. They say more than the public service passes on. */
+/**
+ * A server's answers to the commands on keys. They say more than the public service passes on. A miss may carry a
+ * fence: a token by which the server refuses the value that is then loaded, if the key was written meanwhile.
+ */
 import * as Option from "effect/Option"
 import type { Fence } from "./Fence.ts"
 import type { StoreResult } from "./GhostDBService.ts"

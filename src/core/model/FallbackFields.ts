@@ -5,10 +5,10 @@
  */
 import { key as ledgerKey } from "./Ledger.ts"
 
-/** The key of the note, on each node, in which clients say which nodes they miss: see `cache/partitions/README.md`. */
+/** The key of the gossip record, on each node, in which clients say which nodes they cannot reach. */
 export const gossipKey = "\u0001roll:"
 
-/** Whether clients read a key on each node for their own upkeep: that note, or the ledger of faults. */
+/** Whether clients poll a key on each node: the gossip record, or the ledger of faults. */
 export const isPolled = (key: string | undefined): boolean => key === gossipKey || key === ledgerKey
 
 /** A node that owns a key on the ring, and that the client cannot reach. */
@@ -76,7 +76,7 @@ export type Redirect =
   | { readonly _tag: "HasHints"; readonly owner: string }
   /** The request refers to an absence of `owner` that ended `age` milliseconds ago. `term` is the current number. */
   | { readonly _tag: "NewTerm"; readonly owner: string; readonly term: number; readonly age: number }
-  /** The node has refused a write for its idempotency key (`IdempotencyKey.ts`). `time` is that of the node's clock. */
+  /** The node has refused a write as late, by its idempotency key. `time` is that of the node's clock. */
   | { readonly _tag: "Late"; readonly time: number }
 
 /** Encodes a redirect as the member `Returned`, which is the only member of such a reply. */

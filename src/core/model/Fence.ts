@@ -1,6 +1,8 @@
 /**
  * A fence is what a server hands out before a program loads a value, like a lease in memcached. The program sends it
  * back with the loaded value. If the key was written in between, the value may be old, and the server refuses it.
+ *
+ * A fence is a text. The functions here add and read the one-letter flags that say what kind of write carries it.
  */
 export interface Fence {
   /** Only the server that made the fence reads this text. */
@@ -13,14 +15,14 @@ export const broken: Fence = { text: "broken" }
 export const isBroken = ({ text }: Fence): boolean => text.endsWith("broken")
 
 /**
- * Marks a fence as belonging to an explicit write, such as `refresh`, rather than to a load after a miss. If a node
+ * Flags a fence as belonging to an explicit write, such as `refresh`, rather than to a load after a miss. If a node
  * carries out a put with it, that voids the fences of other loads.
  */
 export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 
 export const isForWrite = (text: string): boolean => text.startsWith("w")
 
-/** Marks a fence as belonging to a write that leaves the key's version, as `keepStale` does. */
+/** Flags a fence as belonging to a write that leaves alone the entries made from its key, as `keepStale` does. */
 export const keepingVersion = ({ text }: Fence): Fence => ({ text: `k${text}` })
 
 /** Stands in the place of a fence in a write that has none, and leaves the key's version. */
@@ -29,9 +31,9 @@ export const onlyKeepingVersion: Fence = { text: "k" }
 export const keepsVersion = (text: string): boolean => /^w*k/.test(text)
 
 /**
- * What a write with a fence does, where that matters to the hinted handoff. `given`: it stores a user's value, as an
- * `add` over an expired entry does, which counts as written. `sparing`: it removes only loaded values, and so must its
- * hint.
+ * What a write with a fence does. A node needs that to compare it with writes that another node took during an outage.
+ * `given`: it stores a user's value, as an `add` over an expired entry does. `sparing`: it removes a value only if that
+ * was loaded, and not if it was put.
  */
 export type Purpose = "given" | "sparing"
 
@@ -40,7 +42,7 @@ export const withPurpose = ({ text }: Fence, purpose: Purpose): Fence => ({ text
 
 export const hasPurpose = (text: string, purpose: Purpose): boolean => isForWrite(text) && text.endsWith(purpose)
 
-/** Marks a node's fence as a watch, which only a `put` or an `add` without a fence voids. */
+/** Flags a node's fence as a watch, which only a `put` or an `add` without a fence voids. */
 export const asWatch = (text: string): string => `l${text}`
 
 export const isWatch = (text: string): boolean => /^w*l/.test(text)

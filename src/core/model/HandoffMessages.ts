@@ -1,6 +1,6 @@
 /**
  * The messages of the route `/handover` and their replies, which clients and nodes share. They serve the hinted
- * handoff: while a key's owner is away, fallback nodes note which of its keys are written (the hints), and a client
+ * handoff: while a key's owner is away, fallback nodes record which of its keys are written (the hints), and a client
  * passes these on when the owner returns. The messages are alike in all dialects. Times are sent as ages in
  * milliseconds, so that no two clocks need agree. `server/handoff/README.md` explains the handoff.
  */
@@ -132,7 +132,7 @@ export const encode = (message: Message): Document => {
     case "Invalidate":
       return { Written: message.keys, Times: message.times, Renews: message.renewsVersions }
     case "InvalidateMatching":
-      // `Written: null` marks both this message and the next.
+      // `Written: null` identifies both this message and the next.
       return { Written: null, Filter: message.filter }
     case "InvalidateAll":
       return { Written: null }

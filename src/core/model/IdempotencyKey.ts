@@ -1,5 +1,6 @@
 /**
- * A write carries an **idempotency key**, by which a server applies it once, and not after a later write of its key.
+ * A write carries an **idempotency key**, by which a server applies it once, and not after a later write of its key. On
+ * the wire it is the member `Stamp`.
  *
  * A sender numbers its requests, and has one at a time in each **lane**, like a slot of an NFS session. For each lane,
  * the server keeps a **receipt**: the number and the outcome of the last request. So its memory grows with the writes
@@ -15,8 +16,8 @@
  * Where it cannot tell whether the key was written, a node refuses a late write, and Redis applies it.
  *
  * A refusal has the server's time. If the caller still waits, the sender corrects its idea of that clock and sends the
- * write again, so a wrong clock costs a round trip and no write. `core/backend/IdempotentWrite.ts` is the sender's side, and
- * `server/node/WriteReceipts.ts` and `redis/commands/Receipts.ts` are the two servers'.
+ * write again, so a wrong clock costs a round trip and no write. `core/backend/IdempotentWrite.ts` is the sender's
+ * side, and `server/node/WriteReceipts.ts` and `redis/commands/Receipts.ts` are the two servers'.
  */
 
 /** A request that a server can tell from its repeats: a write, or a count of a rate limit. */

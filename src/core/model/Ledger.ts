@@ -1,6 +1,10 @@
 /**
- * The record of the faults by which servers may have missed removals. It gives each scope, which is a set of keys, the
- * number of its last fault, its fault epoch. Epochs rise, so two copies of a ledger merge in any order. Its JSON is a stored format.
+ * The ledger: a record of the faults in which servers may have missed removals, such as a restart from a snapshot. Each
+ * fault has a rising number, its **fault epoch**. The ledger maps each **scope**, a name for the keys that a fault
+ * concerns, to its latest epoch. An entry that was loaded in an earlier epoch is then a miss.
+ *
+ * Each server holds a copy, and two copies merge in any order. Their JSON is a stored format, which calls epochs
+ * `eras`.
  */
 import type { Json } from "./Json.ts"
 import { isRecord } from "./JsonCodec.ts"

@@ -1,3 +1,5 @@
+/** Validates, parses and normalizes the address of a node: a host with an optional port. */
+
 /**
  * A host and a port to connect to. `host` has no brackets.
  *

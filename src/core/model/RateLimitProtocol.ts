@@ -1,16 +1,16 @@
 /**
- * Counting a rate limit on the server, in one step and by the server's clock. `server/node/RateLimitCommand.ts` and
- * `redis/commands/RateLimitScript.ts` are the two servers' sides.
+ * The request and reply by which a server counts a rate limit, in one step and by its own clock.
+ * `server/node/RateLimitCommand.ts` and `redis/commands/RateLimitScript.ts` are the two servers' sides.
  *
- * Clients that count by themselves (`adapters/RateCounts.ts`) keep numbered versions of a count, and have one entry, a
- * head, for the latest version with an odd number. The server keeps its count in that same entry, but writes only even
- * numbers there. So those clients go on from the server's count, their next change replaces that very entry, and the
- * odd number tells the server that it has to take their count over.
+ * **No request is counted twice.** Each has its sender's name and a serial number, and the server keeps a **receipt**,
+ * its last reply to each sender, which a repeat gets again. A few receipts lie in the count's entry, and so move and
+ * are saved with it. Further senders each get an entry of their own, so that a call does not read and write the
+ * receipts of all others.
  *
- * Requests are numbered like writes (`IdempotencyKey.ts`), with the count's key as their lane, so none is counted twice. Their
- * receipts move and are saved with the count: a few lie in its entry. With more senders, each has an entry of its
- * own, so that a call does not read and write the receipts of all other senders. A receipt under the sender name
- * {@link elsewhere} then says until when there may be such entries.
+ * **Clients and the server can take a count over from each other.** Clients that count by themselves
+ * (`adapters/RateCounts.ts`) keep numbered versions of a count, and store the latest odd-numbered one in a fixed entry.
+ * The server keeps its count in that same entry, with even numbers. So those clients go on from the server's count, and
+ * an odd number tells the server to go on from theirs.
  */
 import type * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "./GhostDBError.ts"

@@ -1,4 +1,7 @@
-/** The short text by which clients and nodes compare rings, such as `40 3 9f0c11aa`. */
+/**
+ * The id of a hash ring, by which clients and nodes find out that two clients would place keys differently. In
+ * `40 3 9f0c11aa`, each node has 40 points, there are 3 nodes, and the rest is a hash of their addresses.
+ */
 import type * as Effect from "effect/Effect"
 
 /** How a client takes part when clients and nodes compare their rings. */

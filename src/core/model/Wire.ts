@@ -1,3 +1,5 @@
+/** The bodies of requests and replies, as clients and transports pass them to each other. */
+
 /**
  * A whole HTTP reply, as far as the protocol reads it.
  *
@@ -45,5 +47,8 @@ export const textOf = (body: Body): JsonText | undefined => (typeof body === "fu
  */
 export const withheld: Reply = { status: 0, body: "" }
 
-/** A node reports an evicted tag version as a write of its key behind this text, so that no client drops the version. */
+/**
+ * The prefix under which a node tells near caches that it has evicted a tag's version. Under the plain key, the report
+ * would count as a write, and clients would drop a version that is still valid.
+ */
 export const evictedPrefix = "\u0001evicted:"

@@ -1,7 +1,8 @@
 /**
- * The version of a key, by which an outer entry ends with the inner ones that it was made of. It is a tag version that
- * lies beside its key, on the same server, and exists only once a load has read the key. Each write of the key removes
- * it, except the storing of a loaded value. `cache/README.md` has an example.
+ * The name of a key's version. A cached value may be made from others: the load of a page reads the entry `user:7`. The
+ * page must then end when that key is written. So the load creates a small entry beside `user:7`, its **version**, and
+ * the page records it. Each write of `user:7` removes the version, except the storing of a loaded value, and a page
+ * whose version is gone is a miss.
  */
 
 /** It is a suffix, so that the two keys stay a pair when a wrapper or a fallback node puts a prefix before them. */

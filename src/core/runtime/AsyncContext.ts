@@ -23,7 +23,7 @@ export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
   return (a) => here.runInAsyncScope(f, undefined, a)
 }
 
-/** Marks the storages of this package, in all its copies. */
+/** Identifies the storages of this package, in all its copies. */
 const own = Symbol.for("effect-ghostdb/ownStorage")
 
 /**

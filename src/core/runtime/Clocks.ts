@@ -1,4 +1,7 @@
-/** Gives the system's clock, and derives clocks from others. */
+/**
+ * `real` gives the system's clock, even where a test has provided another. `derive` makes a clock with its own wall
+ * time and `sleep`.
+ */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,6 @@
 /**
  * Every undocumented behaviour of Effect that this package relies on. Each has a safe fallback for when it is missing,
- * and most have a probe that tests them at run time.
+ * and most have a feature test that checks them at run time.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -371,7 +371,7 @@ const testTransactionKey = async (): Promise<boolean> => {
   }
 }
 
-/** Runs all probes of Effect's undocumented behaviour, and calls `report` for each that fails. */
+/** Runs all feature tests of Effect's undocumented behaviour, and calls `report` for each that fails. */
 export const check = async (report: (missing: FeatureTests.Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
   if (!showsRequests() || !showsBatches()) {

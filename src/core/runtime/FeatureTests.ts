@@ -1,6 +1,6 @@
-/** Probes show whether a private member of another package still does what this package relies on. */
+/** Feature tests, which show at run time whether a private member of Effect or Node.js still works as expected. */
 
-/** A member that has failed its probe. */
+/** A member that has failed its test. */
 export interface Missing {
   readonly owner: "Effect" | "Node.js"
   readonly member: string
@@ -8,7 +8,7 @@ export interface Missing {
   readonly consequence: string
 }
 
-/** Runs a probe at its first use, and keeps the verdict. A probe that throws, or still runs, has failed. */
+/** Runs a test at its first use, and keeps the result. A test that throws, or still runs, has failed. */
 export const once = (test: () => boolean): (() => boolean) => {
   let verdict: boolean | undefined
   return () => {

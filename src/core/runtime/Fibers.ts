@@ -22,7 +22,10 @@ export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
   return tracer !== undefined && tracer !== Tracer.nativeTracer && !("isSilent" in tracer)
 }
 
-/** What a context that notes which services are read offers to those whose reads do not count. */
+/**
+ * `PgCache` runs a load in a context that records which services are read. That context offers this service, by which
+ * the package's own code lists the services without being recorded.
+ */
 export interface Lister {
   /** The context that it stands in for. */
   readonly behind: Context.Context<never>
@@ -35,7 +38,7 @@ export const Lister = Context.Service<never, Lister>("effect-ghostdb/Lister")
 export const mapOf = (context: Context.Context<never>): ReadonlyMap<string, unknown> =>
   Context.getOrUndefined(context, Lister)?.list(context) ?? context.mapUnsafe
 
-/** The same services, for reads that have no part in a load's result. */
+/** The same services in a context that does not record reads, for those that cannot affect a load's result. */
 export const unnoticed = (context: Context.Context<never>): Context.Context<never> => {
   const lister = Context.getOrUndefined(context, Lister)
   return lister === undefined ? context : Context.makeUnsafe(lister.list(context))

@@ -14,7 +14,7 @@ let checked: Promise<void> | undefined
 
 /**
  * Checks the private members of Effect and Node.js that this package uses, once for the process, and logs a warning for
- * each that is missing. It does not wait for a probe that has to load a module.
+ * each that is missing. It does not wait for a feature test that has to load a module.
  */
 export const start: Effect.Effect<void> = Effect.map(Effect.context<never>(), (runtime) => {
   if (checked !== undefined) return

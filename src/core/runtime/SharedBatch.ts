@@ -1,4 +1,7 @@
-/** Collects what fibers ask for at the same moment into a batch, whose run ends when the last caller stops waiting. */
+/**
+ * Collects the items that fibers ask for at the same moment into one batch, as a DataLoader does. The batch runs in its
+ * own fiber, which is interrupted when its last caller stops waiting.
+ */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"

@@ -25,7 +25,10 @@ export class Tasks {
     }
   }
 
-  /** Notes that the wrapper which owns these tasks has sent a command to the client which owns `others`. */
+  /**
+   * Records that the wrapper (a user's service around a client) which owns these tasks has sent a command to the client
+   * which owns `others`.
+   */
   reach(others: Tasks): void {
     if (others === this || this.reached.has(others)) return
     // Closed clients are dropped, since a wrapper may make a new client for each command.

@@ -13,7 +13,7 @@ import * as SchemaMessages from "./SchemaMessages.ts"
 const withKey = new Set<unknown>(["KeyError", "LoadTimeout"])
 
 /**
- * The property that says whether an error's message may hold a value. The mark is a property of the error itself,
+ * The property that says whether an error's message may hold a value. The flag is a property of the error itself,
  * because Effect wraps the errors of spans.
  */
 const mayShowValue = Symbol.for("effect-ghostdb/mayShowValue")
@@ -42,7 +42,7 @@ export const withoutValue = (error: Schema.SchemaError, ast: SchemaAST.AST): Sch
 }
 
 /**
- * Marks an exception from a schema's function as one that may quote its input, as those of `JSON.parse` do. The caller
+ * Flags an exception from a schema's function as one that may quote its input, as those of `JSON.parse` do. The caller
  * still sees its message, but logs and spans do not show it.
  */
 export const thrownBySchema = (defect: unknown): unknown => {

@@ -1,7 +1,7 @@
 /**
  * A node's role as a fallback node: it serves the keys of other nodes, their owners, while clients cannot reach those.
- * It stores these entries under prefixed keys, apart from its own (`FallbackTerms`), and notes which keys are written, as hints
- * for their owners (`HintStore`).
+ * It stores these entries under prefixed keys, apart from its own (`FallbackTerms`), and records which keys are
+ * written, as hints for their owners (`HintStore`).
  */
 
 import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/FallbackFields.ts"

@@ -1,5 +1,6 @@
 /**
- * Where a fallback node keeps the entries of absent owners, and for how long it trusts them.
+ * A fallback node serves the keys of nodes that clients cannot reach, their absent owners. This file decides where it
+ * keeps those entries, and for how long it trusts them.
  *
  * The time between two returns of an owner is a term. A request names the term that its client knows. After a return,
  * the node refuses requests for the old term, and redirects the clients that send them. So no key is served in two
@@ -159,7 +160,7 @@ export class Terms {
     return this.#isCurrent(prefix) ? place.slice(prefix.length) : undefined
   }
 
-  /** Notes that a client reaches an owner for which this node may still stand in. */
+  /** Records that a client reaches an owner for which this node may still stand in. */
   reached(address: string): void {
     const owner = this.#owner(address)
     owner.wasReached = owner.since !== undefined

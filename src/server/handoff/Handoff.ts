@@ -1,7 +1,11 @@
 /**
- * A node's part in the hinted handoff, which README.md explains. This file has the role of a node that returns from an
- * outage and must learn which of its keys were written elsewhere. It answers the messages of `/handover`, and carries
- * out what `HandoffState` decides. `FallbackRole` is the node's other role.
+ * A node's part in the hinted handoff. While clients cannot reach a node, they write its keys on other nodes, its
+ * **peers**, which record those keys as **hints**. When the node returns, it redirects commands until a client has
+ * brought it the hints, and drops the hinted keys. If a peer cannot be reached, the node hides its older entries until
+ * that peer's hints arrive: a **quarantine**.
+ *
+ * This file is the returning node's role. It answers the messages of `/handover`, and carries out what `HandoffState`
+ * decides. `FallbackRole` is a peer's role, and README.md has the whole protocol.
  */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
@@ -94,7 +98,7 @@ export class Handoff {
     this.#enter(HandoffState.paused(this.#state, since, now))
   }
 
-  /** Notes that the node has started again. Without `keep`, it has lost its entries and its hints. */
+  /** Records that the node has started again. Without `keep`, it has lost its entries and its hints. */
   started(keep: boolean, now: number): void {
     this.#incarnation = crypto.randomUUID()
     this.#enter(keep ? HandoffState.left(this.#state, undefined) : HandoffState.wiped(this.#state))

@@ -1,6 +1,7 @@
 /**
- * The hints of a fallback node: for each owner, the keys that were written here in its place. A client leases them,
- * passes them on, and confirms that. Only then does the node forget them.
+ * While a key's node (its owner) is unreachable, a fallback node takes the writes. This file holds that node's
+ * **hints**: for each owner, the keys that were written here in its place, which the owner must drop when it returns. A
+ * client leases the hints, passes them on, and confirms that. Only then does the node forget them.
  */
 import * as Iterable from "effect/Iterable"
 import { maxAddressLength } from "../../core/model/FallbackFields.ts"
@@ -48,7 +49,7 @@ export class HintStore {
   #unchecked = 0
 
   /**
-   * Notes that a key was written for an owner, by `time` of the monotonic clock. Without a key, all keys of the owner
+   * Records that a key was written for an owner, by `time` of the monotonic clock. Without a key, all keys of the owner
    * count as written.
    */
   add(owner: string, key: string | undefined, now: number, time: number): void {

@@ -1,6 +1,7 @@
 /**
- * A Bloom filter of keys, which one node fills and another one reads. It never denies a key that was added. Its rate of
- * false positives is 0.03 % after 100,000 additions, 3 % after 500,000, and 14 % after a million.
+ * A Bloom filter of keys. A node fills it with the keys that it has written in the place of an absent node, if they are
+ * too many to list, and that node drops the matching entries. It never denies a key that was added. Its rate of false
+ * positives is 0.03 % after 100,000 additions, 3 % after 500,000, and 14 % after a million.
  */
 import { KeyHash } from "../node/KeyHash.ts"
 

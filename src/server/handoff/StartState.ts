@@ -1,4 +1,7 @@
-/** The handoff state that survives a restart of a node. */
+/**
+ * What a node saves in its snapshot besides entries, so that after a restart it can tell which writes it may have
+ * missed. Its **hints** are the keys that it has written in the place of unreachable nodes, their owners.
+ */
 import type { SavedHints } from "./HintStore.ts"
 
 /** What a node knows from its last run. All times are milliseconds since the epoch. */

@@ -1,6 +1,7 @@
 /**
- * The clients that still miss an owner, as a fallback node knows them. While one remains, the outage in which the
- * node's entries were stored goes on, however little a new client has seen of it.
+ * A fallback node serves the keys of an unreachable node, their owner, and may trust those entries only while that
+ * outage lasts. This file tracks its **witnesses**: the clients that still cannot reach the owner. While one remains,
+ * the outage goes on, however little a new client has seen of it.
  *
  * A client is known by its connection, which closes when the process ends or is killed, but not when it is busy or
  * idle. A connection can outlive its client, as behind a proxy, so it counts only for a while after its last request.

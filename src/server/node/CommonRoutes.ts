@@ -1,4 +1,7 @@
-/** Reads the requests of the routes that are alike in all dialects, and writes their replies. */
+/**
+ * Reads requests and writes replies for the routes that this package adds to GhostDB's protocol, such as `/handover`.
+ * They are plain JSON, and alike in all versions of the protocol.
+ */
 import * as HandoffMessages from "../../core/model/HandoffMessages.ts"
 import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.ts"
 import type { JsonText } from "../../core/model/Wire.ts"

@@ -1,10 +1,11 @@
 /**
- * COMPAT(0.2.0, data): A tag may have no version because it was never expired, or because the node has lost its
- * version. An epoch tells the two apart: it is a name for the missing version, which the node changes after each
- * possible loss. Entries of releases up to 0.2.0 have recorded it, and are valid for as long as it stays the same.
+ * COMPAT(0.2.0, data): Expiring a tag writes a small entry, its version. A tag may have no version because it was never
+ * expired, or because the node has lost its version. An epoch tells the two apart: it is a name for the missing
+ * version, which the node changes after each possible loss. Entries of releases up to 0.2.0 have recorded it, and are
+ * valid for as long as it stays the same.
  *
- * Clients read it from the fence of a miss, and copy it into the id of a tag's first version. They tell versions apart
- * by their tokens.
+ * Clients read the epoch from the reply to a miss, and copy it into the id of a tag's first version. They tell versions
+ * apart by another member, `token`.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { KeyHash } from "./KeyHash.ts"

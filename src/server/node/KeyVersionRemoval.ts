@@ -1,4 +1,7 @@
-/** Removes the version of each key that is written, which `core/ring/KeyVersion.ts` explains. */
+/**
+ * Removes a key's version whenever the key is written. The version is a small entry beside the key, which a client
+ * creates when it makes another cached value from that key. Once it is gone, such values are misses.
+ */
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import type { Fences } from "./Fences.ts"
 import type { RecentWrites } from "./RecentWrites.ts"
@@ -8,8 +11,8 @@ export class KeyVersions {
   readonly #fences: Fences
   readonly #writes: RecentWrites
   /**
-   * True once a client has asked for a key's version. From then on, a write counts for a version that is missing too,
-   * since a near cache may rely on one that was evicted, and a load may be about to add one.
+   * True once a client has asked for a key's version. From then on, even the removal of a missing version is recorded
+   * as a write, since a near cache may hold one that was evicted here, and a load may be about to add one.
    */
   #areUsed = false
 

@@ -57,7 +57,7 @@ const afterString = (text: DataView, from: number, last: number): number => {
   for (let at = from + 1; at <= last;) {
     // Four bytes are tested at once. Subtracting a constant sets the highest bit of each ASCII byte that is less than
     // the constant. The first subtraction finds control characters and the quote, which the XOR has swapped with the
-    // space, and the second finds the backslash. A borrow may mark later bytes too, so only the lowest mark counts.
+    // space, and the second finds the backslash. A borrow may flag later bytes too, so only the lowest flag counts.
     const word = text.getInt32(at, true)
     const found = (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word & 0x80808080
     if (found === 0) {

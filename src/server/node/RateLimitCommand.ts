@@ -1,4 +1,7 @@
-/** The command `count`, by which a node counts a rate limit. `core/model/RateLimitProtocol.ts` explains it. */
+/**
+ * The command `count`, by which a node takes tokens from a rate limit in one step. The limit's state is an ordinary
+ * entry. It also holds the last reply to each sender, so that a retried request takes no tokens twice.
+ */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { parse, stringOf } from "../../core/model/JsonCodec.ts"

@@ -8,7 +8,8 @@ import { nameOf } from "./JsonDocument.ts"
 import { textOf } from "./ServerDialect.ts"
 
 /**
- * The ring in use is replaced when clients have claimed only other rings for this many milliseconds, as after a deploy.
+ * The ring in use is replaced when clients have announced only other rings for this many milliseconds, as after a
+ * deploy.
  */
 const contestTime = 5 * 60_000
 
@@ -26,8 +27,8 @@ export class RingInUse {
   #contestedSince = Infinity
 
   /**
-   * Records which ring the current request claims to use, and returns the id of the ring in use. Returns undefined if
-   * the request has no valid `Ring`.
+   * Records which ring the current request announces, and returns the id of the ring in use. Returns undefined if the
+   * request has no valid `Ring`.
    */
   answer(now: number): string | undefined {
     const id = textOf(0, names.ring)

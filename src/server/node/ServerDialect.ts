@@ -1,7 +1,7 @@
 /**
- * The server side of the three dialects: how a node reads request bodies and writes its replies. The replies equal
- * those of GhostDB's Go servers byte for byte, except that a value's JSON is returned as the client wrote it.
- * `ServerDialectV1` and `ServerDialectGobj` are the implementations.
+ * The server side of the three dialects (versions of GhostDB's protocol): how a node reads request bodies and writes
+ * its replies. The replies equal those of GhostDB's Go servers byte for byte, except that a value's JSON is returned as
+ * the client wrote it. `ServerDialectV1` and `ServerDialectGobj` are the implementations.
  */
 
 import type { Dialect } from "../../core/model/Dialect.ts"

@@ -1,4 +1,8 @@
-/** Recognizes and reads the tag versions among a node's entries, and makes those that the node writes itself. */
+/**
+ * Recognizes, reads and makes tag versions among a node's entries. A **tag version** is a small entry for each tag.
+ * Cached values record the versions of their tags, and expiring a tag replaces its version, which ends those values.
+ * Clients normally write versions, but a node must know them to evict wisely and to recover from an outage.
+ */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.ts"

@@ -1,8 +1,8 @@
 /**
- * Remembers when a node may have lost the version of an expired tag, as by eviction or a crash. A load whose tags
- * depend on its value can read their versions only after it has run. If a version is missing, the node sends the time
- * of the last possible loss with the miss, so that the load can tell whether the tag may have been expired while it
- * ran.
+ * Expiring a tag writes a small entry, its version. This file remembers when a node may have lost such a version, as by
+ * eviction or a crash. A load whose tags depend on its value can read their versions only after it has run. If a
+ * version is missing, the node sends the time of the last possible loss with the miss, so that the load can tell
+ * whether the tag may have been expired while it ran.
  */
 import { Epochs } from "./EpochsCompat.ts"
 import type { KeyHash } from "./KeyHash.ts"
@@ -51,20 +51,20 @@ export class TagLosses {
     return Math.max(from, this.#lostAt + 1, (single ?? -Infinity) + 1)
   }
 
-  /** Notes that a key is about to be written, if it is that of a tag version. */
+  /** Records that a key is about to be written, if it is that of a tag version. */
   written(key: string): void {
     if (isTagVersion(key)) this.onChange()
   }
 
   /**
-   * If `key` is that of a tag version, notes that the version was deleted or hidden. A new version follows, so the time
-   * that {@link since} gives does not change.
+   * If `key` is that of a tag version, records that the version was deleted or hidden. A new version follows, so the
+   * time that {@link since} gives does not change.
    */
   removed(key: string, place = key): void {
     if (isTagVersion(key)) this.lost(place, -Infinity)
   }
 
-  /** Notes the loss of a tag version, which had invalidated the values that were loaded until `at`. */
+  /** Records the loss of a tag version, which had invalidated the values that were loaded until `at`. */
   lost(place: string, at: number): void {
     const hash = this.hash.ofText(place)
     const group = hash & (groups - 1)
@@ -75,13 +75,13 @@ export class TagLosses {
     this.onChange()
   }
 
-  /** Notes that the node may have lost invalidations that were made up to `at`. */
+  /** Records that the node may have lost invalidations that were made up to `at`. */
   lostUpTo(at: number): void {
     this.#since = Math.max(this.#since, at + 1)
     this.#lostAt = Math.max(this.#lostAt, at)
   }
 
-  /** Notes that all tag versions are gone. After a restart, the node knows nothing before `since`. */
+  /** Records that all tag versions are gone. After a restart, the node knows nothing before `since`. */
   renew(since = this.#since): void {
     this.#since = since
     this.epochs.renew()

@@ -1,4 +1,11 @@
-/** Applies each write once, by its idempotency key. `core/model/IdempotencyKey.ts` explains the protocol. */
+/**
+ * Applies each write once, however often it is retried. A write's idempotency key names its sender, a **lane** (a slot
+ * for one write in flight) and a serial number. For each lane, the node keeps a **receipt**: the last number and its
+ * outcome.
+ *
+ * A repeat gets that outcome again, and a lower number is refused. So is a write that has taken longer than its sender
+ * allows, if its key was written meanwhile.
+ */
 import { type IdempotencyKey, keptFor } from "../../core/model/IdempotencyKey.ts"
 
 interface Receipt<A> {

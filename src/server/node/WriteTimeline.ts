@@ -1,4 +1,7 @@
-/** Tells how many writes a node had taken by a recent time, so that a time can stand for a fence. */
+/**
+ * Tells how many writes a node had taken by a recent time. With that number, the node can look up whether a key was
+ * written since a late request was sent.
+ */
 
 /** How many milliseconds with writes are remembered, at least. */
 const capacity = 16_384

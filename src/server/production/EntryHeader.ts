@@ -1,6 +1,6 @@
 /**
- * The layout of the first 32 bytes of an entry in a `BlockMemory`. An entry is identified by the number of its first
- * block, and 0 means no entry.
+ * The layout of the first 32 bytes of an entry in a `BlockMemory`, the allocator that holds a node's entries outside
+ * the JavaScript heap. An entry is identified by the number of its first block, and 0 means no entry.
  */
 
 import type { BlockMemory } from "./BlockMemory.ts"
@@ -24,7 +24,7 @@ export const headerBytes = 32
 
 export const flagBits = 7
 
-/** The flag that marks an entry as the counter of a rate limit. */
+/** The flag of an entry that is the counter of a rate limit. */
 export const isCount = 32
 
 /** The flag of an entry whose value is followed by its `writtenAt`, a float of {@link dateBytes}. */

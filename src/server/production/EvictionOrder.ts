@@ -3,8 +3,9 @@
  *
  * - A value that a program has loaded after a miss is in the probation list until it is read. Entries are evicted from
  *   that list first while it takes more than its share of the node, so that a scan does not flush the rest.
- * - A tag version also starts on probation if a load has created it, or if it comes from expiring a tag that nobody
- *   reads. Each hit on an entry reads that entry's tag versions, so they leave probation together with the entry.
+ * - A tag version (the small entry that is replaced when its tag expires) also starts on probation if a load has
+ *   created it, or if it comes from expiring a tag that nobody reads. Each hit on an entry reads that entry's tag
+ *   versions, so they leave probation together with the entry.
  * - All other entries are in the main list. Each use there, up to three, earns a second chance: when the entry is next
  *   to be evicted, it is spared and goes through the list again, as far as `SecondChances` allows.
  *
@@ -164,7 +165,7 @@ export class EvictionOrder {
     else memory.setWord(after, older, entry)
   }
 
-  /** Notes that an entry was read. */
+  /** Records that an entry was read. */
   use(entry: number): void {
     const flags = this.flagsOf(entry)
     const isInMain = (flags & onProbation) === 0
@@ -195,7 +196,7 @@ export class EvictionOrder {
   }
 
   /**
-   * Notes that an entry is being deleted or has expired. If it was a loaded value that had left probation, a ghost is
+   * Records that an entry is being deleted or has expired. If it was a loaded value that had left probation, a ghost is
    * recorded, so that the key's next value skips probation.
    */
   ended(entry: number, hash: number): void {

@@ -1,6 +1,7 @@
 /**
- * The free runs of a `BlockMemory`, by their length in blocks. There is a list for each size class, whose links lie in
- * the runs themselves, and a bitmap of the lists that are not empty, as in the allocator TLSF.
+ * The free lists of the allocator `BlockMemory`: its runs of consecutive free blocks, by their length. There is a list
+ * for each size class, whose links lie in the runs themselves, and a bitmap of the lists that are not empty, as in the
+ * allocator TLSF.
  */
 
 /** Reads and writes the 32-bit words in a free run's first block, which hold its length and its links. */

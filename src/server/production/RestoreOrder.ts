@@ -24,7 +24,7 @@ export class RestoreOrder {
     this.memory = memory
   }
 
-  /** Notes that an entry of that many bytes has been restored. */
+  /** Records that an entry of that many bytes has been restored. */
   added(bytes: number): void {
     this.entries += 1
     this.blocks += this.memory.blocksFor(bytes)

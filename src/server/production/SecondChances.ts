@@ -25,7 +25,7 @@ export class SecondChances {
   private budget = 0
   private leftForWrite = 0
 
-  /** Notes that another write is about to make room. */
+  /** Records that another write is about to make room. */
   beginWrite(): void {
     this.leftForWrite = mostPerWrite
   }
@@ -40,12 +40,12 @@ export class SecondChances {
     return true
   }
 
-  /** Notes the first hit on an entry since it was spared. */
+  /** Records the first hit on an entry since it was spared. */
   paidOff(share: number): void {
     this.earn(earnedByHit * share)
   }
 
-  /** Notes an eviction from the main list. */
+  /** Records an eviction from the main list. */
   evicted(share: number): void {
     this.earn(earnedByEviction * share)
   }

@@ -66,15 +66,16 @@ export interface Ownership {
    */
   readonly holds: () => Promise<boolean>
   /**
-   * Notes that the node is shutting down. From now on, a node that asks for the owner waits until the mark is removed.
+   * Records that the node is shutting down. From now on, a node that asks for the owner waits until the socket is
+   * removed.
    */
   readonly end: () => void
   readonly remove: () => Promise<void>
 }
 
 /**
- * Claims a snapshot file that has no owner, by listening on its ownership socket. `self` is this node's name. `onAsked`
- * is called with the name of each other node that asks who owns the file.
+ * Takes ownership of a snapshot file that has no owner, by listening on its ownership socket. `self` is this node's
+ * name. `onAsked` is called with the name of each other node that asks who owns the file.
  */
 export const acquire = async (file: string, self: string, onAsked: (node: string) => void): Promise<Ownership> => {
   const sockets = new Set<net.Socket>()

@@ -35,7 +35,7 @@ const why = { flushed: 1, incomplete: 2 } as const
 /**
  * The part of the node's hinted-handoff state that is saved in this file, so that it survives a crash.
  *
- * COMPAT(0.1.0, data): The records of that release have zeros here, which must claim nothing.
+ * COMPAT(0.1.0, data): The records of that release have zeros here, which must promise nothing.
  */
 interface SavedHandoff {
   /**

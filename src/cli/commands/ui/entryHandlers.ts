@@ -1,4 +1,4 @@
-/** The page's requests that read, write and invalidate entries. */
+/** Answers the requests by which the page of `ghostdb ui` reads, writes and invalidates entries. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"

@@ -1,4 +1,4 @@
-/** What the nodes tell a new client: which kind of server they are, and which ring their other clients use. */
+/** Pings the nodes for `ghostdb ui`, to learn which kind of server they are and which hash ring their clients use. */
 import * as Effect from "effect/Effect"
 import { request } from "../../../client/cluster/ownRequest.ts"
 import { idOf } from "../../../client/cluster/RingCheck.ts"

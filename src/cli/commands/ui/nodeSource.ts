@@ -1,4 +1,4 @@
-/** The parts of the page that only nodes have: their state, their memory and the ring. */
+/** The data for the page of `ghostdb ui` if the cache is on nodes: their state, their memory and the hash ring. */
 import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,4 @@
-/** Tells an operator which servers are down, and what that means for an answer of the page. Pure. */
+/** Tells an operator which servers are down, and what that means for an answer of `ghostdb ui`. Pure. */
 import type { NodeFailure } from "../../../core/model/GhostDBError.ts"
 import type { Topology } from "../../../core/model/Topology.ts"
 import type { Route } from "../../entries/Route.ts"

@@ -1,4 +1,7 @@
-/** Records the reads that the page causes. Nodes count them like any others, so they would distort the hit rate. */
+/**
+ * Records the reads that the page of `ghostdb ui` causes. Nodes count them like any others, so they would distort the
+ * hit rate.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

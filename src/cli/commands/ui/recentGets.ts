@@ -1,4 +1,4 @@
-/** Counts the hits and misses of the nodes' last minute, without the page's own reads. Pure. */
+/** Counts the hits and misses of the nodes' last minute, without the reads of `ghostdb ui` itself. Pure. */
 import * as Monitor from "../../../client/operator/Monitor.ts"
 import type { WatchdogMetrics } from "../../../core/model/Metrics.ts"
 import type { OwnRead } from "./ownReads.ts"

@@ -1,4 +1,4 @@
-/** The parts of the page that only Redis has: its prefix, and which masters answer. */
+/** The data for the page of `ghostdb ui` if the cache is on Redis: its prefix, and which masters answer. */
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"

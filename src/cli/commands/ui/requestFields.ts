@@ -1,4 +1,4 @@
-/** Reads the fields from the JSON body of a request that the page has sent. */
+/** Reads the fields from the JSON body of a request that the page of `ghostdb ui` has sent. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { UsageError } from "../../terminal/exit.ts"
