@@ -1,6 +1,4 @@
-/**
- * The delays between attempts on a node, which end early if the node dies.
- */
+/** The delays between attempts on a node, which end early if the node dies. */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,4 @@
-/**
- * Sends the requests that a client makes on its own behalf, such as pings and handoffs.
- */
+/** Sends the requests that a client makes on its own behalf, such as pings and handoffs. */
 import * as Effect from "effect/Effect"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type * as Protocol from "../protocol/Protocol.ts"

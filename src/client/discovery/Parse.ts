@@ -1,6 +1,4 @@
-/**
- * Parses a nodes file or a list of addresses, and reports a problem as a `NodesFileError`.
- */
+/** Parses a nodes file or a list of addresses, and reports a problem as a `NodesFileError`. */
 import * as Result from "effect/Result"
 import { NodesFileError } from "../../core/model/GhostDBError.ts"
 import * as Lines from "./Lines.ts"

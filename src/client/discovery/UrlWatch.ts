@@ -1,6 +1,4 @@
-/**
- * Fetches a nodes file from a URL, and polls it for changes.
- */
+/** Fetches a nodes file from a URL, and polls it for changes. */
 
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,4 @@
-/**
- * Turns repeated readings of a file or a URL into a stream of node lists.
- */
+/** Turns repeated readings of a file or a URL into a stream of node lists. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Equivalence from "effect/Equivalence"
@@ -54,9 +52,7 @@ export interface RemovalOptions {
   readonly onWarnings?: ((warnings: ReadonlyArray<Warning>) => Effect.Effect<void>) | undefined
 }
 
-// -----------------------------------------------------------------------------
 // Sources
-// -----------------------------------------------------------------------------
 
 /** Parses what was read and logs the parser's warnings. */
 export const load = (file: string, content: string): Effect.Effect<Parsed, NodesFileError> =>

@@ -1,6 +1,4 @@
-/**
- * Finds the directories that must be watched to notice a change of a nodes file.
- */
+/** Finds the directories that must be watched to notice a change of a nodes file. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { Files, Paths } from "./Files.ts"

@@ -1,6 +1,4 @@
-/**
- * The pool of HTTP connections to one node.
- */
+/** The pool of HTTP connections to one node. */
 
 import type { Failure } from "./Failure.ts"
 import { Connection, type HttpEndpoint, type Owner } from "./PipelinedConnection.ts"

@@ -1,6 +1,4 @@
-/**
- * Opens a socket to a host that may have several addresses.
- */
+/** Opens a socket to a host that may have several addresses. */
 import type * as Net from "node:net"
 import { failureOfSystemError } from "./SystemError.ts"
 

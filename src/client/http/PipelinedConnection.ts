@@ -1,6 +1,4 @@
-/**
- * One HTTP/1.1 connection to a node: it pipelines requests, matches replies to them, and times attempts out.
- */
+/** One HTTP/1.1 connection to a node: it pipelines requests, matches replies to them, and times attempts out. */
 import { Buffer } from "node:buffer"
 import type * as Net from "node:net"
 import { Deque } from "./Deque.ts"

@@ -1,6 +1,4 @@
-/**
- * Parses and checks the head of an HTTP/1.x reply.
- */
+/** Parses and checks the head of an HTTP/1.x reply. */
 
 /**
  * The parsed status line and headers of a reply. If `body` is "length", the text is split around the digits of the

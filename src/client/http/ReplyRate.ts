@@ -1,6 +1,4 @@
-/**
- * Estimates how fast a node answers on a connection, to limit the depth of the pipeline.
- */
+/** Estimates how fast a node answers on a connection, to limit the depth of the pipeline. */
 
 /** Roughly how many replies the moving average spans. A node may write several replies at once. */
 const measuredReplies = 16

@@ -1,6 +1,4 @@
-/**
- * Classifies the errors of the operating system as failures of a connection.
- */
+/** Classifies the errors of the operating system as failures of a connection. */
 import type { Failure } from "./Failure.ts"
 
 const reasons: { readonly [code: string]: Failure["reason"] } = {

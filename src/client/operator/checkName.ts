@@ -1,6 +1,4 @@
-/**
- * Checks whether a node's host name leads to more than one node.
- */
+/** Checks whether a node's host name leads to more than one node. */
 import * as Effect from "effect/Effect"
 import { survey } from "../cluster/SharedHostName.ts"
 import type { Connections } from "../transport/Transport.ts"

@@ -1,6 +1,4 @@
-/**
- * Checks whether the clients of some nodes use the same ring as the caller.
- */
+/** Checks whether the clients of some nodes use the same ring as the caller. */
 import * as Effect from "effect/Effect"
 import type { Role } from "../../core/model/RingId.ts"
 import type { Ring } from "../../core/ring/Ring.ts"

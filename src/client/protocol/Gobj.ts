@@ -1,6 +1,4 @@
-/**
- * The protocol of v2 and raft servers, whose requests and replies wrap an entry in the member `Gobj`.
- */
+/** The protocol of v2 and raft servers, whose requests and replies wrap an entry in the member `Gobj`. */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { Hit, Miss, type Read } from "../../core/model/Answer.ts"

@@ -1,6 +1,4 @@
-/**
- * The protocol of v1 servers, which store values as strings.
- */
+/** The protocol of v1 servers, which store values as strings. */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { Hit, Miss, type Read } from "../../core/model/Answer.ts"

@@ -1,6 +1,4 @@
-/**
- * A transport over Effect's `HttpClient`. Its implementation, `overHttpClient.ts`, is loaded on demand.
- */
+/** A transport over Effect's `HttpClient`. Its implementation, `overHttpClient.ts`, is loaded on demand. */
 
 import * as Effect from "effect/Effect"
 import type * as HttpClient from "effect/http/HttpClient"

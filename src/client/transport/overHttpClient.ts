@@ -1,6 +1,4 @@
-/**
- * The implementation of `HttpClientTransport`. It is a module of its own because `HttpClient` takes long to load.
- */
+/** The implementation of `HttpClientTransport`. It is a module of its own because `HttpClient` takes long to load. */
 
 import * as Effect from "effect/Effect"
 import * as FetchHttpClient from "effect/http/FetchHttpClient"

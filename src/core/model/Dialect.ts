@@ -1,6 +1,4 @@
-/**
- * The names of the protocols that the versions of GhostDB's servers speak.
- */
+/** The names of the protocols that the versions of GhostDB's servers speak. */
 import * as Schema from "effect/Schema"
 
 /**

@@ -1,6 +1,4 @@
-/**
- * The interface of the `GhostDB` service: its commands, and the types of their answers.
- */
+/** The interface of the `GhostDB` service: its commands, and the types of their answers. */
 import type * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import type * as Stream from "effect/Stream"

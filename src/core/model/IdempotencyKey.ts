@@ -43,7 +43,9 @@ export const isSender = (text: string): boolean => /^[\w-]{1,40}$/.test(text)
 /** For how many milliseconds a server keeps the receipt of a write. */
 export const keptFor = 60_000
 
-/** Stands for the idempotency key in the `delete` that precedes a `put`. A node that takes idempotency keys needs no such `delete`. */
+/**
+ * Sent in place of an idempotency key with the `delete` before a `put`. A node that understands it skips that delete.
+ */
 export const beforePut = "before put"
 
 export const encode = ({ lane, sender, sentAt, serial, within }: IdempotencyKey): string =>

@@ -1,6 +1,4 @@
-/**
- * The schemas of the system and application metrics that nodes report.
- */
+/** The schemas of the system and application metrics that nodes report. */
 
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

@@ -1,6 +1,4 @@
-/**
- * The types that describe a cluster as the client sees it: its live and dead nodes, and how keys are placed.
- */
+/** The types that describe a cluster as the client sees it: its live and dead nodes, and how keys are placed. */
 import type * as DateTime from "effect/DateTime"
 import type * as Option from "effect/Option"
 import type { Dialect } from "./Dialect.ts"

@@ -1,6 +1,4 @@
-/**
- * A map of limited size that evicts its least recently used entries.
- */
+/** A map of limited size that evicts its least recently used entries. */
 
 /** An entry, with its neighbours in the order of use. */
 interface Link<K, V> {

@@ -1,6 +1,4 @@
-/**
- * The events that a client's stores emit for lookups and loads, and the stream that delivers them.
- */
+/** The events that a client's stores emit for lookups and loads, and the stream that delivers them. */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"

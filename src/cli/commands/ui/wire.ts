@@ -82,9 +82,7 @@ export interface KeyLookup {
   readonly notes: ReadonlyArray<string>
   /** What is stored, as indented JSON. It is empty where nothing was found. */
   readonly value: string
-  /**
-   * Whether the stored JSON is an envelope, which wraps the cached value together with data such as its expiry.
-   */
+  /** Whether the stored JSON is an envelope, which wraps the cached value together with data such as its expiry. */
   readonly isEnvelope: boolean
   /** A key has an entry for each version of its store's schema. */
   readonly entries: ReadonlyArray<ShownEntry>
