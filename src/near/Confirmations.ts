@@ -83,26 +83,26 @@ export const make = Effect.fnUntraced(function* (
   let waiting: Array<Waiter> = []
 
   /** Ends the waits that began before a sequence number. */
-  const release = (ticket: number) => {
+  const release = (sequenceNumber: number) => {
     const all = waiting
-    waiting = all.filter(({ since }) => since > ticket)
+    waiting = all.filter(({ since }) => since > sequenceNumber)
     for (const { resume, since } of all) {
-      if (since >= ticket) continue
+      if (since >= sequenceNumber) continue
       resume()
       ReadGroups.endTurn()
     }
   }
-  const giveUp = (ticket: number) => {
+  const giveUp = (sequenceNumber: number) => {
     asked = confirmed
-    release(ticket)
+    release(sequenceNumber)
     rounds.failed()
   }
-  const send = (ticket: number) => {
-    asked = ticket
-    if (!isListening) return giveUp(ticket)
-    confirm(ticket, (reason) => {
+  const send = (sequenceNumber: number) => {
+    asked = sequenceNumber
+    if (!isListening) return giveUp(sequenceNumber)
+    confirm(sequenceNumber, (reason) => {
       lastingReason = reason
-      giveUp(ticket)
+      giveUp(sequenceNumber)
     })
   }
   const clock = yield* Clock.Clock

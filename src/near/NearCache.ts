@@ -171,7 +171,7 @@ const makeTier = (
   /**
    * False then too, and while it leaves a server out. Local values need all servers, unlike those read from the others.
    */
-  let hearsAll = true
+  let isLossless = true
 
   const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true
 
@@ -217,7 +217,7 @@ const makeTier = (
   // The tags of a local value need not exist on a server, so the channel must report the first write of a key.
   const local =
     settings.consistent && holdsMisses
-      ? LocalValues.make({ context, now, drop: entries.drop, holdLocal, slotFor, missed, hearsAll: () => hearsAll })
+      ? LocalValues.make({ context, now, drop: entries.drop, holdLocal, slotFor, missed, isLossless: () => isLossless })
       : undefined
   const drop = (key: string, isOwnWrite = false) => {
     requests.write(key)
@@ -249,7 +249,7 @@ const makeTier = (
   /** While the near cache is not notified of other processes' writes, it holds nothing. */
   const setNotified = (notified: boolean, isPartial = false) => {
     isNotified = notified
-    hearsAll = notified && !isPartial
+    isLossless = notified && !isPartial
     dropAll()
   }
   // The numbers follow a sweep, since a test clock does not move the timer.

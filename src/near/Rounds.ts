@@ -10,7 +10,7 @@ import * as EventLoop from "../core/runtime/EventLoop.ts"
 
 /** What the rounds need of their near cache. */
 export interface Sender {
-  readonly send: (ticket: number) => void
+  readonly send: (sequenceNumber: number) => void
   /** Whether a read waits for a round in flight. Only such a round holds the next one back. */
   readonly isAwaited: () => boolean
   /** The monotonic clock, in milliseconds. */
@@ -41,7 +41,7 @@ export class Rounds {
   #isShared = false
   #wasShared = false
   /** The round in flight that is being timed, and how long the last such round took. */
-  #timed: { readonly sentAt: number; readonly ticket: number } | undefined
+  #timed: { readonly sentAt: number; readonly sequenceNumber: number } | undefined
   #roundTime = 0
   /** The number of rounds that were hurried, by which a gathering notices that its round has left. */
   #hurried = 0
@@ -74,8 +74,8 @@ export class Rounds {
   }
 
   /** Says that the round with this sequence number is confirmed. */
-  confirmed(ticket: number): void {
-    if (this.#timed !== undefined && this.#timed.ticket <= ticket) {
+  confirmed(sequenceNumber: number): void {
+    if (this.#timed !== undefined && this.#timed.sequenceNumber <= sequenceNumber) {
       this.#roundTime = this.sender.now() - this.#timed.sentAt
       this.#timed = undefined
     }
@@ -116,8 +116,8 @@ export class Rounds {
   readonly #send = (): void => {
     this.#next = "none"
     this.#wasShared = this.#isShared
-    const ticket = ReadGroups.tick()
-    this.#timed ??= { sentAt: this.sender.now(), ticket }
-    this.sender.send(ticket)
+    const sequenceNumber = ReadGroups.tick()
+    this.#timed ??= { sentAt: this.sender.now(), sequenceNumber }
+    this.sender.send(sequenceNumber)
   }
 }

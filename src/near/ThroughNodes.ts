@@ -137,13 +137,13 @@ export const make = Effect.fnUntraced(function* (
 
   const runFork = Effect.runForkWith(yield* Effect.context())
   // Every live node is asked, since any of them may have taken a write as a fallback node.
-  const confirm: Confirm = (ticket, refuse) => {
+  const confirm: Confirm = (sequenceNumber, refuse) => {
     if (sources.needsBoard) return refuse(unable)
     if (sources.until === undefined) return refuse()
     let open = followed.size
     const count = (outcome: NodeWrites.Confirmation) => {
       if (outcome !== "Confirmed") refuse(outcome === "Unable" ? unable : undefined)
-      else if (--open === 0) sources.tell({ _tag: "Keys", keys: [], confirms: ticket })
+      else if (--open === 0) sources.tell({ _tag: "Keys", keys: [], confirms: sequenceNumber })
     }
     for (const writes of followed.values()) runFork(Effect.map(writes.confirm, count))
   }

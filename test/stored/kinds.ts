@@ -20,7 +20,7 @@ import * as Persistence from "effect-ghostdb/Persistence"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
 import * as WriteTimes from "../../src/cache/context/WriteTimes.ts"
 import * as Reports from "../../src/cache/stats/Reports.ts"
-import * as Marking from "../../src/cache/tags/Marking.ts"
+import * as GenerationWrites from "../../src/cache/tags/GenerationWrites.ts"
 import * as TagVersions from "../../src/cache/tags/TagVersions.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../src/core/backend/Service.ts"
@@ -738,7 +738,7 @@ const sinceA6505fa: Kinds = {
   },
   "values after a mark for all loads": marked(
     "loads",
-    () => Effect.flatMap(backend, (servers) => Marking.endLoads(servers, ["\u0001tag:loads"])),
+    () => Effect.flatMap(backend, (servers) => GenerationWrites.endLoads(servers, ["\u0001tag:loads"])),
     "after"
   ),
   "values under a version that a tenant has closed": marked("closed", () => byAcme(GhostDB.expireTags(["closed"]))),

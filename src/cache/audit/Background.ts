@@ -27,7 +27,7 @@ const most = { loads: 4, audits: 256 }
 
 /** How long audits pause, in milliseconds. */
 const pauses = {
-  /** The pause before an audit's second reload. It is long enough for a time stamp in seconds to have changed. */
+  /** The pause before an audit's second reload. It is long enough for a timestamp in seconds to have changed. */
   beforeSecondRound: 1100,
   /**
    * After an audit's load has failed, the store's audits stop for this long. The failure of a caller's own load does

@@ -23,7 +23,7 @@ export const isReordered = (cached: unknown, loaded: unknown, [name, ...rest]: P
 
 /**
  * Returns the paths at which the cached value differs from the loads, all given as parsed JSON. A part in which the
- * loads differ among themselves, such as a time stamp, is left out.
+ * loads differ among themselves, such as a timestamp, is left out.
  */
 export const differences = (cached: unknown, loads: ReadonlyArray<unknown>): ReadonlyArray<Path> => {
   const paths: Array<Path> = []

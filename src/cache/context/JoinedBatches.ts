@@ -30,16 +30,16 @@ const onSwitch = (fiber: AnyFiber | undefined, previous: AnyFiber | undefined): 
 }
 
 /** Whether this version of Effect lets batches be flagged. It is undefined until there is a tenant. */
-let canMark: boolean | undefined
+let canFlag: boolean | undefined
 
 /** Begins to watch for good. This must be called in a fiber. */
 export const watch = (): void => {
-  if (canMark !== undefined) return
-  canMark = EffectInternals.showsBatches() && EffectInternals.showsRunningFiber()
-  if (canMark) EffectInternals.watchRunningFiber(onSwitch)
+  if (canFlag !== undefined) return
+  canFlag = EffectInternals.showsBatches() && EffectInternals.showsRunningFiber()
+  if (canFlag) EffectInternals.watchRunningFiber(onSwitch)
 }
 
 /** Whether a fiber may run a batch with requests from other namespaces than that of its context. */
 export const mayServeOthers = (fiber: AnyFiber, entered: object | undefined): boolean =>
   fiber.getRef(Watched.ForOtherTenants) ||
-  (canMark === false && Resolvers.looksLikeBatch(fiber, entered) && Resolvers.isTenantAsking())
+  (canFlag === false && Resolvers.looksLikeBatch(fiber, entered) && Resolvers.isTenantAsking())

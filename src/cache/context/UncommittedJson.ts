@@ -15,7 +15,7 @@ import { checksumOf } from "../partitions/PlainCopies.ts"
 /** A value that was put. Two values with one checksum only cost loads. */
 interface Put {
   readonly checksum: number
-  readonly mark: string
+  readonly flag: string
 }
 
 const maxKeys = 10_000
@@ -39,12 +39,12 @@ const update = (context: ClientContext, key: string, change: (puts: ReadonlyArra
   else own.puts.set(key, puts)
 }
 
-/** The mark under which the client has put this JSON, if any. */
-export const markOf = (context: ClientContext, key: string, json: unknown): string | undefined => {
+/** The flag under which the client has put this JSON, if any. */
+export const flagOf = (context: ClientContext, key: string, json: unknown): string | undefined => {
   const puts = putsOf(context)?.use(key)
   if (puts === undefined) return undefined
   const checksum = checksumOf(json)
-  return puts.findLast((put) => put.checksum === checksum)?.mark
+  return puts.findLast((put) => put.checksum === checksum)?.flag
 }
 
 /** Notes that the client has stored an entry outside transactions, which may equal one that was rolled back. */
@@ -55,23 +55,23 @@ export const stored = (context: ClientContext, { key, value }: Entry): void => {
 }
 
 /** Forgets the puts of a transaction that has committed, and the equal values that they have replaced. */
-export const committed = (context: ClientContext, keys: Iterable<string>, mark: string): void => {
+export const committed = (context: ClientContext, keys: Iterable<string>, flag: string): void => {
   for (const key of keys) {
     update(context, key, (puts) => {
-      const last = puts.findLastIndex((put) => put.mark === mark)
-      return puts.filter((put, at) => put.mark !== mark && (at > last || put.checksum !== puts[last]?.checksum))
+      const last = puts.findLastIndex((put) => put.flag === flag)
+      return puts.filter((put, at) => put.flag !== flag && (at > last || put.checksum !== puts[last]?.checksum))
     })
   }
 }
 
-/** Runs the user's put or add of entries. `mark` is given in an untracked transaction. */
+/** Runs the user's put or add of entries. `flag` is given in an untracked transaction. */
 export const writing = (
   context: ClientContext,
   entries: ReadonlyArray<Entry>,
-  mark: string | undefined,
+  flag: string | undefined,
   write: Results<Written>
 ): Results<Written> => {
-  if (mark === undefined) {
+  if (flag === undefined) {
     if (putsOf(context) === undefined) return write
     return Effect.map(write, (answers) => {
       entries.forEach((entry, at) => {
@@ -80,7 +80,7 @@ export const writing = (
       return answers
     })
   }
-  const own = entries.map(({ key, value }) => ({ key, put: { checksum: checksumOf(value), mark } }))
+  const own = entries.map(({ key, value }) => ({ key, put: { checksum: checksumOf(value), flag } }))
   // A reader may find the value before the server's answer is here.
   for (const { key, put } of own) update(context, key, (puts) => [...puts, put])
   return Effect.onExit(write, (exit) =>

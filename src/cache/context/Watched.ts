@@ -16,21 +16,21 @@ import * as CurrentNamespace from "./CurrentNamespace.ts"
 
 export type AnyFiber = Fiber.Fiber<unknown, unknown>
 
-export type Mark = Context.Reference<boolean>
+export type Flag = Context.Reference<boolean>
 
-/** The marks of a batch, which all that it forks inherits. This one stays for good. */
-export const InBatch: Mark = Fibers.reference("effect-ghostdb/InBatch", false)
+/** The flags of a batch, which all that it forks inherits. This one stays for good. */
+export const InBatch: Flag = Fibers.reference("effect-ghostdb/InBatch", false)
 
 /** The frame of the context is only that of the batch's first caller. */
-export const ForOtherLoads: Mark = Fibers.reference("effect-ghostdb/ForOtherLoads", false)
+export const ForOtherLoads: Flag = Fibers.reference("effect-ghostdb/ForOtherLoads", false)
 
 /** The namespace of the context is only that of the batch's first caller. */
-export const ForOtherTenants: Mark = Fibers.reference("effect-ghostdb/ForOtherTenants", false)
+export const ForOtherTenants: Flag = Fibers.reference("effect-ghostdb/ForOtherTenants", false)
 
-/** The context of a batch with its marks. If it has no tenant, `JoinedBatches.ts` decides on the last of them. */
-const marked = (batch: AnyFiber) =>
+/** The context of a batch with its flags. If it has no tenant, `JoinedBatches.ts` decides on the last of them. */
+const flagged = (batch: AnyFiber) =>
   [InBatch, ForOtherLoads, ...(CurrentNamespace.hasTenant(batch) ? [ForOtherTenants] : [])].reduce(
-    (context, mark) => Context.add(context, mark, true),
+    (context, flag) => Context.add(context, flag, true),
     batch.context
   )
 
@@ -97,7 +97,7 @@ class Watcher implements Supervisor.Supervisor {
       this.announce(starter)
       return true
     }
-    return this.#interrupted !== undefined && haveSameServices(marked(fiber), this.#interrupted)
+    return this.#interrupted !== undefined && haveSameServices(flagged(fiber), this.#interrupted)
   }
 
   announce(fiber: AnyFiber): void {
@@ -106,7 +106,7 @@ class Watcher implements Supervisor.Supervisor {
 
   onStart(fiber: AnyFiber, parent: AnyFiber | undefined): void {
     if (parent === undefined && fiber.context !== this.forked && this.#beginsBatch(fiber)) {
-      fiber.setContext(marked(fiber))
+      fiber.setContext(flagged(fiber))
       this.batches.add(fiber)
     }
     this.#interrupted = undefined
@@ -155,15 +155,15 @@ export const supervised = <R>(context: Context.Context<R>): Context.Context<R> =
 }
 
 /**
- * A context without a mark of a batch. The mark is removed, not set to false, so that no context which a resolver
+ * A context without a flag of a batch. The flag is removed, not set to false, so that no context which a resolver
  * provides to itself can cancel it.
  */
-export const without = <R>(context: Context.Context<R>, mark: Mark): Context.Context<R> =>
+export const without = <R>(context: Context.Context<R>, flag: Flag): Context.Context<R> =>
   // A reference is no requirement of an effect, so the context keeps its type.
-  Context.get(context, mark) ? (Context.omit(mark)(context) as typeof context) : context
+  Context.get(context, flag) ? (Context.omit(flag)(context) as typeof context) : context
 
-/** Runs an effect, watches its fiber and its forks, and takes a mark of a batch from it. */
-export const run = <A, E, R>(effect: Effect.Effect<A, E, R>, cleared: Mark): Effect.Effect<A, E, R> =>
+/** Runs an effect, watches its fiber and its forks, and takes a flag of a batch from it. */
+export const run = <A, E, R>(effect: Effect.Effect<A, E, R>, cleared: Flag): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
     const watched = Effect.updateContext(effect, (context: Context.Context<R>) => supervised(without(context, cleared)))
     if (isWatched(fiber)) return watched

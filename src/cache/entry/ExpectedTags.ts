@@ -158,8 +158,8 @@ export const isReliable = <A, R>(use: Use<A, R>, key: string): boolean => patter
  * Records the outcome of a load whose lookup found no version for some guessed tags. `wasRight` is true if the load
  * needed all of those versions.
  */
-export const noteLoad = <A, R>(use: Use<A, R>, key: string, wasRight: boolean): void =>
-  patternsOf(use, key)?.noteLoad(wasRight)
+export const recordLoad = <A, R>(use: Use<A, R>, key: string, wasRight: boolean): void =>
+  patternsOf(use, key)?.recordLoad(wasRight)
 
 /**
  * Whether `actual` has exactly the expected tag keys. `named` and `guessed` both keep the order of the entry's tags, so

@@ -11,41 +11,41 @@ import type { Call } from "./Call.ts"
 import * as Classify from "./Classify.ts"
 import { type Reply, unusable, type Verdict } from "./Verdict.ts"
 
-/** The mark of an entry whose transaction is not known to have committed. */
-export const markOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {
+/** The flag of an entry whose transaction is not known to have committed. */
+export const flagOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {
   if (entry._tag === "Failure" || entry.success.isLoaded) return undefined
-  const mark = entry.success.uncommitted ?? UncommittedJson.markOf(context, key, json)
-  return mark === undefined || Uncommitted.isCommitted(mark) ? undefined : mark
+  const flag = entry.success.uncommitted ?? UncommittedJson.flagOf(context, key, json)
+  return flag === undefined || Uncommitted.isCommitted(flag) ? undefined : flag
 }
 
-/** The verdict for a marked entry that concerns the call. It is undefined for any other reply. */
+/** The verdict for a flagged entry that concerns the call. It is undefined for any other reply. */
 export const verdictOf = <A, E, R>(
   call: Call<A, E, R>,
   reply: Reply
 ): Effect.Effect<Verdict<A, E>, never, R> | undefined => {
   const { asked, backend, caller, entries } = call
-  const findsMarked = asked.way === "get" && entries.areCopies !== true
-  if (reply._tag !== "Found" || (findsMarked && caller.loads.length === 0)) return undefined
-  const mark = entries.isOnlyCopy === true ? undefined : markOf(backend, reply)
-  if (mark === undefined) return undefined
+  const findsFlagged = asked.way === "get" && entries.areCopies !== true
+  if (reply._tag !== "Found" || (findsFlagged && caller.loads.length === 0)) return undefined
+  const flag = entries.isOnlyCopy === true ? undefined : flagOf(backend, reply)
+  if (flag === undefined) return undefined
   const sql = call.transaction?._tag === "Untracked" ? call.transaction.id : undefined
-  if (Uncommitted.isOwn({ sql, driver: caller.driverTransaction }, mark)) return undefined
-  return ofMarked(call, reply, mark, findsMarked)
+  if (Uncommitted.isOwn({ sql, driver: caller.driverTransaction }, flag)) return undefined
+  return ofFlagged(call, reply, flag, findsFlagged)
 }
 
 /** The verdict for another transaction's entry, which may have committed meanwhile. */
-const ofMarked = <A, E, R>(call: Call<A, E, R>, found: Found, mark: string, findsMarked: boolean) =>
-  Effect.flatMap(call.entries.format.isExact ? readCommit(call.backend, mark) : Effect.void, () =>
+const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, findsFlagged: boolean) =>
+  Effect.flatMap(call.entries.format.isExact ? readCommit(call.backend, flag) : Effect.void, () =>
     Eager.toEffect(
-      findsMarked || Uncommitted.isCommitted(mark) ? Classify.of(call, found.key, found) : withheld(call, found)
+      findsFlagged || Uncommitted.isCommitted(flag) ? Classify.of(call, found.key, found) : withheld(call, found)
     )
   )
 
-/** Looks for the record of a commit that could not take its mark off. */
-const readCommit = (backend: Backend, mark: string): Effect.Effect<void> =>
-  Effect.match(backend.get(ReservedKeys.commit(mark), { fresh: true }), {
+/** Looks for the record of a commit that could not take its flag off. */
+const readCommit = (backend: Backend, flag: string): Effect.Effect<void> =>
+  Effect.match(backend.get(ReservedKeys.commit(flag), { fresh: true }), {
     onFailure: () => undefined,
-    onSuccess: (read) => (read._tag === "Hit" ? Uncommitted.noteCommit(mark) : undefined)
+    onSuccess: (read) => (read._tag === "Hit" ? Uncommitted.recordCommit(flag) : undefined)
   })
 
 /** The entry stays until it expires, and no load gets it as the previous value. */

@@ -22,11 +22,11 @@ import * as Membership from "./Membership.ts"
 import { NodeReports, patience } from "./NodeReports.ts"
 
 /**
- * A client in use begins an exchange every `interval`, and its reads wait if none has begun within the `lease`. One
+ * A client in use begins an exchange every `interval`, and its reads wait if none has begun within the `maxAge`. One
  * that uses a fallback node does so more often, since its delay adds to that of the writer.
  */
-const usual = { interval: 750, lease: 1000 }
-const onFallback = { interval: 250, lease: 400 }
+const usual = { interval: 750, maxAge: 1000 }
+const onFallback = { interval: 250, maxAge: 400 }
 
 /** A write is followed by an exchange at least this much later, when any report that was made during it is stored. */
 const afterRaces = 100
@@ -172,7 +172,7 @@ export class Gossip {
       this.#exchangedAt = exchangedAt
       this.#dueAt = startedAt + this.#pace.interval
       // Distant nodes leave the next exchange as much time to end before reads wait for it.
-      this.#validUntil = startedAt + this.#pace.lease + Math.min(this.#now - startedAt, patience)
+      this.#validUntil = startedAt + this.#pace.maxAge + Math.min(this.#now - startedAt, patience)
     }
   })
 

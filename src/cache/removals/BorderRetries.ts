@@ -13,7 +13,7 @@ import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Owners from "../context/Owners.ts"
 import * as DeadOwners from "../partitions/DeadOwners.ts"
-import * as Marking from "../tags/Marking.ts"
+import * as GenerationWrites from "../tags/GenerationWrites.ts"
 import { placeOf } from "./Invalidation.ts"
 import * as RetryQueue from "./RetryQueue.ts"
 
@@ -54,7 +54,7 @@ export const make = (
 const closeOnOwners = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const before = keys.map((key) => DeadOwners.outageOf(backend, key))
   const due = keys.filter((_, at) => before[at] === undefined)
-  const closed = yield* Effect.result(Marking.close(backend, due))
+  const closed = yield* Effect.result(GenerationWrites.close(backend, due))
   return keys.map((key, at) => {
     const outage = before[at] ?? DeadOwners.outageOf(backend, key)
     return outage === undefined ? closed : Result.fail(outage)
@@ -65,7 +65,7 @@ const ofTags = new WeakMap<Backend, ReturnType<typeof make>>()
 
 /** Has a client close a tag on its owner too, if a tenant's expiry has closed it on a fallback node. */
 export const use = (context: ClientContext.ClientContext): void => {
-  Marking.hooksOf(context).onFallback ??= (given, keys) => {
+  GenerationWrites.hooksOf(context).onFallback ??= (given, keys) => {
     const backend = given.base ?? given
     const closing = () => make(backend, (keys) => closeOnOwners(backend, keys))
     return ofTags.getOrInsertComputed(backend, closing)(keys)

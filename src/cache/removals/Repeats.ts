@@ -57,7 +57,7 @@ export class Repeats {
   add(removal: Removal, number: number, sentAt: number): boolean {
     if (this.#size >= mostKeys) return false
     this.#later.push({ removal, number })
-    this.#note(removal, () => sentAt)
+    this.#record(removal, () => sentAt)
     this.#size += removal.keys.length
     this.#keepSmall()
     return true
@@ -115,7 +115,7 @@ export class Repeats {
     const known = this.#sentAt
     this.#sentAt = new Map()
     for (const { removal } of [...this.#due, ...this.#later])
-      this.#note(removal, (key) => known.get(ownerOf(removal.backend))?.get(key) ?? Infinity)
+      this.#record(removal, (key) => known.get(ownerOf(removal.backend))?.get(key) ?? Infinity)
     this.#size = sizeOf(this.#later)
     this.#limit = Math.max(firstLimit, 1.5 * this.#size)
   }
@@ -126,7 +126,7 @@ export class Repeats {
     return Order.steps(removals, mostRounds).map((removal) => ({ removal, number }))
   }
 
-  #note({ backend, keys }: Removal, sentAt: (key: string) => number): void {
+  #record({ backend, keys }: Removal, sentAt: (key: string) => number): void {
     const moments = this.#sentAt.get(ownerOf(backend)) ?? new Map<string, number>()
     this.#sentAt.set(ownerOf(backend), moments)
     for (const key of keys) moments.set(key, Math.max(sentAt(key), moments.get(key) ?? 0))

@@ -37,7 +37,7 @@ interface Store<A, R, K> {
 /** Which entries of a store a load can bring back. */
 const loadedOf = <A, R, K>({ onlyLoads, views }: Store<A, R, K>): OutsideEntries.Loaded => {
   const { areCopies, format } = views.root.entries
-  return onlyLoads || areCopies === true ? "all" : format.isExact ? "marked" : "plain"
+  return onlyLoads || areCopies === true ? "all" : format.isExact ? "flagged" : "plain"
 }
 
 /** Whether no write crosses the border: plain JSON may be an only copy, and a wrapper hides which entries were loaded. */

@@ -55,9 +55,9 @@ const endLoaded = Effect.fnUntraced(function* (
 const mayBeLoaded = (read: Read, { writtenIn }: Sparing.Envelopes): boolean =>
   read._tag === "Miss" || !JsonValue.isSame(writtenIn(read.value), read.value)
 
-const endMarked: End = (backend, keys) => endLoaded(backend, keys, () => envelopes)
+const endFlagged: End = (backend, keys) => endLoaded(backend, keys, () => envelopes)
 
-/** Plain JSON has no mark, so it ends only if it is what this client has loaded. */
+/** Plain JSON has no flag, so it ends only if it is what this client has loaded. */
 const endPlain: End = (backend, keys) =>
   PlainCopies.ending(backend.context, keys, (isLoaded) =>
     endLoaded(backend, keys, (key) => ({ ...envelopes, writtenIn: (json) => (isLoaded(key, json) ? undefined : json) }))
@@ -75,10 +75,10 @@ const failing = <A>(keys: ReadonlyArray<string>, results: ReadonlyArray<KeyResul
     return outage === undefined ? result : Result.fail(outage)
   })
 
-/** Which entries of a store can be loaded again: all, those with the mark, or the plain JSON of this client's loads. */
-export type Loaded = "all" | "marked" | "plain"
+/** Which entries of a store can be loaded again: all, those with the flag, or the plain JSON of this client's loads. */
+export type Loaded = "all" | "flagged" | "plain"
 
-const ends: Record<Loaded, End> = { all: deleteAll, marked: endMarked, plain: endPlain }
+const ends: Record<Loaded, End> = { all: deleteAll, flagged: endFlagged, plain: endPlain }
 
 const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Backend => {
   const strict = FailOpen.strict(sparesTenants ? SparedTenants.of(backend) : backend)

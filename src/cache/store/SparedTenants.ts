@@ -10,8 +10,8 @@ import * as Batch from "../../core/backend/Batch.ts"
 import { aroundWrites, withWrites } from "../../core/backend/Middleware.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
+import * as GenerationWrites from "../tags/GenerationWrites.ts"
 import * as KeyVersions from "../tags/KeyVersions.ts"
-import * as Marking from "../tags/Marking.ts"
 
 const isFollowed = (key: string): boolean =>
   typeof key === "string" && ReservedKeys.mayHaveVersion(key) && ReservedKeys.outside(key) === undefined
@@ -24,7 +24,7 @@ const closing = <A extends string>(
   results: ReadonlyArray<KeyResult<A>>
 ): Results<A> => {
   const written = KeyVersions.writtenAmong(keys, results)
-  return Effect.matchEffect(Marking.close(backend, written.map(KeyVersion.of)), {
+  return Effect.matchEffect(GenerationWrites.close(backend, written.map(KeyVersion.of)), {
     onSuccess: () => Effect.succeed(results),
     onFailure: () => KeyVersions.remove(backend, written, keys, options, results)
   })

@@ -1,7 +1,7 @@
 /**
- * Puts values with the mark of `transactions/Uncommitted.ts`, and takes it off after the commit. An entry is read and
+ * Puts values with the flag of `transactions/Uncommitted.ts`, and takes it off after the commit. An entry is read and
  * rewritten under a fence, so whatever anybody has written or removed since stays as it is. A server without fences
- * could not ensure that, so its entries keep the mark, and a further key records the commit.
+ * could not ensure that, so its entries keep the flag, and a further key records the commit.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -14,24 +14,24 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { keyError } from "../../core/model/keyError.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as UncommittedJson from "../context/UncommittedJson.ts"
-import { expiryOf, marking, withoutMark } from "../entry/EntryFormat.ts"
+import { expiryOf, flagging, withoutFlag } from "../entry/EntryFormat.ts"
 import * as Fill from "../flight/Fill.ts"
 import { placeOf } from "../removals/Invalidation.ts"
 import * as Uncommitted from "../transactions/Uncommitted.ts"
 import type * as Writes from "./Writes.ts"
 
-/** Makes a put or an add mark its values until the transaction has committed. */
-export const marked =
+/** Makes a put or an add flag its values until the transaction has committed. */
+export const flagged =
   (around: Uncommitted.Around, write: typeof Writes.put): typeof Writes.put =>
   (backend, entries, values, settings, caller) =>
-    Effect.flatMap(Uncommitted.putsOf(around, backend, placeOf(backend, caller.fiber), unmark), (puts) => {
+    Effect.flatMap(Uncommitted.putsOf(around, backend, placeOf(backend, caller.fiber), unflag), (puts) => {
       if (puts.isCommitted) return write(backend, entries, values, settings, caller)
-      const format = marking(entries.format, puts.mark)
+      const format = flagging(entries.format, puts.flag)
       // A forked fiber's write may outlast the commit.
       const noted = Effect.suspend(() => {
         for (const { key } of values)
           if (keyError(key) === undefined) puts.keys.set(key, format.isExact ? settings.staleFor : undefined)
-        return puts.isCommitted ? unmark(puts) : Effect.void
+        return puts.isCommitted ? unflag(puts) : Effect.void
       })
       return Effect.ensuring(write(backend, { ...entries, format }, values, settings, caller), noted)
     })
@@ -42,45 +42,45 @@ type Keys = ReadonlyMap<string, number>
 /** How often the commit's caller reads a key that others keep writing. */
 const attempts = 3
 
-/** The milliseconds before each later attempt. If all fail, the mark stays, which costs loads. */
+/** The milliseconds before each later attempt. If all fail, the flag stays, which costs loads. */
 const pauses = [250, 1000, 4000, 15_000, 40_000]
 
-const unmark = Effect.fnUntraced(function* ({ backend, keys, mark }: Uncommitted.Puts) {
+const unflag = Effect.fnUntraced(function* ({ backend, keys, flag }: Uncommitted.Puts) {
   const [plain, exact] = [new Set<string>(), new Map<string, number>()]
   for (const [key, staleFor] of keys) {
     if (staleFor === undefined) plain.add(key)
     else exact.set(key, staleFor)
   }
   keys.clear()
-  UncommittedJson.committed(backend.context, plain, mark)
+  UncommittedJson.committed(backend.context, plain, flag)
   let left: Left = { keys: exact, hasOutage: false }
   for (let attempt = 0; attempt < attempts && left.keys.size > 0 && !left.hasOutage; attempt++)
-    left = yield* unmarkOnce(backend, left.keys, mark)
+    left = yield* unflagOnce(backend, left.keys, flag)
   if (left.keys.size > 0 && ClientContext.willClose(backend.context))
-    yield* ClientContext.fork(backend.context, unmarkLater(backend, left.keys, mark))
+    yield* ClientContext.fork(backend.context, unflagLater(backend, left.keys, flag))
 })
 
-const unmarkLater = Effect.fnUntraced(function* (backend: Backend, keys: Keys, mark: string) {
+const unflagLater = Effect.fnUntraced(function* (backend: Backend, keys: Keys, flag: string) {
   let left = keys
   for (const pause of pauses) {
-    if (left.size > 0) left = (yield* Effect.delay(unmarkOnce(backend, left, mark), pause)).keys
+    if (left.size > 0) left = (yield* Effect.delay(unflagOnce(backend, left, flag), pause)).keys
   }
 })
 
-/** The keys that may still have the mark after an attempt. */
+/** The keys that may still have the flag after an attempt. */
 interface Left {
   readonly keys: Keys
   readonly hasOutage: boolean
 }
 
-const unmarkOnce = (backend: Backend, keys: Keys, mark: string): Effect.Effect<Left> => {
+const unflagOnce = (backend: Backend, keys: Keys, flag: string): Effect.Effect<Left> => {
   const [asked, targets] = [[...keys.keys()], Array.from(keys.keys(), (key) => ({ key }))]
   return announce(backend.context, asked, undefined, () =>
-    Fill.run(backend, targets, { kind: "replace", isExact: true }, (fill) => rewrite(backend, fill, keys, mark))
+    Fill.run(backend, targets, { kind: "replace", isExact: true }, (fill) => rewrite(backend, fill, keys, flag))
   )
 }
 
-const rewrite = Effect.fnUntraced(function* (backend: Backend, fill: Fill.Fill, keys: Keys, mark: string) {
+const rewrite = Effect.fnUntraced(function* (backend: Backend, fill: Fill.Fill, keys: Keys, flag: string) {
   const reads = yield* backend.getMany([...keys.keys()], { fresh: true, strict: true, holdFor: 0, withTimeLeft: true })
   const now = yield* Clock.currentTimeMillis
   const due: Array<Entry> = []
@@ -89,7 +89,7 @@ const rewrite = Effect.fnUntraced(function* (backend: Backend, fill: Fill.Fill, 
   const left = new Map<string, number>()
   for (const [[key, staleFor], read] of Batch.zip(keys, reads)) {
     const hit = Result.isSuccess(read) && read.success._tag === "Hit" ? read.success : undefined
-    const value = hit && withoutMark(hit.value, mark)
+    const value = hit && withoutFlag(hit.value, flag)
     if (value !== undefined || Result.isFailure(read)) left.set(key, staleFor)
     if (value === undefined) continue
     const timeLeft = Math.max(expiryOf(value) + staleFor - now, hit?.timeLeft ?? 0)
@@ -100,7 +100,7 @@ const rewrite = Effect.fnUntraced(function* (backend: Backend, fill: Fill.Fill, 
   }
   const answers = due.length === 0 ? [] : [...(yield* fill.store(due, { strict: true }))]
   if (unfenced.length > 0) {
-    const record = { key: ReservedKeys.commit(mark), value: true, ttl: ttlForServer(longest) }
+    const record = { key: ReservedKeys.commit(flag), value: true, ttl: ttlForServer(longest) }
     const answer = yield* Effect.result(Batch.only(backend.put([record], { strict: true })))
     for (const key of unfenced) answers.push([key, answer])
   }

@@ -27,7 +27,11 @@ const latest = perOwner("TagVersions/unversioned", () => ({ expiresAt: -Infinity
  * Remembers the latest expiry time among the entries that the client has read and that record no version for a tag.
  * `record` is what the entry has stored for that tag.
  */
-export const noteEntry = (context: ClientContext, record: string | undefined, expiresAt: number | undefined): void => {
+export const recordEntry = (
+  context: ClientContext,
+  record: string | undefined,
+  expiresAt: number | undefined
+): void => {
   if (expiresAt === undefined || (record !== undefined && !isAbsence(record))) return
   const known = latest(context)
   known.expiresAt = Math.max(known.expiresAt, expiresAt)

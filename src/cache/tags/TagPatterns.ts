@@ -45,7 +45,7 @@ export class TagPatterns {
   }
 
   /** Records whether a load has needed all guessed versions that its lookup had found missing. */
-  noteLoad(wasRight: boolean): void {
+  recordLoad(wasRight: boolean): void {
     this.#rightLoads = wasRight ? this.#rightLoads + 1 : 0
   }
 

@@ -9,7 +9,7 @@
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError } from "../../core/backend/Backend.ts"
 import * as Fill from "../flight/Fill.ts"
-import * as Marking from "./Marking.ts"
+import * as GenerationWrites from "./GenerationWrites.ts"
 import type * as TagState from "./TagState.ts"
 import * as TagVersions from "./TagVersions.ts"
 
@@ -31,7 +31,7 @@ export const expire = (
   keys: ReadonlyArray<string>
 ): Effect.Effect<ReadonlyMap<string, Use>, CommandError> =>
   Effect.flatMap(
-    Effect.andThen(Marking.closeOutside(backend, keys), TagVersions.expireWithoutPromise(backend, keys)),
+    Effect.andThen(GenerationWrites.closeOutside(backend, keys), TagVersions.expireWithoutPromise(backend, keys)),
     (before) => {
       const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
       // This fill stores nothing. It only finds out which servers have fences. On other servers, versions are never

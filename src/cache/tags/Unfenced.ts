@@ -16,10 +16,10 @@ import * as FailOpen from "../../core/backend/FailOpen.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Lock from "../flight/Lock.ts"
 
-const signOf = (key: string): string => ReservedKeys.lock(`marked:${key}`)
+const flagOf = (key: string): string => ReservedKeys.lock(`marked:${key}`)
 
 /** A flag lasts this many seconds, which is far longer than any expiry takes. */
-const signLife = 600
+const flagLife = 600
 
 /** Runs work of at most three commands under the lock of a version. */
 const locked = <A>(backend: Backend, key: string, work: Effect.Effect<A, CommandError>) => {
@@ -35,13 +35,13 @@ const locked = <A>(backend: Backend, key: string, work: Effect.Effect<A, Command
 }
 
 /** Runs the read and the write of a generation. */
-export const marking = <A>(
+export const withoutUndoing = <A>(
   backend: Backend,
   key: string,
-  mark: Effect.Effect<A, CommandError>
+  write: Effect.Effect<A, CommandError>
 ): Effect.Effect<A, CommandError> => {
-  const sign = Batch.only(backend.put([{ key: signOf(key), value: true, ttl: signLife }], { strict: true }))
-  return locked(backend, key, Effect.andThen(sign, mark))
+  const flag = Batch.only(backend.put([{ key: flagOf(key), value: true, ttl: flagLife }], { strict: true }))
+  return locked(backend, key, Effect.andThen(flag, write))
 }
 
 /** Follows an expiry of these tags, and repeats it by `expire` where the write of a generation may have undone it. */
@@ -53,10 +53,10 @@ export const afterExpiry = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, CommandError> {
   const exposed = keys.filter((key) => backend.mayLackFences?.(key) === true)
   if (exposed.length === 0) return
-  const signs = yield* Effect.fromResult(
-    Result.all(yield* backend.getMany(exposed.map(signOf), { fresh: true, strict }))
+  const flags = yield* Effect.fromResult(
+    Result.all(yield* backend.getMany(exposed.map(flagOf), { fresh: true, strict }))
   )
-  const again = (key: string) => locked(backend, key, Effect.andThen(expire(key), backend.delete([signOf(key)])))
-  const marked = exposed.filter((_, at) => signs[at]?._tag === "Hit")
-  yield* Effect.forEach(marked, again, { concurrency: "unbounded", discard: true })
+  const again = (key: string) => locked(backend, key, Effect.andThen(expire(key), backend.delete([flagOf(key)])))
+  const flagged = exposed.filter((_, at) => flags[at]?._tag === "Hit")
+  yield* Effect.forEach(flagged, again, { concurrency: "unbounded", discard: true })
 })

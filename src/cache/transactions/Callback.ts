@@ -3,7 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as misuse from "../../core/model/misuse.ts"
-import { Mark } from "../context/TransactionMarks.ts"
+import { Flag } from "../context/TransactionFlags.ts"
 import * as Transaction from "./Transaction.ts"
 
 /** Calls `callback` in a new transaction, which commits if its promise is fulfilled, and otherwise rolls back. */
@@ -35,10 +35,10 @@ export const run = <Tx, A, E, R>(
           return exit.value
         }
         const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownError>> => {
-          // Most libraries hide the connection. By this mark, a wrapped driver knows that the transaction is tracked.
-          const mark = new Mark(true)
+          // Most libraries hide the connection. By this flag, a wrapped driver knows that the transaction is tracked.
+          const flag = new Flag(true)
           try {
-            return Exit.succeed(await mark.run(() => begin(callback)))
+            return Exit.succeed(await flag.run(() => begin(callback)))
           } catch (error) {
             // A library may give up while the body still runs, as Prisma does at its timeout.
             interruption.abort()
@@ -48,7 +48,7 @@ export const run = <Tx, A, E, R>(
               ? exit
               : Exit.fail(new Cause.UnknownError(error))
           } finally {
-            mark.end()
+            flag.end()
           }
         }
         const finished = finish()

@@ -30,8 +30,8 @@ export interface Puts extends Around {
   readonly backend: Backend
   /** Behind a wrapper, equal keys mean the same entry only for callers with the same place. */
   readonly place: string
-  readonly mark: string
-  /** The keys that may have the mark, each with its store's `staleFor` in milliseconds. Plain JSON has none. */
+  readonly flag: string
+  /** The keys that may have the flag, each with its store's `staleFor` in milliseconds. Plain JSON has none. */
   readonly keys: Map<string, number | undefined>
   isCommitted: boolean
 }
@@ -45,10 +45,13 @@ const putsBeside = ({ driver, sql }: Around) =>
 const isOpen = ({ driver, sql }: Around): boolean =>
   (sql === undefined || EffectInternals.isOpen(sql)) && (driver === undefined || DriverTransactions.open.has(driver))
 
-/** The latest marks whose transactions are known to have committed. Entries that still have them are served. */
+/** The latest flags whose transactions are known to have committed. Entries that still have them are served. */
 const committed = perProcess("Uncommitted/committed", () => new Lru<string, true>(10_000))
 
-/** The marks that wait only for drivers' transactions. The code after such a commit may run before this file hears of it. */
+/**
+ * The flags that wait only for drivers' transactions. The code after such a commit may run before this file hears of
+ * it.
+ */
 const awaited = perProcess("Uncommitted/awaited", () => new Map<string, ReadonlyArray<DriverTransactions.Open>>())
 
 /** The drivers' transactions that the calling code may be in, given that it may be in this one. */
@@ -75,10 +78,10 @@ export const putsOf = (
       one.sql === sql && one.driver === driver && one.backend === backend && one.place === place
     const known = drivers.length > 1 ? undefined : beside.all.find(isSame)
     if (known !== undefined) return Effect.succeed(known)
-    const puts: Puts = { sql, driver, backend, place, mark: random(), keys: new Map(), isCommitted: false }
+    const puts: Puts = { sql, driver, backend, place, flag: random(), keys: new Map(), isCommitted: false }
     const commit = Effect.suspend(() => {
       puts.isCommitted = true
-      noteCommit(puts.mark)
+      recordCommit(puts.flag)
       return onCommit(puts)
     })
     const transactions = sql === undefined ? [] : SqlTransaction.allIn(fiber.context)
@@ -98,33 +101,33 @@ export const putsOf = (
  */
 const afterDrivers = (
   drivers: ReadonlyArray<DriverTransactions.Open>,
-  { backend, mark }: Puts,
+  { backend, flag }: Puts,
   commit: Effect.Effect<void>
 ): Effect.Effect<void> =>
   Effect.suspend(() => {
-    awaited.set(mark, drivers)
+    awaited.set(flag, drivers)
     const ended = Effect.flatMap(
       Effect.forEach(drivers, ({ outcome }) => outcome),
       (outcomes) => {
-        awaited.delete(mark)
+        awaited.delete(flag)
         if (outcomes.includes(false)) return Effect.void
-        noteCommit(mark)
+        recordCommit(flag)
         return ClientContext.fork(backend.context, Effect.uninterruptible(commit))
       }
     )
     return Effect.asVoid(Effect.forkDetach(ended))
   })
 
-/** Records that the transaction with this mark has committed. */
-export const noteCommit = (mark: string): void => void committed.set(mark, true)
+/** Records that the transaction with this flag has committed. */
+export const recordCommit = (flag: string): void => void committed.set(flag, true)
 
-/** Whether this process knows that the transaction with this mark has committed. */
-export const isCommitted = (mark: string): boolean =>
-  committed.use(mark) === true || awaited.get(mark)?.every(({ isCommitted }) => isCommitted) === true
+/** Whether this process knows that the transaction with this flag has committed. */
+export const isCommitted = (flag: string): boolean =>
+  committed.use(flag) === true || awaited.get(flag)?.every(({ isCommitted }) => isCommitted) === true
 
-/** Whether a mark is surely of the caller's own transaction, and of no savepoint that may have rolled back. */
-export const isOwn = (around: Around, mark: string): boolean => {
+/** Whether a flag is surely of the caller's own transaction, and of no savepoint that may have rolled back. */
+export const isOwn = (around: Around, flag: string): boolean => {
   const { driver, sql } = around
   if ((sql ?? driver) === undefined || !isOpen(around) || driver?.isOfAll || driver?.mayLoseWrites) return false
-  return putsBeside(around).all.some((one) => one.mark === mark && one.driver === driver && isOpen(one))
+  return putsBeside(around).all.some((one) => one.flag === flag && one.driver === driver && isOpen(one))
 }

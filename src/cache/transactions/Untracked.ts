@@ -39,7 +39,7 @@ export const changesOf = ({ id }: Pick<Untracked, "id">): Changes | undefined =>
   return undefined
 }
 
-const noteChanges = (id: object, removals: ReadonlyArray<Removal>): void => {
+const recordChanges = (id: object, removals: ReadonlyArray<Removal>): void => {
   const { connection, isOutermost } = SqlTransaction.levelOf(id)
   const changes = changesOf({ id }) ?? new Changes()
   if (!removedOn.has(connection)) removedOn.set(connection, { changes, outermost: isOutermost ? id : undefined })
@@ -61,7 +61,7 @@ export const repeatAfterCommit = (removals: ReadonlyArray<Removal>): Effect.Effe
       .filter(({ isSentOnce, keys }) => isSentOnce !== true && keys.length > 0)
     const transactions = wanted.length === 0 ? [] : SqlTransaction.allIn(fiber.context)
     if (transactions.length === 0) return Effect.void
-    for (const { id } of transactions) noteChanges(id, wanted)
+    for (const { id } of transactions) recordChanges(id, wanted)
     return Effect.flatMap(Effect.forEach(wanted, repeatForLoads), (own) =>
       Effect.forEach(
         transactions,

@@ -7,7 +7,7 @@ import type { Outbox } from "./Outboxes.ts"
 
 /** A transaction as a driver's hook sees it. */
 export interface HookedTransaction {
-  /** Whether it has committed, and its wait for this outbox has applied all notes since its beginning. */
+  /** Whether it has committed, and its wait for this outbox has applied all change records since its beginning. */
   readonly isAppliedBy: (outbox: Outbox) => boolean
 }
 

@@ -20,7 +20,7 @@ import { Hit, miss } from "../../core/model/Answer.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
 import { Ttl } from "../../core/model/Ttl.ts"
 import type { NearEntries } from "../NearEntries.ts"
-import { Marker } from "./Marker.ts"
+import { FlushMarker } from "./FlushMarker.ts"
 import { type IndexedTags, TagIndex } from "./TagIndex.ts"
 import { TagWatches } from "./TagWatches.ts"
 
@@ -31,7 +31,7 @@ export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
   /** It is undefined without `shareValues`. */
   readonly slotFor: NearEntries["slotFor"] | undefined
   /** False while the channel may miss another process's write on any server, even on one that counts as dead. */
-  readonly hearsAll: () => boolean
+  readonly isLossless: () => boolean
   readonly missed: (count: number) => void
 }
 
@@ -76,7 +76,7 @@ export const make = (host: Host): LocalValues => {
   const sides = [inside, outside]
   const sideOf = <A, R>({ entries }: Use<A, R>) => (entries.owner === Owners.nobody ? outside : inside)
   // Only a client of Redis has a channel of its own. A node reports a flush as such.
-  const marker = context.channel && new Marker(host.now)
+  const marker = context.channel && new FlushMarker(host.now)
 
   let resets = 0
   const allWritten = () => {
@@ -106,14 +106,14 @@ export const make = (host: Host): LocalValues => {
   const confirmOn = (memory: Memory, readTimeout: number) => {
     const before = resets
     return Effect.flatMap(memory.confirm(readTimeout), (isConfirmed) =>
-      !isConfirmed && resets > before && host.hearsAll() ? memory.confirm(readTimeout) : Effect.succeed(isConfirmed)
+      !isConfirmed && resets > before && host.isLossless() ? memory.confirm(readTimeout) : Effect.succeed(isConfirmed)
     )
   }
 
   const pathOn = (memory: Memory): LocalPath => ({
     enter: ({ backend, entries }, fiber) => {
       const access = memory.accessOf(fiber)
-      if (access === "closed" || !host.hearsAll()) return Effect.succeed(false)
+      if (access === "closed" || !host.isLossless()) return Effect.succeed(false)
       const confirm = () => confirmOn(memory, entries.settings.readTimeout)
       const marked = () => marker?.ensure(backend, confirm) ?? Effect.succeed(true)
       if (access === "open") return marked()
@@ -137,7 +137,7 @@ export const make = (host: Host): LocalValues => {
     },
 
     watch: (use, known, flight) =>
-      sideOf(use).watches.start(known, host.hearsAll() && marker?.isThere !== false, () =>
+      sideOf(use).watches.start(known, host.isLossless() && marker?.isThere !== false, () =>
         SingleFlight.of(context).retire(flight)
       ),
 

@@ -23,7 +23,7 @@ export class TagIndex {
    * looks at those of all its tags, and the records are spread over the heap.
    */
   readonly #records: Array<Tag | undefined> = []
-  readonly marks: Array<0 | 1> = []
+  readonly dirty: Array<0 | 1> = []
   readonly #freeSlots: Array<number> = []
   /** How many records have become dirty. While that stays the same, a hit looks at none. */
   writes = 0
@@ -38,7 +38,7 @@ export class TagIndex {
   written(tagKey: string): void {
     const tag = this.#tags.get(tagKey)
     if (tag === undefined) return
-    this.marks[tag.slot] = 1
+    this.dirty[tag.slot] = 1
     this.#tags.delete(tagKey)
     this.writes++
   }
@@ -50,7 +50,7 @@ export class TagIndex {
   release(slot: number): void {
     const tag = this.#records[slot]
     if (tag === undefined || --tag.users > 0) return
-    if (this.marks[slot] === 0) this.#tags.delete(tag.key)
+    if (this.dirty[slot] === 0) this.#tags.delete(tag.key)
     this.#records[slot] = undefined
     this.#freeSlots.push(slot)
   }
@@ -62,9 +62,9 @@ export class TagIndex {
   }
 
   readonly #record = (key: string): Tag => {
-    const tag = { key, slot: this.#freeSlots.pop() ?? this.marks.length, users: 0 }
+    const tag = { key, slot: this.#freeSlots.pop() ?? this.dirty.length, users: 0 }
     this.#records[tag.slot] = tag
-    this.marks[tag.slot] = 0
+    this.dirty[tag.slot] = 0
     return tag
   }
 }
@@ -97,10 +97,10 @@ export class IndexedTags {
 
   /** Whether a tag is dirty. A value that has left memory cannot know, and says so after any write. */
   isWritten(): boolean {
-    const { marks, writes } = this.#index
+    const { dirty, writes } = this.#index
     if (this.#checkedAt === writes) return false
     if (this.#slots === undefined) return true
-    for (const slot of this.#slots) if (marks[slot] === 1) return true
+    for (const slot of this.#slots) if (dirty[slot] === 1) return true
     this.#checkedAt = writes
     return false
   }

@@ -17,7 +17,7 @@ interface Watching {
   readonly known: ReadonlySet<string>
   readonly onOwnWrite: () => void
   /** Set once reports may be lost. Every tag then counts as written, except these, which the load had known before. */
-  judgeable: ReadonlySet<string> | undefined
+  decidable: ReadonlySet<string> | undefined
 }
 
 const none: ReadonlySet<string> = new Set()
@@ -35,8 +35,8 @@ export class TagWatches {
   }
 
   /** Starts to watch for a load with the `known` tags. If the channel may lose reports, every tag counts as written. */
-  start(known: ReadonlySet<string>, hearsAll: boolean, onOwnWrite: () => void): TagWatch {
-    const watching = { since: this.#count, known, onOwnWrite, judgeable: hearsAll ? undefined : none }
+  start(known: ReadonlySet<string>, isLossless: boolean, onOwnWrite: () => void): TagWatch {
+    const watching = { since: this.#count, known, onOwnWrite, decidable: isLossless ? undefined : none }
     this.#running.add(watching)
     let users = 1
     return {
@@ -55,15 +55,15 @@ export class TagWatches {
     if (isOwn) for (const { known, onOwnWrite } of this.#running) if (known.has(tagKey)) onOwnWrite()
     if (this.#reports.size < maxReports) return
     for (const one of this.#running)
-      one.judgeable = new Set([...one.known].filter((key) => this.#isUnwritten(one, key)))
+      one.decidable = new Set([...one.known].filter((key) => this.#isUnwritten(one, key)))
     this.#reports.clear()
   }
 
   allWritten(): void {
-    for (const one of this.#running) one.judgeable = none
+    for (const one of this.#running) one.decidable = none
   }
 
-  #isUnwritten({ judgeable, since }: Watching, tagKey: string): boolean {
-    return (this.#reports.get(tagKey) ?? 0) <= since && judgeable?.has(tagKey) !== false
+  #isUnwritten({ decidable, since }: Watching, tagKey: string): boolean {
+    return (this.#reports.get(tagKey) ?? 0) <= since && decidable?.has(tagKey) !== false
   }
 }

@@ -178,7 +178,7 @@ export class Connection implements Sender, Lendable {
     return whenFree(this, () => {
       this.#setTransaction(undefined)
       this.#steps.abandon()
-      this.#steps.holder?.mark?.end()
+      this.#steps.holder?.flag?.end()
       this.#steps.holder = undefined
       this.#checkout?.activity?.standstill.onProgress()
       this.#order = new Order()

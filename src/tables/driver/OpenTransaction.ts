@@ -1,6 +1,6 @@
 /**
- * One transaction of a wrapped driver, as far as it concerns the reads that may run inside it. Its code has a mark in
- * its async context. Each statement checks that: if its sender lacks the mark, so may the code that reads the cache
+ * One transaction of a wrapped driver, as far as it concerns the reads that may run inside it. Its code has a flag in
+ * its async context. Each statement checks that: if its sender lacks the flag, so may the code that reads the cache
  * next, and from then on any caller may be inside.
  */
 
@@ -8,7 +8,7 @@ import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
-import * as Marks from "../../cache/context/TransactionMarks.ts"
+import * as Flags from "../../cache/context/TransactionFlags.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
@@ -30,16 +30,16 @@ const isCallerTracked = (): boolean => {
 /** Who has taken a connection from its pool. */
 export interface Holder {
   readonly isTracked: boolean
-  readonly mark?: Marks.Mark | undefined
+  readonly flag?: Flags.Flag | undefined
 }
 
 /**
- * Marks the code that asks a pool for a connection. Most libraries do so before their first `await`, so the body of
- * their transaction inherits the mark. A load gets none, and keeps the hits of its inner reads.
+ * Flags the code that asks a pool for a connection. Most libraries do so before their first `await`, so the body of
+ * their transaction inherits the flag. A load gets none, and keeps the hits of its inner reads.
  */
 export const holder = (): Holder => ({
   isTracked: isCallerTracked(),
-  mark: Callers.loads().length > 0 ? undefined : new Marks.Mark().enter()
+  flag: Callers.loads().length > 0 ? undefined : new Flags.Flag().enter()
 })
 
 export class OpenTransaction implements DriverTransactions.Open {
@@ -55,10 +55,10 @@ export class OpenTransaction implements DriverTransactions.Open {
   readonly outcome = Deferred.await(this.#ended)
   /** The last query that was sent, until its answer. */
   #running: Statement | undefined
-  /** The marks that lead to it. */
-  readonly #marks: Array<Marks.Mark> = []
+  /** The flags that lead to it. */
+  readonly #flags: Array<Flags.Flag> = []
   /** The one among them that it has made itself. */
-  #ownMark: Marks.Mark | undefined
+  #ownFlag: Flags.Flag | undefined
   readonly #writer: Writer
   /** The loads that have begun it, to which its writes are their own. */
   readonly #owners = Callers.loads()
@@ -70,13 +70,13 @@ export class OpenTransaction implements DriverTransactions.Open {
   constructor(writer: Writer, pool: Standstill | undefined, holder?: Holder) {
     this.#writer = writer
     this.#pool = pool
-    const ofHelper = Marks.find(({ isOfHelper, transaction }) => isOfHelper && transaction === undefined)
+    const ofHelper = Flags.find(({ isOfHelper, transaction }) => isOfHelper && transaction === undefined)
     this.isTracked = ofHelper !== undefined || holder?.isTracked === true || isCallerTracked()
-    for (const mark of [ofHelper, holder?.mark]) if (mark !== undefined) this.#add(mark)
+    for (const flag of [ofHelper, holder?.flag]) if (flag !== undefined) this.#add(flag)
   }
 
   get hasCaller(): boolean {
-    return this.#isShared || Marks.find(({ transaction }) => transaction === this) !== undefined
+    return this.#isShared || Flags.find(({ transaction }) => transaction === this) !== undefined
   }
 
   mayHaveChanged(tags: DriverTransactions.Tags): boolean {
@@ -95,29 +95,29 @@ export class OpenTransaction implements DriverTransactions.Open {
     return this.#running === undefined
   }
 
-  #add(mark: Marks.Mark): Marks.Mark {
-    mark.transaction = this
-    this.#marks.push(mark)
-    return mark
+  #add(flag: Flags.Flag): Flags.Flag {
+    flag.transaction = this
+    this.#flags.push(flag)
+    return flag
   }
 
-  /** The mark for the calling code, if that needs one. */
-  #markOfCaller(): Marks.Mark | undefined {
+  /** The flag for the calling code, if that needs one. */
+  #flagOfCaller(): Flags.Flag | undefined {
     if (this.#owners.length > 0 || this.hasCaller) return undefined
-    this.#ownMark ??= this.#add(new Marks.Mark())
-    return this.#ownMark
+    this.#ownFlag ??= this.#add(new Flags.Flag())
+    return this.#ownFlag
   }
 
-  /** Marks the calling code from here on. */
+  /** Flags the calling code from here on. */
   enter(): this {
-    this.#markOfCaller()?.enter()
+    this.#flagOfCaller()?.enter()
     return this
   }
 
-  /** Marks a function, and not its caller. */
+  /** Flags a function, and not its caller. */
   run<A>(f: () => A): A {
-    const mark = this.#markOfCaller()
-    return mark === undefined ? f() : mark.run(f)
+    const flag = this.#flagOfCaller()
+    return flag === undefined ? f() : flag.run(f)
   }
 
   /** Tells that it has a connection. */
@@ -136,8 +136,8 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** Tells that it has ended, and whether by a commit that the database has confirmed. */
   end(isCommit: boolean): void {
     this.close()
-    for (const mark of this.#marks) if (mark.transaction === this) mark.transaction = undefined
-    this.#ownMark?.end()
+    for (const flag of this.#flags) if (flag.transaction === this) flag.transaction = undefined
+    this.#ownFlag?.end()
     this.#isCommitted = isCommit && !this.mayLoseWrites
     Later.complete(this.#ended, Exit.succeed(this.#isCommitted))
   }

@@ -207,14 +207,14 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     }
     const fail = (error: unknown): never => {
       endWait()
-      by.mark?.end()
+      by.flag?.end()
       throw error
     }
     if (!Query.isCallback(callback)) return pool.connect().then(checkOut, fail)
     const bound = Query.bound(callback)
     return withClient(pool, (error, client, done) => {
       endWait()
-      if (client === undefined) by.mark?.end()
+      if (client === undefined) by.flag?.end()
       bound(error, client, client ? checkOut(client).release : done)
     })
   }

@@ -248,7 +248,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
       (error: unknown) => {
         endWait()
         endCheckout()
-        by.mark?.end()
+        by.flag?.end()
         throw error
       }
     )

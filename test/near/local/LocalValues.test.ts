@@ -13,12 +13,12 @@ import { makeServer } from "../processes.ts"
 /** Local values whose client has a channel of its own, as that of Redis has, so that they need the marker. */
 const setUp = Effect.gen(function* () {
   const backend = Service.backendOf((yield* (yield* makeServer()).connect()).db)
-  const channel = { hearsAll: true, answers: Array.of<() => boolean>() }
+  const channel = { isLossless: true, answers: Array.of<() => boolean>() }
   const context = { ...backend.context, channel: Effect.never }
   const local = LocalValues.make({
     context,
     now: () => 0,
-    hearsAll: () => channel.hearsAll,
+    isLossless: () => channel.isLossless,
     drop: () => {},
     holdLocal: () => true,
     missed: () => {},
@@ -49,9 +49,9 @@ type Scene = Effect.Success<typeof setUp>
 
 describe("a read without a confirmation", () => {
   const reset =
-    ({ channel, local }: Scene, hearsAll: boolean) =>
+    ({ channel, local }: Scene, isLossless: boolean) =>
     () => {
-      channel.hearsAll = hearsAll
+      channel.isLossless = isLossless
       local.allWritten()
       return false
     }
@@ -84,7 +84,7 @@ describe("a load that begins after its read has entered", () => {
     ],
     "is not kept if the marker has gone": [({ local }) => local.written(ReservedKeys.localMarker), false],
     "is not kept if its tag is hidden": [({ hide }) => hide(), false],
-    "is not kept if a server goes unheard": [({ channel }) => Object.assign(channel, { hearsAll: false }), false]
+    "is not kept if a server goes unheard": [({ channel }) => Object.assign(channel, { isLossless: false }), false]
   }
 
   for (const [title, [meanwhile, isKept]] of Object.entries(events)) {

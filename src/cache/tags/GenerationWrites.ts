@@ -18,7 +18,7 @@ import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as Fill from "../flight/Fill.ts"
 import * as DeadOwners from "../partitions/DeadOwners.ts"
-import * as Marks from "./Marks.ts"
+import * as Generations from "./Generations.ts"
 import * as TableTagPrefix from "./TableTagPrefix.ts"
 import { random } from "./TagIds.ts"
 import * as TagState from "./TagState.ts"
@@ -32,7 +32,7 @@ type States = ReadonlyMap<string, State>
 /**
  * Gives the generations to set on a state, or undefined if it needs none. `first` was the state when the call began.
  */
-type Change = (state: State, first: State) => Marks.Marks | undefined
+type Change = (state: State, first: State) => Generations.Generations | undefined
 
 const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const states = new Map<string, State>()
@@ -47,33 +47,33 @@ const kindOf = (state: State): FillKind => (TagState.isOnFallback(state) ? "load
 /**
  * Sets generations, and gives the states that result. It fails like an outage if a version is refused in all attempts.
  */
-const mark = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
+const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
   const all = new Map(first)
-  const marksFor = (key: string, state: State) => change(state, first.get(key) ?? state)
+  const generationsFor = (key: string, state: State) => change(state, first.get(key) ?? state)
   const write = Effect.fnUntraced(function* (keys: ReadonlyArray<string>, fill: Fill.Fill) {
     const states = yield* read(backend, keys)
     const now = yield* Clock.currentTimeMillis
-    const marked = new Map<string, TagState.Version>()
+    const changed = new Map<string, TagState.Version>()
     const removed: Array<string> = []
     for (const [key, state] of states) {
       all.set(key, state)
-      const marks = marksFor(key, state)
+      const generations = generationsFor(key, state)
       // A running load may not have met the tag yet, so a missing version needs the generation too.
       const version = state._tag === "Version" ? state : TagState.first(state, now + TagVersions.shortestLife)
-      if (marks === undefined) continue
+      if (generations === undefined) continue
       // Without a fence, writing a key's version could undo its removal. Removing it instead only costs loads.
       if (KeyVersion.is(key) && !fill.isFenced(key)) removed.push(key)
-      else marked.set(key, { ...version, ...marks, isHeld: undefined })
+      else changed.set(key, { ...version, ...generations, isHeld: undefined })
     }
     if (removed.length > 0) yield* Effect.fromResult(Result.all(yield* backend.delete(removed, { strict: true })))
     for (const key of removed) all.set(key, TagState.missing())
-    const entries = Array.from(marked, ([key, version]) => ({
+    const entries = Array.from(changed, ([key, version]) => ({
       ...TagVersions.entryOf(key, version, now),
       ttl: ttlForServer(Math.max(version.until - now, TagVersions.shortestLife))
     }))
     const refused: Array<string> = []
     for (const [key, answer] of yield* fill.store(entries, { strict: true })) {
-      const [version, written] = [marked.get(key), yield* Effect.fromResult(answer)]
+      const [version, written] = [changed.get(key), yield* Effect.fromResult(answer)]
       if (version !== undefined && written === "STORED") all.set(key, version)
       else refused.push(key)
     }
@@ -82,7 +82,7 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
   const left: Array<string> = []
   const server = backend.wrapper?.spreads ?? backend
   for (const kind of ["replace", "load"] as const) {
-    let open = [...first].flatMap(([key, state]) => (kindOf(state) === kind && marksFor(key, state) ? key : []))
+    let open = [...first].flatMap(([key, state]) => (kindOf(state) === kind && generationsFor(key, state) ? key : []))
     const unfenced: Array<string> = []
     const wereFenced = new Set<string>()
     for (let attempt = 0; attempt < TagVersions.attempts && open.length > 0; attempt++) {
@@ -103,7 +103,7 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
       open = yield* Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
     }
     const alone = (key: string) =>
-      Unfenced.marking(
+      Unfenced.withoutUndoing(
         backend,
         key,
         Fill.resume(backend, [{ key }], kind, (fill) => write([key], fill))
@@ -112,14 +112,17 @@ const mark = Effect.fnUntraced(function* (backend: Backend, first: States, chang
   }
   // A Redis that forbids scripts has no loaded entries to end.
   if (left.length === 0 || server.takesClaims?.() === false) return all
-  const lacksMark = ([key, state]: readonly [string, State]) => state._tag === "Version" && marksFor(key, state)
-  return [...(yield* read(backend, left))].some(lacksMark) ? yield* unmarked : all
+  const lacksGeneration = ([key, state]: readonly [string, State]) =>
+    state._tag === "Version" && generationsFor(key, state)
+  return [...(yield* read(backend, left))].some(lacksGeneration) ? yield* refusal : all
 })
 
-const unmarked = Effect.suspend(() =>
+const refusal = Effect.suspend(() =>
   Effect.fail(
     new NoMoreServers({
-      failures: [{ node: "", reason: "BadReply", detail: "the server keeps refusing the mark of a tag's version" }]
+      failures: [
+        { node: "", reason: "BadReply", detail: "the server keeps refusing the generation of a tag's version" }
+      ]
     })
   )
 )
@@ -127,7 +130,7 @@ const unmarked = Effect.suspend(() =>
 /**
  * Whether somebody else has expired a tag or changed this generation since `first`, which has done the caller's work.
  */
-const isOvertaken = (state: State, first: State, name: keyof Marks.Marks): boolean => {
+const isOvertaken = (state: State, first: State, name: keyof Generations.Generations): boolean => {
   if (state._tag !== "Version") return false
   if (first._tag === "Version" && TagState.isSameBase(state, first)) return state[name] !== first[name]
   return TagState.isExpiry(state) || state[name] !== undefined
@@ -137,7 +140,9 @@ const isOvertaken = (state: State, first: State, name: keyof Marks.Marks): boole
 export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const first = yield* read(backend, keys)
   TagVersions.outdateLoads(backend, first)
-  yield* mark(backend, first, (state, first) => (isOvertaken(state, first, "loads") ? undefined : { loads: random() }))
+  yield* setGenerations(backend, first, (state, first) =>
+    isOvertaken(state, first, "loads") ? undefined : { loads: random() }
+  )
 })
 
 /** A fallback node does not pass a generation on, so `onFallback` sees to it that the tags' owners get it too. */
@@ -150,7 +155,7 @@ export const hooksOf = ClientContext.slot(
  * first, since the tenant's entries may be made of those. For other keys it does nothing.
  */
 export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
-  const outside = [...Marks.outsideOf(keys)]
+  const outside = [...Generations.outsideOf(keys)]
   if (outside.length === 0) return Effect.void
   const onFallback = () => outside.filter((key) => DeadOwners.outageOf(backend, key) !== undefined)
   return Effect.gen(function* () {
@@ -164,19 +169,21 @@ export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Eff
 export const close = (backend: Backend, outside: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
   if (outside.length === 0) return Effect.void
   const closing: Change = (state, first) =>
-    TagState.isClosed(state) || isOvertaken(state, first, "outside") ? undefined : { outside: Marks.closed }
+    TagState.isClosed(state) || isOvertaken(state, first, "outside") ? undefined : { outside: Generations.closed }
   // A load gets the version of a table or a key before it reads that, so a missing one needs no generation. A table's
   // new version would also end all tenants' local values of that table.
   const isUsed = ([key, state]: readonly [string, State]) =>
     state._tag === "Version" || !(TableTagPrefix.isKey(key) || KeyVersion.is(key))
   return Effect.asVoid(
-    Effect.flatMap(read(backend, outside), (first) => mark(backend, new Map([...first].filter(isUsed)), closing))
+    Effect.flatMap(read(backend, outside), (first) =>
+      setGenerations(backend, new Map([...first].filter(isUsed)), closing)
+    )
   )
 }
 
 /** Opens closed versions for a load outside any namespace. After an outage, they stay as they are. */
 export const open = (backend: Backend, closed: States): Effect.Effect<States> =>
   Effect.orElseSucceed(
-    mark(backend, closed, (state) => (TagState.isClosed(state) ? { outside: random() } : undefined)),
+    setGenerations(backend, closed, (state) => (TagState.isClosed(state) ? { outside: random() } : undefined)),
     () => closed
   )

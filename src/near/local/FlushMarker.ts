@@ -18,7 +18,7 @@ const making = { lifetime: 30 * 86_400_000, skipsProbation: () => true }
  */
 const interval = 1000
 
-export class Marker {
+export class FlushMarker {
   private readonly now: Memory["now"]
   /** True if a read has found the marker, and no report of it has come since that read was sent. */
   isThere = false

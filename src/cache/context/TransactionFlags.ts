@@ -9,19 +9,19 @@
 import { perProcess } from "../../core/model/perProcess.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 
-const storage = perProcess("TransactionMarks", () => AsyncContext.ownStorage<Mark>())
+const storage = perProcess("TransactionMarks", () => AsyncContext.ownStorage<Flag>())
 
-const firstLive = (from: Mark | undefined): Mark | undefined => {
-  let mark = from
-  while (mark?.isOver === true) mark = mark.outer
-  return mark
+const firstLive = (from: Flag | undefined): Flag | undefined => {
+  let flag = from
+  while (flag?.isOver === true) flag = flag.outer
+  return flag
 }
 
-export class Mark {
-  /** The transaction that the marked code is in, while that is open. */
+export class Flag {
+  /** The transaction that the flagged code is in, while that is open. */
   transaction: object | undefined = undefined
   isOver = false
-  /** The mark that its code had before, since code may hold several connections. */
+  /** The flag that its code had before, since code may hold several connections. */
   outer = firstLive(storage?.getStore())
   /** True if a helper of `Transactions` has made it, for a transaction that its library is about to begin. */
   readonly isOfHelper: boolean
@@ -30,22 +30,22 @@ export class Mark {
     this.isOfHelper = isOfHelper
   }
 
-  /** Marks the calling code from here on. */
+  /** Flags the calling code from here on. */
   enter(): this {
     try {
       storage?.enterWith(this)
     } catch {
-      // Cloudflare Workers refuse it. The mark then falls short.
+      // Cloudflare Workers refuse it. The flag then falls short.
     }
     return this
   }
 
-  /** Marks a function, and not its caller. */
+  /** Flags a function, and not its caller. */
   run<A>(f: () => A): A {
     return storage === undefined ? f() : storage.run(this, f)
   }
 
-  /** A context may keep the mark for good, so this lets go of all that has ended. */
+  /** A context may keep the flag for good, so this lets go of all that has ended. */
   end(): void {
     this.isOver = true
     this.transaction = undefined
@@ -53,9 +53,9 @@ export class Mark {
   }
 }
 
-/** The innermost mark of the calling code that passes the test. */
-export const find = (test: (mark: Mark) => boolean): Mark | undefined => {
-  let mark = storage?.getStore()
-  while (mark !== undefined && (mark.isOver || !test(mark))) mark = mark.outer
-  return mark
+/** The innermost flag of the calling code that passes the test. */
+export const find = (test: (flag: Flag) => boolean): Flag | undefined => {
+  let flag = storage?.getStore()
+  while (flag !== undefined && (flag.isOver || !test(flag))) flag = flag.outer
+  return flag
 }

@@ -5,7 +5,7 @@ import { GhostDB } from "effect-ghostdb"
 import * as TagVersions from "../../../src/cache/tags/TagVersions.ts"
 import { localMarker } from "../../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../../src/core/backend/Service.ts"
-import { Marker } from "../../../src/near/local/Marker.ts"
+import { FlushMarker } from "../../../src/near/local/FlushMarker.ts"
 import { start } from "../../cache/tables/scenes.ts"
 import { makeServer, nearCacheOn, noAnswer, onWrites } from "../processes.ts"
 
@@ -13,10 +13,10 @@ import { makeServer, nearCacheOn, noAnswer, onWrites } from "../processes.ts"
 const setUp = Effect.gen(function* () {
   const network = yield* (yield* makeServer()).connect()
   const plain = Service.backendOf(network.db)
-  yield* new Marker(() => 0).ensure(plain, () => Effect.succeed(true))
+  yield* new FlushMarker(() => 0).ensure(plain, () => Effect.succeed(true))
   const { db } = yield* nearCacheOn(network.db)
   const time = { now: 0 }
-  const marker = new Marker(() => time.now)
+  const marker = new FlushMarker(() => time.now)
   const flush = Effect.orDie(Effect.provideService(GhostDB.flush, GhostDB, network.db))
   return {
     ...network,

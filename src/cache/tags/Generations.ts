@@ -13,7 +13,7 @@
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 
-export interface Marks {
+export interface Generations {
   /** A new generation ends all loaded entries. The commit of an untracked transaction sets one. */
   readonly loads?: string | undefined
   /** A new generation ends the loaded entries outside any namespace. A tenant's expiry sets it to {@link closed}. */
@@ -28,11 +28,13 @@ const exempt = "*"
 
 const separator = " |"
 
-export const isMarked = ({ loads, outside }: Marks): boolean => loads !== undefined || outside !== undefined
+export const hasGeneration = ({ loads, outside }: Generations): boolean => loads !== undefined || outside !== undefined
 
 /** What a loaded entry adds to its record of a version. */
-export const recordOf = (marks: Marks, isExempt: boolean): string =>
-  isExempt || isMarked(marks) ? `${separator}${marks.loads ?? ""}|${isExempt ? exempt : (marks.outside ?? "")}` : ""
+export const recordOf = (generations: Generations, isExempt: boolean): string =>
+  isExempt || hasGeneration(generations)
+    ? `${separator}${generations.loads ?? ""}|${isExempt ? exempt : (generations.outside ?? "")}`
+    : ""
 
 /** The record of the version itself. */
 export const strip = (record: string): string => {
@@ -41,8 +43,8 @@ export const strip = (record: string): string => {
 }
 
 /** Whether the generations of a version have ended a loaded entry. `seen` is what {@link recordOf} has given for it. */
-export const haveEnded = (seen: string, marks: Marks): boolean =>
-  seen !== recordOf(marks, true) && (marks.outside === closed || seen !== recordOf(marks, false))
+export const haveEnded = (seen: string, generations: Generations): boolean =>
+  seen !== recordOf(generations, true) && (generations.outside === closed || seen !== recordOf(generations, false))
 
 /** The keys of the versions outside any namespace, for those of these versions that are in one. */
 export const outsideOf = (keys: Iterable<string>): ReadonlySet<string> => {
