@@ -26,37 +26,52 @@ const versionLeft = 2
  * time. A write that applies although it is late or early gets that time too, before its outcome, since its sender's
  * clock may be wrong. A flush refuses no removal, because it may not get as far as the key.
  *
- * In a Cluster, a key of receipts is not created while its slot moves, since the same key on both servers would stop
- * the migration. Only then does `MGET` fail for two missing keys.
+ * Lua's own work can cost the server more than the commands, so the script defines no function but the write, searches
+ * the receipts without a pattern, and passes no numbers to commands, which the server would format as floats.
  */
 export const idempotent = (write: Script): Script =>
   new Script(`
-local lane, serial, sentAt, within, kind = string.match(table.remove(ARGV), ' (%d+) (%d+) (%S+) (%S+) (%a+)$')
-sentAt, within = tonumber(sentAt), tonumber(within)
-local receipts = table.remove(ARGV)
-local version = table.remove(ARGV)
-local stem, hashTag = string.match(receipts, '^(.*${receiptsInfix})({?%d*}?)')
-local isCluster = string.sub(hashTag, 1, 1) == '{'
-local record = stem .. (isCluster and hashTag or '') .. '${WriteTimes.recordName}'
-local function mayCreate(key) return not isCluster or not redis.pcall('MGET', key, key .. '+').err end
-local kept = redis.pcall('GET', receipts) or mayCreate(receipts) and ''
+local call, find, sub, ARGV = redis.pcall, string.find, string.sub, ARGV
+local count = #ARGV
+local version, receipts = ARGV[count - 2], ARGV[count - 1]
+local lane, serial, sentAt, within, kind = string.match(ARGV[count], '^[^ ]+ ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) (.+)')
+ARGV[count - 2], ARGV[count - 1], ARGV[count] = nil, nil, nil
+lane, sentAt, within = '\\n' .. lane .. ' ', sentAt + 0, within + 0
+local stem, hashTag = string.match(receipts, '^(.*${receiptsInfix})({?)')
+local isCluster = hashTag ~= ''
+local record = (isCluster and string.match(receipts, '^.*}') or stem) .. '${WriteTimes.recordName}'
+local kept = call('GET', receipts) or ${WriteTimes.mayCreate("receipts")} and ''
 local isKept = type(kept) == 'string'
-local from, to, last, outcome = string.find(isKept and kept or '', '\\n' .. lane .. ' (%d+) ([^\\n]*)')
+local from = isKept and find(kept, lane, 1, true)
+local _, to, last, outcome
+if from then _, to, last, outcome = find(kept, '^(%d+) ([^\\n]*)', from + #lane) end
 if last == serial then return tonumber(outcome) or outcome end
-local time = redis.pcall('TIME')
+local time = call('TIME')
 local now = time.err and sentAt or time[1] * 1000 + math.floor(time[2] / 1000)
-if last and tonumber(last) > tonumber(serial) then return { now } end${WriteTimes.functions}
-if now > sentAt + within and (writtenAt() > sentAt or kind ~= 'removal' and flushedAt() > sentAt) then return { now } end
+if last and last + 0 > serial + 0 then return { now } end
+local isLate = now > sentAt + within
+local writtenAt, bucket, offset, fingerprint
+if isLate or kind ~= 'load' then ${WriteTimes.lookUp}
+end
+if isLate then
+  if writtenAt > sentAt then return { now } end
+  if kind ~= 'removal' then ${WriteTimes.lookUpFlush}
+    if flushedAt > sentAt then return { now } end
+  end
+end
 outcome = (function() ${write.text}
 end)()
 local isWritten = kind == 'removal' or outcome ~= 0
-if isWritten and version ~= '' and type(redis.pcall('UNLINK', version)) == 'table' then outcome = outcome + ${versionLeft} end
+if isWritten and version ~= '' and type(call('UNLINK', version)) == 'table' then outcome = outcome + ${versionLeft} end
 if isKept then
-  local others = from and string.sub(kept, 1, from - 1) .. string.sub(kept, to + 1) or kept
-  redis.pcall('SET', receipts, others .. '\\n' .. lane .. ' ' .. serial .. ' ' .. outcome, 'PX', '${IdempotencyKey.keptFor}')
+  if to then kept = sub(kept, 1, from - 1) .. sub(kept, to + 1) end
+  local text = outcome == 1 and '1' or outcome == 0 and '0' or outcome
+  call('SET', receipts, kept .. lane .. serial .. ' ' .. text, 'PX', '${IdempotencyKey.keptFor}')
 end
-if isWritten and kind ~= 'load' then remember(math.min(sentAt, now)) end
-return math.abs(now - sentAt) > within and { now, outcome } or outcome`)
+if isWritten and kind ~= 'load' then
+  writtenAt = math.max(writtenAt, math.min(sentAt, now))${WriteTimes.remember}
+end
+return (isLate or now < sentAt - within) and { now, outcome } or outcome`)
 
 /** So many lanes share a key, which each of their writes reads and replaces. */
 const lanesPerKey = 16

@@ -22,35 +22,42 @@ const fieldSize = 6
 const bucketSize = keysPerBucket * 2 * fieldSize
 
 /**
- * The Lua that defines `flushedAt()`, `writtenAt()` and `remember(time)` for `KEYS[1]`. An unknown time is 0. It needs
- * the key `record`, and `mayCreate(key)`. `remember` must follow the write, because a full server takes any write once a
- * script has made one.
+ * The Lua that tells whether a missing key may be created, given `isCluster`. It may not while its slot moves, since the
+ * same key on both servers would stop the migration. Only then does `MGET` fail for two missing keys.
  */
-export const functions = `
-local hash = redis.sha1hex(KEYS[1])
-local offset = ${fieldSize} + tonumber(string.sub(hash, -4), 16) % ${buckets} * ${bucketSize}
-local fingerprint = string.sub(hash, 1, ${fieldSize})
-local function read(at, size)
-  local bytes = redis.pcall('GETRANGE', record, at, at + size - 1)
-  return type(bytes) == 'string' and bytes or ''
-end
-local function timeIn(bytes, at)
-  return #bytes >= at + ${fieldSize - 1} and struct.unpack('>I${fieldSize}', bytes, at) or 0
-end
-local function flushedAt() return timeIn(read(0, ${fieldSize}), 1) end
-local function writtenAt()
-  local bucket = read(offset, ${bucketSize})
-  local from, to = string.find(bucket, fingerprint, 1, true)
-  if not from then return 0, bucket end
-  return timeIn(bucket, to + 1), string.sub(bucket, 1, from - 1) .. string.sub(bucket, to + ${fieldSize + 1})
-end
-local function remember(time)
-  local exists, before, others = redis.pcall('PEXPIRE', record, '${keptFor}') == 1, 0, ''
-  if exists then before, others = writtenAt() elseif not mayCreate(record) then return end
-  local latest = fingerprint .. struct.pack('>I${fieldSize}', math.max(time, before))
-  redis.pcall('SETRANGE', record, offset, string.sub(latest .. others, 1, ${bucketSize}))
-  if not exists then redis.pcall('PEXPIRE', record, '${keptFor}') end
-end`
+export const mayCreate = (key: string): string => `(not isCluster or not call('MGET', ${key}, ${key} .. '+').err)`
+
+/**
+ * The Lua that looks `KEYS[1]` up in the key `record`. It sets `writtenAt`, which is 0 for an unknown time, the key's
+ * `fingerprint`, the `offset` of its bucket, and that `bucket` without the key.
+ */
+export const lookUp = `
+  local hash = redis.sha1hex(KEYS[1])
+  local start = ${fieldSize} + tonumber(sub(hash, -4), 16) % ${buckets} * ${bucketSize}
+  writtenAt, offset, fingerprint = 0, string.format('%d', start), sub(hash, 1, ${fieldSize})
+  bucket = call('GETRANGE', record, offset, string.format('%d', start + ${bucketSize - 1}))
+  if type(bucket) ~= 'string' then bucket = '' end
+  local at = find(bucket, fingerprint, 1, true)
+  if at then
+    if #bucket >= at + ${2 * fieldSize - 1} then writtenAt = struct.unpack('>I${fieldSize}', bucket, at + ${fieldSize}) end
+    bucket = sub(bucket, 1, at - 1) .. sub(bucket, at + ${2 * fieldSize})
+  end`
+
+/** The Lua that defines `flushedAt`, which is 0 for an unknown time. */
+export const lookUpFlush = `
+  local head = call('GETRANGE', record, '0', '${fieldSize - 1}')
+  local flushedAt = #head == ${fieldSize} and struct.unpack('>I${fieldSize}', head) or 0`
+
+/**
+ * The Lua that records `writtenAt` after {@link lookUp}. It must follow the write, because a full server takes any write
+ * once a script has made one.
+ */
+export const remember = `
+  if bucket ~= '' or call('PEXPIRE', record, '${keptFor}') == 1 or ${mayCreate("record")} then
+    local latest = fingerprint .. struct.pack('>I${fieldSize}', writtenAt) .. sub(bucket, 1, ${bucketSize - 2 * fieldSize})
+    call('SETRANGE', record, offset, latest)
+    call('PEXPIRE', record, '${keptFor}')
+  end`
 
 /** A script on the record, whose argument is the time at which a flush begins. */
 export const rememberFlush = `

@@ -7,7 +7,7 @@
  * - On an entry, a claim is random white space after the JSON, which readers ignore. Any write replaces it, even one
  *   of the same value. It stays until then, for all later loads.
  *
- * During a deploy, two releases run their scripts on the same keys, so `inspectKey` must find the same in both.
+ * During a deploy, two releases run their scripts on the same keys, so {@link content} must be the same in both.
  */
 import { createHash } from "node:crypto"
 import type { OnReply, ServerConnection } from "./Connection.ts"
@@ -45,8 +45,8 @@ export class Script {
 }
 
 /**
- * The Lua that sets `found` to what lies under the key, in a few characters: the id of a claim, or the hash of an
- * entry; nil for anything that this package has not written. {@link withoutOwnReads} relies on exactly these reads.
+ * The Lua that reads what lies under the key: it sets `text` for an entry, and `found` to the id of a claim.
+ * {@link withoutOwnReads} relies on exactly these reads.
  */
 const inspectKey = `
 local key = KEYS[1]
@@ -55,12 +55,17 @@ local found, text, left
 if kind == 'string' then
   text = redis.call('GET', key)
   left = redis.call('PTTL', key)
-  found = redis.sha1hex(text)
 elseif kind == 'list' then
   found = redis.call('LINDEX', key, 0)
   if string.sub(found, 1, ${claimPrefix.length}) ~= '${claimPrefix}' then found = nil end
 end
 `
+
+/**
+ * The Lua for what {@link inspectKey} has found, in a few characters: the id of a claim, or the hash of an entry; nil for
+ * anything that this package has not written. Hashing takes most of a script's time for a large entry.
+ */
+const content = "(text and redis.sha1hex(text) or found)"
 
 /**
  * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the claim scripts
@@ -84,7 +89,7 @@ export const withoutOwnReads = (hits: number, misses: number, calls: (command: s
 }
 
 /**
- * Claims a key before a load, and replies with what the key then holds (`found` in `inspectKey`): the claim's id, or
+ * Claims a key before a load, and replies with what the key then holds ({@link content}): the claim's id, or
  * the hash of the entry. The arguments are a new id, a lifetime in milliseconds, and a third argument if the entry
  * records its own expiry. Such an entry is kept for at least that lifetime, because its expiry must not look like a
  * write.
@@ -94,7 +99,6 @@ if kind == 'string' then
   if not string.find(string.sub(text, -40), '^[ \\t]+$') then
     text = text .. string.gsub(redis.sha1hex(ARGV[1]), '.', function(digit) return digit < '8' and ' ' or '\\t' end)
     redis.call('SET', key, text, 'KEEPTTL')
-    found = redis.sha1hex(text)
   end
   if ARGV[3] and left >= 0 and left < tonumber(ARGV[2]) then redis.call('PEXPIRE', key, ARGV[2]) end
 elseif found or kind == 'none' then
@@ -109,7 +113,7 @@ elseif found or kind == 'none' then
     return expiry
   end
 end
-return found`)
+return ${content}`)
 
 /** What the id of a watch begins with. */
 export const watchPrefix = `${claimPrefix}watch:`
@@ -141,13 +145,13 @@ redis.pcall('LREM', watches, 1, ARGV[1])`)
 
 /** Takes the id of a watch, ends it, and removes the key if it has a claim, or a value that was loaded under a watch. */
 export const removeLoaded = new Script(`${unwatch.text}${inspectKey}
-if not found or text and not string.find(string.sub(text, -46), loaded .. '[ \\t]*$') then return 0 end
+if not (found or text) or text and not string.find(string.sub(text, -46), loaded .. '[ \\t]*$') then return 0 end
 redis.call('UNLINK', key)
 return 1`)
 
 /** Takes the reply of `claim`, and removes the key if it has not changed since. */
 export const remove = new Script(`${inspectKey}
-return found == ARGV[1] and redis.call('UNLINK', key) or 0`)
+return ${content} == ARGV[1] and redis.call('UNLINK', key) or 0`)
 
 const store = `
 if ARGV[3] then redis.call('SET', key, ARGV[2], 'EX', ARGV[3]) else redis.call('SET', key, ARGV[2]) end
@@ -158,7 +162,7 @@ return 1`
  * text, and its TTL in seconds, if any.
  */
 export const fill = new Script(`${inspectKey}
-if found ~= ARGV[1] then return 0 end${store}`)
+if ${content} ~= ARGV[1] then return 0 end${store}`)
 
 /** This is {@link fill} for plain JSON. It looks for watches by `PEXPIRE`, which the server does not count as a read. */
 export const fillPlain = new Script(`${nameWatches}
@@ -175,7 +179,7 @@ return kind == 'list' and found and 0 or count`)
 
 /** Takes the reply of `claim` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
 export const check = new Script(`${inspectKey}
-return found == ARGV[1] and 1 or 0`)
+return ${content} == ARGV[1] and 1 or 0`)
 
 /**
  * Takes the arguments of {@link fill}, and stores the text if the key is empty or holds only a load's claim. With a TTL
