@@ -11,8 +11,9 @@ import * as Scheduler from "effect/Scheduler"
 import * as EffectInternals from "./EffectInternals.ts"
 
 /** Interrupts a fiber, if there is one. */
-export const interruptUnsafe = (fiber: Fiber.Fiber<unknown, unknown> | undefined): void =>
-  queueMicrotask(() => fiber?.interruptUnsafe())
+export const interruptUnsafe = (fiber: Fiber.Fiber<unknown, unknown> | undefined): void => {
+  if (fiber !== undefined) queueMicrotask(() => fiber.interruptUnsafe())
+}
 
 /** Interrupts a fiber without waiting for its end. */
 export const interrupt = (fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<void> =>
