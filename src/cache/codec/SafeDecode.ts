@@ -7,11 +7,12 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import type * as SchemaAST from "effect/SchemaAST"
+import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaIssue from "effect/SchemaIssue"
 import { maxDepth } from "../../core/model/JsonLosses.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
 import * as Redaction from "../../core/telemetry/Redaction.ts"
+import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
 
 /** Whether JSON has at most `depth` levels. */
 const isShallow = (json: unknown, depth: number): boolean => {
@@ -26,6 +27,17 @@ const isShallow = (json: unknown, depth: number): boolean => {
     if (!isShallow(json[name as keyof typeof json], depth - 1)) return false
   }
   return true
+}
+
+const scalars = ["String", "Number", "Boolean", "Null", "Undefined", "Never", "Literal", "TemplateLiteral", "Enum"]
+
+/** Whether a parser of this encoded type looks only as deep into its input as the type itself is nested. */
+const hasFixedDepth = (ast: SchemaAST.AST): boolean => {
+  if (scalars.includes(ast._tag)) return true
+  if (ast._tag !== "Objects" && ast._tag !== "Arrays" && ast._tag !== "Union") return false
+  const parts = SchemaParts.childrenOf(ast)
+  // A struct without fields passes any object on.
+  return parts.length > 0 && parts.every(hasFixedDepth)
 }
 
 const hasFailed = (effect: unknown): boolean => Exit.isExit(effect) && !Exit.hasDies(effect)
@@ -50,13 +62,15 @@ export const decoder = <A, I, R>(
   options?: SchemaAST.ParseOptions
 ): ((json: unknown) => Effect.Effect<A, Schema.SchemaError, R>) => {
   const decode = Schema.decodeUnknownEffect(schema, options)
+  const isSafe = hasFixedDepth(SchemaAST.toEncoded(schema.ast))
   const tooDeep = (json: unknown) =>
     new Schema.SchemaError(
       new SchemaIssue.InvalidValue({ message: `JSON nested more than ${maxDepth} levels deep is not decoded` }, json)
     )
   return (json) => {
     try {
-      return isShallow(json, maxDepth) ? withoutValue(decode(json), schema.ast) : Effect.fail(tooDeep(json))
+      if (!isSafe && !isShallow(json, maxDepth)) return Effect.fail(tooDeep(json))
+      return withoutValue(decode(json), schema.ast)
     } catch (defect) {
       return Effect.die(Redaction.thrownBySchema(defect))
     }

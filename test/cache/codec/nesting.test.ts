@@ -35,3 +35,18 @@ it.effect("an adapter reports each value that it could not read back", () =>
     }
   }).pipe(Effect.provide(quiet))
 )
+
+it.effect("a reader refuses deep JSON only if its schema would follow it or pass it on", () =>
+  Effect.gen(function* () {
+    yield* GhostDB.put("key", { id: 1, deep: { part: nested(600) } })
+    const read = (deep: Schema.Struct.Fields) => {
+      const schema = Schema.Struct({ id: Schema.Number, ...deep }) as Schema.Codec<Schema.Json>
+      return Effect.catch(GhostDB.forSchema(schema, { prefix: "" }).get("key"), ({ message }) =>
+        Effect.succeed(message)
+      )
+    }
+    expect(yield* read({})).toEqual(Option.some({ id: 1 }))
+    for (const deep of [Schema.Any, Schema.Json, Schema.Struct({}), Schema.Record(Schema.String, Nested)])
+      expect(yield* read({ deep })).toContain("nested more than 512 levels")
+  }).pipe(Effect.provide(quiet))
+)
