@@ -43,6 +43,14 @@ test("a nested batch stores bytes in proportion to its keys, and a hit reads the
   expect([state.loaded, traffic.read.filter(isRecord).length]).toEqual([100, 1])
 })
 
+test("a get from a nested batch reads its entry, the record and each inner key's version once", function* (traffic) {
+  yield* nested(300).read
+  traffic.read.length = 0
+  expect(yield* cards.get("7")).toEqual(Option.some("Ann"))
+  const read = traffic.read.filter((key) => /^(card|name):/.test(key))
+  expect([read.length, new Set(read).size]).toEqual([302, 302])
+})
+
 test("a batch's reload replaces its record, and the loss of that is a miss", function* ({ written }) {
   const { read, state } = nested(20)
   yield* Effect.all([read, names.delete("7"), read])
