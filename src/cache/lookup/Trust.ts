@@ -15,9 +15,10 @@ const clientsOf = <A, R>(
   keys: ReadonlyArray<Located>
 ): ReadonlyArray<FaultEpochs> => {
   if (!entries.format.isExact) return []
-  const all = new Set([backend.context])
-  for (const { origin } of keys) for (const place of origin?.places ?? []) all.add(place.backend.context)
-  return [...all].flatMap((context) => NodeKeeper.use(context) ?? [])
+  const all = [backend.context]
+  for (const { origin } of keys)
+    for (const { backend } of origin?.places ?? []) if (!all.includes(backend.context)) all.push(backend.context)
+  return all.map((context) => NodeKeeper.use(context)).filter((distrust) => distrust !== undefined)
 }
 
 /** The test that an ordinary hit passes. */

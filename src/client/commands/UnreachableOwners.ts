@@ -21,8 +21,8 @@ export const leavingHints = <A>(
 ): Results<A> => {
   if (env.settings.failover !== "whenDown") return write(env)
   return Effect.suspend(() => {
-    const timed = { ...env, startedAt: env.startedAt ?? now(env) }
-    return Effect.tap(write(timed), (results) => {
+    const startedAt = env.startedAt ?? now(env)
+    return Effect.tap(write(env), (results) => {
       const withheld = keys.filter((key, at) => {
         const result = results[at]
         const hasFailed = result !== undefined && Result.isFailure(result) && result.failure._tag === "NoMoreServers"
@@ -32,7 +32,7 @@ export const leavingHints = <A>(
       // A `delete` is sent instead of the write. It leaves the hint but stores no value, which the fallback node might
       // serve in a later outage.
       return runMany(
-        { ...timed, registry: undefined, settings: { ...env.settings, failover: "standIn" } },
+        { ...env, startedAt, registry: undefined, settings: { ...env.settings, failover: "standIn" } },
         {
           operation: "delete",
           access: "write",
