@@ -18,3 +18,34 @@ export const current: Effect.Effect<Registry> = Effect.map(
   Effect.context<never>(),
   Context.pick(Metric.MetricRegistry, Metric.CurrentMetricAttributes)
 )
+
+/**
+ * A counter's series in one registry, for counts that each hit makes. Effect reads the context twice for each update, to
+ * find the registry and the series' key, and this keeps both. It does not keep the series, which a program may remove.
+ */
+export class Series {
+  readonly #counter: Metric.Counter<number>
+  readonly #registry: Registry
+  readonly #all: Metric.MetricRegistry
+  #key: string | undefined
+
+  constructor(counter: Metric.Counter<number>, registry: Registry) {
+    this.#counter = counter
+    this.#registry = registry
+    this.#all = Context.get(registry, Metric.MetricRegistry)
+  }
+
+  add(count: number): void {
+    this.#key ??= this.#findKey()
+    const series = this.#all.get(this.#key)
+    if (series === undefined) this.#counter.updateUnsafe(count, this.#registry)
+    else series.hooks.update(count, this.#registry)
+  }
+
+  /** An update of an empty registry shows under which key Effect keeps the series. */
+  #findKey(): string {
+    const empty: Metric.MetricRegistry = new Map()
+    this.#counter.updateUnsafe(0, Context.add(this.#registry, Metric.MetricRegistry, empty))
+    return empty.keys().next().value ?? ""
+  }
+}
