@@ -68,6 +68,11 @@ export class Group {
     this.since = tick()
     this.beganAt = Fibers.now(this.clock)
   }
+
+  /** Says that its fiber has just waited for a confirmation or a cache's server, which tells of no write. */
+  excuseWait(): void {
+    this.turn = thisTurn()
+  }
 }
 
 /**
@@ -85,10 +90,11 @@ const innermostOf = (fiber: AnyFiber) => entered.get(fiber) ?? inherited.of(fibe
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
     const hasResponded = EffectInternals.watchResponse(Fibers.unnoticed(fiber.context))
-    const [before, group] = [entered.get(fiber), new Group(fiber, innermostOf(fiber), hasResponded)]
-    const grouped = Effect.suspend(() => {
+    const before = entered.get(fiber)
+    const group = new Group(fiber, before ?? inherited.of(fiber), hasResponded)
+    const grouped = inherited.locallyWith(self, () => {
       entered.set(fiber, group)
-      return inherited.locallyWith(self, () => group)
+      return group
     })
     return Effect.onExit(grouped, () => {
       entered.set(fiber, before)
@@ -99,7 +105,8 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, 
     })
   })
 
-const groupOf = (fiber: AnyFiber): Group | undefined => {
+/** The group that a fiber has entered itself, unless its response has begun. */
+export const groupOf = (fiber: AnyFiber): Group | undefined => {
   const group = entered.get(fiber)
   return group?.hasResponded?.() === true ? undefined : group
 }
@@ -126,14 +133,13 @@ export const sinceIn = (group: Group, fiber: AnyFiber): number => {
 }
 
 /** Runs the read that follows a call of {@link sinceOf}. Its waits do not make the fiber's group begin afresh. */
-export const reading = <A, E>(fiber: AnyFiber, read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  readingIn(entered.get(fiber), read)
-
-export const readingIn = <A, E>(group: Group | undefined, read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  Effect.map(read, (value) => {
-    if (group !== undefined) group.turn = thisTurn()
+export const reading = <A, E>(fiber: AnyFiber, read: Effect.Effect<A, E>): Effect.Effect<A, E> => {
+  const group = entered.get(fiber)
+  return Effect.map(read, (value) => {
+    group?.excuseWait()
     return value
   })
+}
 
 /** Runs a read that the package spreads over forks. They confirm for themselves, and the caller's group goes on. */
 export const readingInForks = <A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E> =>

@@ -14,8 +14,7 @@ const isObject = (value: unknown): value is object => typeof value === "object" 
 /** The rows of postgres.js are an array with these further members. */
 const ofResult = ["count", "state", "command", "columns", "statement"]
 
-const ofList = (list: ReadonlyArray<unknown>, copy: Copy): object | undefined => {
-  if (Object.getPrototypeOf(list) === Array.prototype) return list.map((item) => copy(item))
+const ofPostgresJs = (list: ReadonlyArray<unknown>, copy: Copy): object | undefined => {
   if (!ofResult.every((name) => name in list)) return undefined
   const made: Array<unknown> = Reflect.construct(list.constructor, [])
   for (const item of list) made.push(copy(item))
@@ -34,15 +33,27 @@ const ofPgResult = (whole: object, copy: Copy): object | undefined => {
   return Object.setPrototypeOf(made, Object.getPrototypeOf(whole))
 }
 
-/** An object of the same kind, with `copy` applied to its members. It is undefined if the object may hide some state. */
-const withParts = (whole: object, copy: Copy): object | undefined => {
-  if (Array.isArray(whole)) return ofList(whole, copy)
+/**
+ * An object of the same kind, with `copy` applied to its members. It is undefined if the object may hide some state. With
+ * `onlyObjects`, the caller says that `copy` changes no other member.
+ */
+const withParts = (whole: object, copy: Copy, onlyObjects = false): object | undefined => {
   const prototype = Object.getPrototypeOf(whole)
+  if (Array.isArray(whole)) {
+    if (prototype !== Array.prototype) return ofPostgresJs(whole, copy)
+    const made = whole.slice()
+    for (let at = 0; at < made.length; at++)
+      if (onlyObjects ? isObject(made[at]) : at in made) made[at] = copy(made[at])
+    return made
+  }
   // Most results have nothing but rows and dates.
   if (prototype === Date.prototype) return Copies.withParts(whole, copy)
   if (prototype === Object.prototype || prototype === null || Kinds.isOfDataClass(whole) || isDataOfPg(whole)) {
     const made = Copies.membersOf(whole)
-    for (const name in made) made[name] = copy(made[name])
+    for (const name in made) {
+      const part = made[name]
+      if (!onlyObjects || isObject(part)) made[name] = copy(part)
+    }
     return prototype === Object.prototype ? made : Object.setPrototypeOf(made, prototype)
   }
   if (whole.constructor === URL) return new URL(String(whole))
@@ -53,7 +64,7 @@ const withParts = (whole: object, copy: Copy): object | undefined => {
 }
 
 /** A caller's own form of what {@link ofLoaded} has given. */
-export const handOut: Copy = (value) => (isObject(value) ? withParts(value, handOut) : value)
+export const handOut: Copy = (value) => (isObject(value) ? withParts(value, handOut, true) : value)
 
 /** A copy of a value that a schema has decoded, and that therefore has no cycle and hides nothing. */
 export const ofData = <A>(value: A): A =>
