@@ -1,4 +1,5 @@
 /** Estimates the memory of a decoded value, which can far exceed that of its JSON, as when a number becomes a `Date`. */
+import * as ValueKinds from "../cache/codec/ValueKinds.ts"
 
 /**
  * Rough sizes on V8's heap, in bytes. An `opaque` object hides its data, as a `Date` or a `URL` does. A
@@ -48,9 +49,9 @@ export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyK
       for (const entry of part.entries()) entry.forEach(add)
     } else if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) bytes += sizes.opaque + part.byteLength
     else {
-      const isPlain = Object.getPrototypeOf(part) === Object.prototype
-      const names = isPlain ? Object.keys(part) : Reflect.ownKeys(part)
-      bytes += names.length === 0 && !isPlain ? sizes.opaque : sizes.object
+      const isStruct = ValueKinds.of(part) === "struct"
+      const names = isStruct ? Object.keys(part) : Reflect.ownKeys(part)
+      bytes += names.length === 0 && !isStruct ? sizes.opaque : sizes.object
       for (const name of names) {
         const isNew = !isDeclared(name) && ownNames.size < ownNames.add(name).size
         if (isNew) bytes += sizes.string + sizes.reference + String(name).length

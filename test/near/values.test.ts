@@ -3,8 +3,9 @@ import { assert, describe, expect, it } from "@effect/vitest"
 import { DateTime, Effect, HashMap, Layer, Option, Result, Schema, SchemaGetter } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
+import { isOfJson } from "../../src/cache/codec/ValueKinds.ts"
 import { backendOf } from "../../src/core/backend/Service.ts"
-import { freezeData } from "../../src/core/model/JsonValue.ts"
+import { freeze } from "../../src/core/model/JsonValue.ts"
 import * as DecodedSize from "../../src/near/DecodedSize.ts"
 import { ownPrefix } from "../redis/observed.ts"
 import { isInstalled } from "../redis/programs.ts"
@@ -161,7 +162,7 @@ describe("a near cache", () => {
   it("with shareValues does not freeze a list that has a class of its own", () => {
     class Row extends Array<number> {}
     const value = { plain: [1], row: Row.of(1) }
-    freezeData(value)
+    freeze(value, isOfJson)
     expect([value, value.plain, value.row].map(Object.isFrozen)).toEqual([true, true, false])
   })
 })

@@ -13,6 +13,7 @@ import { perOwner } from "../../core/model/perProcess.ts"
 import { shown } from "../../core/model/shown.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
+import { isOfJson } from "../codec/ValueKinds.ts"
 import type { Entries } from "../entry/Entries.ts"
 import type { Asked } from "../lookup/Asked.ts"
 import type { Call, Delivery, OnValue } from "../lookup/Call.ts"
@@ -65,7 +66,7 @@ const watch: OnValue = (call, delivery) => {
     }
     awaitingReload.set(asked, (awaitingReload.get(asked) ?? new Map()).set(key, confirm))
     changes = () => confirmed
-  } else JsonValue.freezeData(value)
+  } else JsonValue.freeze(value, isOfJson)
 
   const check: Check = () => {
     const paths = changes()

@@ -2,12 +2,14 @@
  * Copies the data of a decoded value into JSON, so that a later copy shows what has changed. It leaves out whatever an
  * object may fill in by itself when it is read, such as a cached hash.
  */
+
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import type { Json } from "../../core/model/Json.ts"
+import { isPlain } from "../codec/ValueKinds.ts"
 
 export const of = (value: unknown): Json => {
   const visited = new Set<object>()
@@ -27,9 +29,8 @@ export const of = (value: unknown): Json => {
 
 /** The names of an object's data. Any member of an instance may be a cache, except for the fields of a `Schema.Class`. */
 const dataMembers = (part: object): ReadonlyArray<string> => {
-  const prototype: object | null = Object.getPrototypeOf(part)
-  if (prototype === null || prototype === Object.prototype || isWrapper(part)) return Object.keys(part)
-  const ownClass: unknown = prototype.constructor
+  if (isPlain(part) || isWrapper(part)) return Object.keys(part)
+  const ownClass: unknown = Object.getPrototypeOf(part).constructor
   if (Predicate.hasProperty(ownClass, "fields")) return Object.keys(Object(ownClass.fields))
   return ownClass === Object && isDataStruct(part) ? Object.keys(part) : []
 }

@@ -5,6 +5,7 @@
  * What the schema projects away is no change: an undeclared property, an optional `undefined`, or the class of a row
  * for which it has a struct.
  */
+
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
 import * as Predicate from "effect/Predicate"
@@ -14,6 +15,7 @@ import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
 import * as Difference from "./Difference.ts"
 import * as SchemaNodes from "./SchemaNodes.ts"
 import type { List } from "./Shape.ts"
+import * as ValueKinds from "./ValueKinds.ts"
 
 export type Path = ReadonlyArray<PropertyKey>
 
@@ -107,7 +109,7 @@ export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffe
     if (within === undefined && !types.some(arePossible)) return undefined
     const suspect = types.some(overlaps) ? "union" : (within ?? (types.some(isSuspect) ? "other" : undefined))
     const only = types.length === 1 ? types[0] : undefined
-    if (only !== undefined && suspect === undefined && SchemaNodes.isObject(value) && SchemaNodes.isObject(copy)) {
+    if (only !== undefined && suspect === undefined && ValueKinds.isObject(value) && ValueKinds.isObject(copy)) {
       const [shape, fields] = [SchemaNodes.shape(only), suspectFields(only)]
       if (fields !== null) return inFields(fields, value, copy)
       if (shape._tag === "List" && Array.isArray(value) && Array.isArray(copy)) return inItems(shape, value, copy)
@@ -147,7 +149,7 @@ export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffe
     suspect: Suspect | undefined
   ): Path | undefined => {
     const accepted = (part: unknown) => members.filter((member) => SchemaNodes.accepts(member, part))
-    if (!SchemaNodes.isObject(value) || !SchemaNodes.isObject(copy)) {
+    if (!ValueKinds.isObject(value) || !ValueKinds.isObject(copy)) {
       // A lost part that does not fit belongs to no member which could have been meant. `Void` keeps nothing.
       if (copy === undefined) return accepted(value).some(({ _tag }) => _tag !== "Void") ? [] : undefined
       return runsEffects && suspect !== "union" && typeof value === typeof copy ? undefined : []

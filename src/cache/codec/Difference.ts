@@ -13,8 +13,6 @@ import * as Result from "effect/Result"
 /** The names of the members that lead to a part of a value. */
 export type Path = ReadonlyArray<string>
 
-export const isPlainObject = (part: object): boolean => [Object.prototype, null].includes(Object.getPrototypeOf(part))
-
 /** The names of an object's enumerable members, symbols included. */
 export const namesOf = (part: object): ReadonlyArray<string | symbol> => Reflect.ownKeys({ ...part })
 

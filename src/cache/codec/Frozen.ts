@@ -8,8 +8,7 @@ import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { isPlainObject } from "./Difference.ts"
-import { isObject } from "./SchemaNodes.ts"
+import * as ValueKinds from "./ValueKinds.ts"
 
 const refuse = (): never => {
   throw new TypeError("Cannot change a value that a near cache with shareValues gives to all callers: change a copy")
@@ -27,8 +26,8 @@ const guards = new Map<unknown, PropertyDescriptorMap>(
 
 /** Whether all that an object holds is in its members. */
 const isRecord = (part: object): boolean =>
-  Object.getPrototypeOf(part) === Array.prototype ||
-  isPlainObject(part) ||
+  ValueKinds.of(part) === "array" ||
+  ValueKinds.isPlain(part) ||
   (Option.isOption(part) && Option.isSome(part)) ||
   Result.isResult(part)
 
@@ -45,10 +44,10 @@ export const freeze = (value: unknown): boolean => {
   const instances = new Map<object, ReadonlyArray<string>>()
   // The loop also visits what it adds.
   for (const part of parts) {
-    if (!isObject(part)) continue
+    if (!ValueKinds.isObject(part)) continue
     if (isRecord(part)) {
       open.push(part)
-      for (const member of Object.values(part)) if (isObject(member)) parts.add(member)
+      for (const member of Object.values(part)) if (ValueKinds.isObject(member)) parts.add(member)
       continue
     }
     const fields = fieldsOf(part)

@@ -8,9 +8,9 @@ import * as Equal from "effect/Equal"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import * as Copies from "./Copies.ts"
 import * as SchemaNodes from "./SchemaNodes.ts"
 import type { Declared, List, Struct } from "./Shape.ts"
+import * as ValueKinds from "./ValueKinds.ts"
 
 export interface Copy<A> {
   readonly value: A
@@ -38,7 +38,7 @@ class Walk {
   readonly #ancestors = new Map<object, object>()
 
   copy(types: Types, value: unknown): unknown {
-    if (!SchemaNodes.isObject(value)) return this.#whole(value)
+    if (!ValueKinds.isObject(value)) return this.#whole(value)
     const members = meantMembers(types, value)
     const shapes = members.map(SchemaNodes.shape)
     const declared = shapes.filter((shape) => shape._tag === "Declared")
@@ -57,11 +57,11 @@ class Walk {
   #whole(value: unknown): unknown {
     // A function may close over its first caller.
     this.isSeparate &&= typeof value !== "function"
-    if (!SchemaNodes.isObject(value)) return value
+    if (!ValueKinds.isObject(value)) return value
     let copy: object | undefined
     if (!this.#ancestors.has(value)) {
       this.#ancestors.set(value, value)
-      copy = Copies.withParts(value, (part) => this.#whole(part))
+      copy = ValueKinds.withParts(value, (part) => this.#whole(part))
       // That leaves out the members of a plain object that are no objects.
       if (copy !== undefined && !ArrayBuffer.isView(copy))
         this.isSeparate &&= !Object.values(copy).some(Predicate.isFunction)
@@ -140,6 +140,6 @@ const distanceTo = (ast: SchemaAST.AST | undefined, value: object): number => {
   if (struct !== undefined) return Array.isArray(value) ? far : SchemaNodes.distance(struct, value)
   if (shape._tag !== "List") return SchemaNodes.parts(ast).length > 0 ? far : Infinity
   if (!Array.isArray(value)) return far
-  const at = value.findIndex(SchemaNodes.isObject)
+  const at = value.findIndex(ValueKinds.isObject)
   return at < 0 ? 0 : distanceTo(SchemaNodes.typeOfItem(shape, at, value.length), value[at])
 }

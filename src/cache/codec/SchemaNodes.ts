@@ -1,8 +1,10 @@
 /** Helpers that inspect and copy a schema's nodes, for code that walks through a schema, or a value alongside it. */
+
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
 import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
 import { guardOf, type List, type Shape, type Struct, shapeOf } from "./Shape.ts"
+import { isObject } from "./ValueKinds.ts"
 
 /** Keeps the answer of a function for each node. */
 export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.AST) => A) => {
@@ -146,5 +148,3 @@ export const distance = ({ fields }: Struct, value: object): number => {
   }
   return sum
 }
-
-export const isObject = (part: unknown): part is object => typeof part === "object" && part !== null

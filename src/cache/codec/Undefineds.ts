@@ -9,7 +9,8 @@ import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import type { Json } from "../../core/model/Json.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
-import { changed, isObject, mapped, memoized, withParts } from "./SchemaNodes.ts"
+import { changed, mapped, memoized, withParts } from "./SchemaNodes.ts"
+import { isObject } from "./ValueKinds.ts"
 
 type Paths = ReadonlyArray<ReadonlyArray<string>>
 

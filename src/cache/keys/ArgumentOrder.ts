@@ -8,8 +8,8 @@ import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import { isPlainObject, isUnordered } from "../codec/Difference.ts"
-import { isObject } from "../codec/SchemaNodes.ts"
+import { isUnordered } from "../codec/Difference.ts"
+import { isObject, isPlain } from "../codec/ValueKinds.ts"
 
 /** The places of the names that a schema declares. */
 type Places = ReadonlyMap<PropertyKey, number>
@@ -33,7 +33,7 @@ const textOf = (part: unknown, contents: boolean): string => {
     const hasJson = Predicate.hasProperty(part, "toJSON") || ArrayBuffer.isView(part)
     return contents && hasJson ? JSON.stringify(part) : "()"
   }
-  const names = isPlainObject(part) || (contents && !Array.isArray(part)) ? JSON.stringify(namesOf(part)) : ""
+  const names = isPlain(part) || (contents && !Array.isArray(part)) ? JSON.stringify(namesOf(part)) : ""
   return `${names}(${parts.map((one) => textOf(one, contents || isCollection(part))).join()})`
 }
 
@@ -48,7 +48,7 @@ const isUsual = (part: unknown, places: Places): boolean => {
   const placeOf = (name: string) => places.get(name) ?? Infinity
   const isInOrder = isCollection(part)
     ? isAscending(parts, (one, other) => textOf(one, true) <= textOf(other, true))
-    : !isPlainObject(part) ||
+    : !isPlain(part) ||
       isAscending(namesOf(part), (a, b) => (placeOf(a) === placeOf(b) ? a < b : placeOf(a) < placeOf(b)))
   return isInOrder && parts.every((one) => isUsual(one, places))
 }
@@ -74,7 +74,7 @@ export const isSibling = (one: string, other: string): boolean => one.split("~")
 /** Gives the objects in a decoded key the order of the original's properties. A struct is decoded in its own order. */
 export const restore = (given: unknown, copy: unknown): void => {
   if (given === copy || !isObject(given) || !isObject(copy)) return
-  if (!isPlainObject(copy)) {
+  if (!isPlain(copy)) {
     const originals = partsOf(given)
     for (const [at, part] of partsOf(copy).entries()) restore(originals[at], part)
     return

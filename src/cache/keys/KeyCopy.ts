@@ -1,10 +1,11 @@
 /** Copies of keys, which the caller cannot change while a load runs. */
 
-import { isPlainObject, namesOf } from "../codec/Difference.ts"
+import { namesOf } from "../codec/Difference.ts"
+import { isObject, isPlain } from "../codec/ValueKinds.ts"
 
 /** Copies arrays and plain objects deeply. Any other part is replaced by the result of `leaf`. */
 export const plain = <A>(part: A, leaf: (part: unknown) => unknown = (part) => part): A => {
-  const isStruct = typeof part === "object" && part !== null && isPlainObject(part)
+  const isStruct = isObject(part) && isPlain(part)
   const copy = Array.isArray(part)
     ? part.map((item) => plain(item, leaf))
     : isStruct
@@ -18,7 +19,7 @@ export const plain = <A>(part: A, leaf: (part: unknown) => unknown = (part) => p
 export const withoutUndefined = <A>(part: A): A => {
   // The copy has the shape of the original.
   if (Array.isArray(part)) return part.map(withoutUndefined) as A
-  if (typeof part !== "object" || part === null || !isPlainObject(part)) return part
+  if (!isObject(part) || !isPlain(part)) return part
   const members = namesOf(part).map((name) => [name, withoutUndefined(Reflect.get(part, name))])
   return Object.fromEntries(members.filter(([, member]) => member !== undefined))
 }
@@ -26,7 +27,7 @@ export const withoutUndefined = <A>(part: A): A => {
 /** Gives a decoded key the methods of the original: the schema of a struct decodes an instance to a plain object. */
 export const restoreClasses = (given: unknown, copy: unknown): void => {
   if (given === copy || typeof given !== "object" || typeof copy !== "object" || given === null || copy === null) return
-  if (!Array.isArray(copy) && !isPlainObject(copy)) return
+  if (!Array.isArray(copy) && !isPlain(copy)) return
   for (const [name, member] of Object.entries(copy)) restoreClasses(Reflect.get(given, name), member)
-  if (!Array.isArray(copy) && !isPlainObject(given)) Reflect.setPrototypeOf(copy, Object.getPrototypeOf(given))
+  if (!Array.isArray(copy) && !isPlain(given)) Reflect.setPrototypeOf(copy, Object.getPrototypeOf(given))
 }

@@ -6,12 +6,11 @@
  */
 
 import * as Order from "effect/Order"
+import { isObject } from "../codec/ValueKinds.ts"
 import * as KeyCopy from "./KeyCopy.ts"
 import * as KeyText from "./KeyText.ts"
 
 type List = Array<unknown>
-
-const isObject = (part: unknown): part is object => typeof part === "object" && part !== null
 
 /** The lists of each level of nesting, the innermost first: the order of a list depends on the lists inside it. */
 const listsByLevel = (encoded: unknown): ReadonlyArray<ReadonlyArray<List>> => {

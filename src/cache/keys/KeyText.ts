@@ -3,6 +3,7 @@
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { illegal } from "../../core/model/shown.ts"
 import * as Difference from "../codec/Difference.ts"
+import { isPlain } from "../codec/ValueKinds.ts"
 
 /** A string is quoted if it is empty, or looks like the JSON of another kind of key. */
 const taken = /^(?:["[{]|(?:true|false|null|undefined)?$)/
@@ -16,7 +17,7 @@ export const json = (part: unknown): string => {
   if (typeof part === "string") return JSON.stringify(part)
   if (part === null || ["number", "boolean", "bigint", "undefined"].includes(typeof part)) return String(part)
   if (Array.isArray(part)) return `[${Array.from(part, json).join(",")}]`
-  if (typeof part !== "object" || !Difference.isPlainObject(part)) {
+  if (typeof part !== "object" || !isPlain(part)) {
     // Other objects are refused, since they would share a text: all Maps, for instance, would be one key.
     const kind = Object.prototype.toString.call(part)
     throw illegal(`the schema of a key must encode it as JSON, not as ${kind}`)

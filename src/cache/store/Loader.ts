@@ -9,6 +9,7 @@ import * as misuse from "../../core/model/misuse.ts"
 import { illegal, kindOf, shown } from "../../core/model/shown.ts"
 import * as SharedBatch from "../../core/runtime/SharedBatch.ts"
 import * as Difference from "../codec/Difference.ts"
+import { isPlain } from "../codec/ValueKinds.ts"
 import type { Alone, Source } from "../load/Source.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
 import type { Loader } from "./StoreOf.ts"
@@ -124,6 +125,4 @@ const pairsOf = <K, A, E, R>(
 }
 
 const isRecord = <A>(values: unknown): values is { readonly [key: string]: A } =>
-  Predicate.isObject(values) &&
-  !Predicate.isIterable(values) &&
-  [Object.prototype, null].includes(Object.getPrototypeOf(values))
+  Predicate.isObject(values) && !Predicate.isIterable(values) && isPlain(values)

@@ -1,28 +1,14 @@
 /** Operations on JSON that has been parsed. */
 import type { Json } from "./Json.ts"
 
-/** Freezes JSON that several callers share. Not recursive, because the JSON may be deeply nested. */
-export const freeze = (json: Json): void => {
-  const open: Array<unknown> = [json]
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
-    if (typeof next !== "object" || next === null || Object.isFrozen(next)) continue
-    Object.freeze(next)
-    for (const member of Object.values(next)) if (typeof member === "object") open.push(member)
-  }
-}
-
 /**
- * Freezes the arrays and plain objects of a decoded value. It leaves instances of classes alone, because Effect's own
- * classes fill in members lazily.
+ * Freezes JSON that several callers share, or those parts of any value that `isData` accepts. Not recursive, because
+ * the JSON may be deeply nested.
  */
-export const freezeData = (value: unknown): void => {
+export const freeze = (value: unknown, isData?: (part: object) => boolean): void => {
   const open = [value]
-  while (open.length > 0) {
-    const next = open.pop()
-    if (typeof next !== "object" || next === null || Object.isFrozen(next)) continue
-    // A list of `Data.array` passes `Array.isArray`, but is an instance too.
-    const prototype = Object.getPrototypeOf(next)
-    if (prototype !== Array.prototype && prototype !== Object.prototype) continue
+  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+    if (typeof next !== "object" || next === null || Object.isFrozen(next) || isData?.(next) === false) continue
     Object.freeze(next)
     for (const member of Object.values(next)) if (typeof member === "object") open.push(member)
   }

@@ -2,14 +2,12 @@
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
-import * as Copies from "../../cache/codec/Copies.ts"
+import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
+import { isObject } from "../../cache/codec/ValueKinds.ts"
 import { maxDepth } from "../../core/model/JsonLosses.ts"
 import { detached } from "../../near/DecodedSize.ts"
-import * as Kinds from "./Kinds.ts"
 
 type Copy = (part: unknown) => unknown
-
-const isObject = (value: unknown): value is object => typeof value === "object" && value !== null
 
 /** The rows of postgres.js are an array with these further members. */
 const ofResult = ["count", "state", "command", "columns", "statement"]
@@ -38,29 +36,29 @@ const ofPgResult = (whole: object, copy: Copy): object | undefined => {
  * `onlyObjects`, the caller says that `copy` changes no other member.
  */
 const withParts = (whole: object, copy: Copy, onlyObjects = false): object | undefined => {
-  const prototype = Object.getPrototypeOf(whole)
+  const kind = ValueKinds.of(whole)
   if (Array.isArray(whole)) {
-    if (prototype !== Array.prototype) return ofPostgresJs(whole, copy)
+    if (kind !== "array") return ofPostgresJs(whole, copy)
     const made = whole.slice()
     for (let at = 0; at < made.length; at++)
       if (onlyObjects ? isObject(made[at]) : at in made) made[at] = copy(made[at])
     return made
   }
   // Most results have nothing but rows and dates.
-  if (prototype === Date.prototype) return Copies.withParts(whole, copy)
-  if (prototype === Object.prototype || prototype === null || Kinds.isOfDataClass(whole) || isDataOfPg(whole)) {
-    const made = Copies.membersOf(whole)
+  if (kind === "date") return ValueKinds.withParts(whole, copy)
+  if (kind === "struct" || kind === "dictionary" || ValueKinds.isOfDataClass(whole) || isDataOfPg(whole)) {
+    const made = ValueKinds.membersOf(whole)
     for (const name in made) {
       const part = made[name]
       if (!onlyObjects || isObject(part)) made[name] = copy(part)
     }
-    return prototype === Object.prototype ? made : Object.setPrototypeOf(made, prototype)
+    return kind === "struct" ? made : Object.setPrototypeOf(made, Object.getPrototypeOf(whole))
   }
   if (whole.constructor === URL) return new URL(String(whole))
   if (Result.isResult(whole)) return Result.mapBoth(whole, { onFailure: copy, onSuccess: copy })
   const isImmutable =
-    whole === Option.none() || Redacted.isRedacted(whole) || Kinds.textOfImmutable(whole) !== undefined
-  return isImmutable ? whole : (Copies.withParts(whole, copy) ?? ofPgResult(whole, copy))
+    whole === Option.none() || Redacted.isRedacted(whole) || ValueKinds.textOfImmutable(whole) !== undefined
+  return isImmutable ? whole : (ValueKinds.withParts(whole, copy) ?? ofPgResult(whole, copy))
 }
 
 /** A caller's own form of what {@link ofLoaded} has given. */
@@ -73,10 +71,10 @@ export const ofData = <A>(value: A): A =>
 
 /** Whether a copy would lack some members. */
 const hidesMembers = (value: object): boolean =>
-  Kinds.isProxy(value) ||
+  ValueKinds.isProxy(value) ||
   (Array.isArray(value)
     ? value.constructor === Array && value.length < 1000 && Object.keys(value).length > value.length
-    : Kinds.isPlain(value) && Reflect.ownKeys(value).length > Object.keys(value).length)
+    : ValueKinds.isPlain(value) && Reflect.ownKeys(value).length > Object.keys(value).length)
 
 /** A copy of a load's result, or else the words for the part that cannot be copied. */
 export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
@@ -98,7 +96,7 @@ export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
 /** A copy of the data in an argument. What is frozen, has methods or is an instance stays itself, and so do cycles. */
 export const ofArgument = (value: unknown, ancestors: ReadonlyArray<object> = []): unknown => {
   if (!isObject(value) || ancestors.includes(value) || ancestors.length > maxDepth || hidesMembers(value)) return value
-  const members = Object.values(Kinds.isPlain(value) ? value : {})
+  const members = Object.values(ValueKinds.isPlain(value) ? value : {})
   if (members.some((member) => typeof member === "function")) return value
   if (Object.isFrozen(value) && members.length > 0 && !members.some(isObject)) return value
   const inner = [...ancestors, value]

@@ -1,9 +1,9 @@
 /** What `PgCache` needs of its runtime to tell its callers apart. Without any of it, a layer caches nothing. */
 import * as Effect from "effect/Effect"
+import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
 import * as Stores from "../../tables/observe/Stores.ts"
-import * as Kinds from "./Kinds.ts"
 
 /** Whether a fiber goes on with its own stores after a wait. Else it would get those of whoever shares its confirmation. */
 const keepsStores = FeatureTests.once(() => {
@@ -22,6 +22,6 @@ const consequence = "PgCache cannot tell its callers apart, and caches nothing"
 
 export const missing = (): FeatureTests.Missing | undefined => {
   if (!Stores.hook()) return { owner: "Node.js", member: "an AsyncLocalStorage that can be hooked", consequence }
-  if (!Kinds.showsProxies()) return { owner: "Node.js", member: "util.types.isProxy", consequence }
+  if (!ValueKinds.showsProxies()) return { owner: "Node.js", member: "util.types.isProxy", consequence }
   return keepsStores() ? undefined : { owner: "Effect", member: "the async context of a fiber", consequence }
 }

@@ -2,10 +2,12 @@
  * Texts for the arguments and services that no schema describes. Values that a function can tell apart get different
  * texts: data counts by its whole content and order, and anything else by its identity.
  */
+
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
+import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import * as Sha256 from "../../core/model/Sha256.ts"
-import * as Kinds from "./Kinds.ts"
+import { isClient } from "./Kinds.ts"
 
 /** Gives the text of a function, a symbol or an instance. */
 export type Identify = (value: WeakKey) => string
@@ -24,10 +26,10 @@ const isHeaders = (value: object): boolean =>
   value.constructor?.name === "Headers" && Reflect.get(value, Symbol.toStringTag) === "Headers"
 
 const ofData = (value: object, print: (part: unknown) => string): string | undefined => {
-  if (Kinds.isProxy(value)) return undefined
-  if (Kinds.isPlain(value)) return ofMembers(value, print)
+  if (ValueKinds.isProxy(value)) return undefined
+  if (ValueKinds.isPlain(value)) return ofMembers(value, print)
   if (Array.isArray(value)) return `[${Array.from(value, (item) => print(item))}]`
-  if (Object.getPrototypeOf(value) === Date.prototype) return `Date(${Number(value)})`
+  if (ValueKinds.of(value) === "date") return `Date(${Number(value)})`
   const { constructor } = value
   if (constructor === RegExp || constructor === URL || constructor === URLSearchParams)
     return `${constructor.name}(${print(String(value))})`
@@ -36,7 +38,9 @@ const ofData = (value: object, print: (part: unknown) => string): string | undef
   if (value instanceof Uint8Array) return `${constructor.name}(${value.toBase64()})`
   if (Option.isOption(value)) return Option.isSome(value) ? `Some(${print(value.value)})` : "None"
   if (Redacted.isRedacted(value)) return `Redacted(${Sha256.hex(print(Redacted.value(value)))})`
-  return Kinds.isOfDataClass(value) ? print(constructor) + ofMembers(value, print) : Kinds.textOfImmutable(value)
+  return ValueKinds.isOfDataClass(value)
+    ? print(constructor) + ofMembers(value, print)
+    : ValueKinds.textOfImmutable(value)
 }
 
 const ofPrimitive = (value: unknown): string => {
@@ -98,7 +102,7 @@ export const ofService = (value: unknown): string => {
   return text
 }
 
-/** An argument with more instances is too dear to compare on each hit. */
+/** An argument with more instances is too expensive to compare on each hit. */
 const mostInstances = 500
 
 const ofClient = (client: object): string =>
@@ -116,9 +120,9 @@ export const ofArgument = (whole: unknown, onHidden?: (part: string) => void): s
   let seen: Set<object> | undefined
   let hidden: string | undefined
   const contentOf = (value: object): string => {
-    if (Kinds.isClient(value)) return ofClient(value)
-    if (Kinds.isPlain(value) || Array.isArray(value)) hidden ??= "a proxy, a getter that throws, or too deep data"
-    else if (Kinds.hidesState(value)) hidden ??= `an instance of ${value.constructor?.name || "a class"}`
+    if (isClient(value)) return ofClient(value)
+    if (ValueKinds.isPlain(value) || Array.isArray(value)) hidden ??= "a proxy, a getter that throws, or too deep data"
+    else if (ValueKinds.hidesState(value)) hidden ??= `an instance of ${value.constructor?.name || "a class"}`
     return hidden === undefined ? ofMembers(value, (part) => of(part, identify)) : ""
   }
   const identify: Identify = (value) => {

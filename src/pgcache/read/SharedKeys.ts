@@ -8,9 +8,9 @@ import * as Layer from "effect/Layer"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
+import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import * as Sha256 from "../../core/model/Sha256.ts"
 import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
-import * as Kinds from "./Kinds.ts"
 import * as Prints from "./Prints.ts"
 import * as Services from "./Services.ts"
 
@@ -55,7 +55,8 @@ const ofClient = (value: unknown): string | undefined => {
 }
 
 const isDataClass = (value: WeakKey): value is () => void =>
-  typeof value === "function" && (Schema.isSchema(value) || Kinds.isOfDataClass(Object.create(value.prototype ?? {})))
+  typeof value === "function" &&
+  (Schema.isSchema(value) || ValueKinds.isOfDataClass(Object.create(value.prototype ?? {})))
 
 export class SharedKeys {
   /** The context in which the layer was built. */

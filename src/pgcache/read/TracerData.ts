@@ -3,19 +3,19 @@
  * finds its caller only in the data that it has put there: a user, tags, baggage, or a value under a key of its own. So
  * that data counts, and the ids and times of spans do not. `tables/observe/Readers.ts` passes over the tracer's own reads.
  */
+
+import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
+import { isObject } from "../../cache/codec/ValueKinds.ts"
 import * as Readers from "../../tables/observe/Readers.ts"
 import type { Storage } from "../../tables/observe/Stores.ts"
-import * as Kinds from "./Kinds.ts"
 import { isScopes, ofSentry, partsOf, valuesOf } from "./TracerInternals.ts"
 
 type Members = ReadonlyArray<readonly [name: unknown, value: unknown]>
 
-const isObject = (value: unknown): value is object => typeof value === "object" && value !== null
-
 const hasMethod = (value: unknown, name: string): boolean => typeof Object(value)[name] === "function"
 
 const isEmpty = (value: unknown): boolean =>
-  value === undefined || (isObject(value) && Kinds.isPlain(value) && Reflect.ownKeys(value).length === 0)
+  value === undefined || (isObject(value) && ValueKinds.isPlain(value) && Reflect.ownKeys(value).length === 0)
 
 /** A store without data is like none, so that a job and a request without a user have one key. */
 const dataOf = (members: Members): Members | undefined => {
@@ -26,8 +26,8 @@ const dataOf = (members: Members): Members | undefined => {
 /** The members of an object but the `internal` ones. One whose methods may tell more counts by its identity. */
 const membersOf = (value: unknown, internal?: RegExp): unknown => {
   if (!isObject(value)) return value
-  const hasMethods = !Kinds.isPlain(value) && Reflect.ownKeys(Object.getPrototypeOf(value)).length > 1
-  if (hasMethods && Kinds.hidesState(value)) return value
+  const hasMethods = !ValueKinds.isPlain(value) && Reflect.ownKeys(Object.getPrototypeOf(value)).length > 1
+  if (hasMethods && ValueKinds.hidesState(value)) return value
   return dataOf(Object.entries(value).filter(([name]) => internal?.test(name) !== true))
 }
 
@@ -81,6 +81,6 @@ export const of = (storage: Storage, given: unknown): unknown => {
   if (!isObject(store)) return store
   if (isContext(store)) return ofContext(storage, store)
   if (isScopes(store)) return ofScopes(storage, store)
-  if (!isOfDatadog || !Kinds.isPlain(store)) return store
+  if (!isOfDatadog || !ValueKinds.isPlain(store)) return store
   return dataOf(Object.entries(store).map(([name, value]) => [name, name === "span" ? ofSpan(value) : value]))
 }
