@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
-import type { Connection, Pool } from "./Pool.ts"
+import type { Connection, Leases, Pool } from "./Pool.ts"
 
 /** A reservation serves the queries that begin within so many milliseconds. Nobody else waits for a private pool. */
 const longestHold = { shared: 10, private: 1000 }
@@ -22,7 +22,7 @@ interface Reservation {
 export const make = Effect.fnUntraced(function* (
   pool: Pool,
   run: (work: Effect.Effect<void>) => unknown
-): Effect.fn.Return<Pool, never, Scope.Scope> {
+): Effect.fn.Return<Leases, never, Scope.Scope> {
   let idle: Reservation | undefined
   let isClosed = false
   const take = () => {
@@ -66,9 +66,12 @@ export const make = Effect.fnUntraced(function* (
     const last = take()
     return last === undefined ? Effect.void : release(last)
   })
-  const acquire = Effect.suspend(() => {
-    const held = take()
-    return held === undefined ? reserve : Effect.succeed(held)
-  })
-  return Effect.map(Effect.acquireRelease(acquire, putBack), ({ connection }) => connection)
+  return {
+    use: (f) => {
+      const held = take()
+      return Effect.flatMapEager(held === undefined ? reserve : Effect.succeed(held), (reservation) =>
+        Effect.onExit(f(reservation.connection), (exit) => putBack(reservation, exit))
+      )
+    }
+  }
 })

@@ -72,6 +72,14 @@ export interface Connection {
 /** Reserves a connection until the scope closes. */
 export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
 
+/** A pool that needs no scope. */
+export interface Leases {
+  /** Gives a function a connection until its effect ends. Run the result at once, and uninterruptibly. */
+  readonly use: <A, E>(f: (connection: Connection) => Effect.Effect<A, E>) => Effect.Effect<A, E | Failure>
+}
+
+export const leasesOf = (pool: Pool): Leases => ({ use: (f) => Effect.scoped(Effect.flatMap(pool, f)) })
+
 /**
  * An SQL comment that is appended to the outbox's statements on an SQL client. If that client is built on a wrapped
  * driver, the hook ignores them, so that the outbox does not wait for itself.
