@@ -1,20 +1,26 @@
 /**
- * Narrows the tables that an entry has joined, once one of them has changed. Until then, only their other equalities
- * narrow them, if they have any. Most entries end before that, or join tables that are seldom written, and so never cost a probe.
+ * Narrows the tables that an entry has joined by a **key lookup**, once one of them has changed. Until then, only their
+ * other equalities narrow them, if they have any. Most entries end before that, or join tables that are seldom written,
+ * and so never cost a lookup.
  *
- * **A late probe finds the rows that the load has read, if none of the entry's rows has changed in between.** Only a
- * confirmation that follows the probe can show that:
+ * **A late lookup finds the rows that the load has read, if none of the entry's rows has changed in between.** Only a
+ * confirmation that follows the lookup can show that (rule 11):
  *
  * 1. A load reads a todo and its author.
- * 2. The author is renamed, and a read gets that note.
- * 3. The todo is deleted, so the probe does not find the author.
- * 4. Without the todo's note, the read would get the old name.
+ * 2. The author is renamed, and a read gets that change record.
+ * 3. The todo is deleted, so the lookup does not find the author.
+ * 4. Without the todo's record, the read would get the old name.
+ *
+ * An entry often ends by a joined row, and its successor then needs the same lookup. So the answer is an entry in memory
+ * too, which ends with the rows that it was read from. A change of those that has yet to arrive does no harm: it also
+ * ends the entry that has used the answer, at that confirmation.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { limits } from "../../tables/derive/Planner.ts"
+import type { Memo, Packed } from "../../tables/derive/Probe.ts"
 import { type Log, tagsOf } from "../log/Log.ts"
 import { type Entry, type Memory, tagsOfJoins, type Unprobed } from "../memory/Memory.ts"
 import type { Call } from "./Call.ts"
@@ -24,7 +30,25 @@ type Tags = ReadonlyArray<string>
 
 const running = new WeakMap<Unprobed, Fiber.Fiber<Tags | undefined>>()
 
-const probe = Effect.fnUntraced(function* (
+/** No call's key begins with this, since a key escapes a percent sign. */
+export const lookupPrefix = "%!"
+
+const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
+  const [slot, asOf] = [lookupPrefix + key, log.follower.position?.ticket ?? 0]
+  const known = memory.find(slot)
+  return {
+    answer: known?.tags.changed === undefined ? known?.content.text : undefined,
+    keep: (text, readFrom) => {
+      const lists = readFrom.map((rows) => tagsOf(log, rows))
+      if (!lists.every((tags) => tags !== undefined)) return
+      const tags = [...new Set(lists.flat())]
+      if (memory.history.isUnchangedSince(asOf, tags))
+        memory.keep(slot, { text, shared: undefined, schema: "", expiresAt: Infinity }, tags)
+    }
+  }
+}
+
+const lookUp = Effect.fnUntraced(function* (
   log: Log,
   memory: Memory,
   tally: Tally,
@@ -34,7 +58,11 @@ const probe = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Tags | undefined> {
   const [deadline, found] = [RealTime.now() + limits.wait, new Set<string>()]
   for (const join of joins) {
-    for (const rows of yield* join.probe.run(deadline)) {
+    const lookup = join.probe.unpack()
+    if (lookup === undefined) for (const tag of join.tags) found.add(tag)
+    for (const rows of lookup === undefined
+      ? []
+      : yield* lookup.run(deadline, undefined, memoOf(log, memory, join.probe))) {
       tally.narrowed.addCause(rows)
       for (const tag of tagsOf(log, rows) ?? join.tags) found.add(tag)
     }
@@ -53,7 +81,7 @@ const probe = Effect.fnUntraced(function* (
 
 /**
  * Gives all tags of an entry, and stores it with those. It gives undefined if the entry has ended, or may have. An entry
- * has one probe for all callers, which outlasts those that leave.
+ * has one lookup for all callers, which outlasts those that leave.
  */
 export const narrow = (
   { cache, slot, tally }: Pick<Call<unknown, unknown, unknown>, "cache" | "slot" | "tally">,
@@ -62,6 +90,6 @@ export const narrow = (
   const [{ log, memory }, { unprobed }] = [cache, entry]
   if (log === undefined || unprobed === undefined) return Effect.succeed(entry.tags.keys)
   return Fiber.join(
-    running.getOrInsertComputed(unprobed, () => Effect.runFork(probe(log, memory, tally, slot, entry, unprobed)))
+    running.getOrInsertComputed(unprobed, () => Effect.runFork(lookUp(log, memory, tally, slot, entry, unprobed)))
   )
 }

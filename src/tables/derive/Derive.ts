@@ -208,7 +208,7 @@ const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): De
     }
     narrowings.push(scans)
     for (const some of plan.hidden) rows.push(some)
-    if (isProbed) probes.push(new Probe.Probe(requests, scans, known, statement, plan.columns))
+    if (isProbed) probes.push(Probe.of(requests, scans, known, statement, plan.columns))
   }
   return { rows, omitted, probes, narrowings, unlisted, definitions, names, time, readsSettings, ignored, refusal }
 }

@@ -1,4 +1,4 @@
-/** Finds the rows that the joins of one statement lead to. An entry may hold it for later, so it holds little itself. */
+/** A key lookup, which finds the rows that the joins of one statement lead to. An entry may hold it for later. */
 import * as Effect from "effect/Effect"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as RealTime from "../connection/RealTime.ts"
@@ -10,14 +10,14 @@ import type { Requests } from "./Requests.ts"
 import * as Scans from "./Scans.ts"
 import type { Settings, Source, Statement } from "./Statement.ts"
 
-/** The lists of scans whose probe PostgreSQL has refused, as for a table that the role may read only through a view. */
+/** The lists of scans whose lookup PostgreSQL has refused, as for a table that the role may read only through a view. */
 const refused = new WeakSet<ReadonlyArray<Scans.Scan>>()
 
 export const isRefused = (scans: ReadonlyArray<Scans.Scan>): boolean => refused.has(scans)
 
 /** Only this package's tests change these limits. */
 export const limits = {
-  /** How long a step that has overflowed is left out of probes, in milliseconds. Rows seldom become fewer. */
+  /** How long a step that has overflowed is left out of lookups, in milliseconds. Rows seldom become fewer. */
   pause: 300_000,
   /** The room for the keys of those steps, in characters. */
   room: 1_000_000
@@ -28,7 +28,7 @@ const overflows = new WeakMap<Source, Lru<string, number>>()
 
 const noOverflows = () => new Lru<string, number>(Infinity, limits.room, (key) => key.length + 100)
 
-/** How many rows a probe may read where its statement has read only those of a page, if their number is known. */
+/** How many rows a lookup may read where its statement has read only those of a page, if their number is known. */
 const maxPagedRowsOf = ({ output }: Statement, columns: number) => {
   for (let at = 0; at < columns; at++) {
     const values = output?.(at, columns)
@@ -37,8 +37,60 @@ const maxPagedRowsOf = ({ output }: Statement, columns: number) => {
   return Infinity
 }
 
-/** Rough sizes on the heap, in bytes. The scans count in full, since their plan may be forgotten. */
-const sizes = { scan: 400, equality: 200, text: 32 }
+/** What the lookups of one plan have in common. */
+interface Shared {
+  readonly id: number
+  readonly requests: Requests
+  readonly scans: WeakRef<ReadonlyArray<Scans.Scan>>
+  readonly source: WeakRef<Source>
+}
+
+const sharedByScans = new WeakMap<ReadonlyArray<Scans.Scan>, Shared>()
+let lastId = 0
+
+/** The bytes of a {@link Packed} and of its text's header on the heap. */
+const overhead = 80
+
+const equalitiesOf = (scans: ReadonlyArray<Scans.Scan>) => scans.flatMap(({ equalities }) => equalities)
+
+/**
+ * A lookup as an entry holds it: its own values in one text. It keeps neither its plan alive, which has a budget of its
+ * own, nor its pool, since a program may make one for each tenant and give it up.
+ */
+export class Packed {
+  readonly #shared: Shared
+  readonly #text: string
+
+  constructor(shared: Shared, text: string) {
+    this.#shared = shared
+    this.#text = text
+  }
+
+  /** Lookups with equal keys have the same plan and the same values. */
+  get key(): string {
+    return `${this.#shared.id} ${this.#text}`
+  }
+
+  get bytes(): number {
+    return overhead + this.#text.length * (/[\u0100-\uffff]/.test(this.#text) ? 2 : 1)
+  }
+
+  /** Gives undefined if the plan or the pool is gone. */
+  unpack(): Probe | undefined {
+    const [scans, source] = [this.#shared.scans.deref(), this.#shared.source.deref()]
+    if (scans === undefined || source === undefined) return undefined
+    const [lists, settings, maxPagedRows]: [Array<Scans.Texts | null>, Settings, number | null] = JSON.parse(this.#text)
+    const known = new Map(equalitiesOf(scans).map((equality, at) => [equality, lists[at] ?? undefined]))
+    return new Probe(this.#shared.requests, scans, known, { settings, source }, maxPagedRows ?? Infinity)
+  }
+}
+
+/** Where the answer of one lookup is remembered. Only a caller that confirms after the lookup may have one. */
+export interface Memo {
+  /** The last answer, unless the rows that it was read from are known to have changed. */
+  readonly answer: string | undefined
+  readonly keep: (answer: string, readFrom: ReadonlyArray<Rows>) => void
+}
 
 export class Probe {
   readonly #requests: Requests
@@ -46,45 +98,47 @@ export class Probe {
   readonly #known: Scans.Known
   readonly #settings: Settings
   readonly #maxPagedRows: number
-  /** A program may make a pool for each tenant, and give it up. */
-  readonly #source: WeakRef<Source>
+  readonly #source: Source
 
-  /** `columns` is how many the statement's result has. */
   constructor(
     requests: Requests,
     scans: ReadonlyArray<Scans.Scan>,
     known: Scans.Known,
-    statement: Statement,
-    columns: number
+    { settings, source }: Pick<Statement, "settings" | "source">,
+    maxPagedRows: number
   ) {
     this.#requests = requests
     this.#scans = scans
     this.#known = known
-    this.#settings = statement.settings
-    this.#maxPagedRows = scans.some(({ isPaged }) => isPaged) ? maxPagedRowsOf(statement, columns) : Infinity
-    this.#source = new WeakRef(statement.source)
+    this.#settings = settings
+    this.#maxPagedRows = maxPagedRows
+    this.#source = source
   }
 
-  /** The joined tables as far as they are narrowed without the probe, which may be not at all. */
+  /** The joined tables as far as they are narrowed without the lookup, which may be not at all. */
   get unprobed(): ReadonlyArray<Rows> {
     return this.#rowsOf(Scans.withoutProbe(this.#known))
   }
 
-  get bytes(): number {
-    let bytes = sizes.scan * this.#scans.length + sizes.equality * this.#known.size
-    for (const texts of [...this.#known.values(), ...this.#settings])
-      for (const text of texts ?? []) bytes += sizes.text + (text?.length ?? 0)
-    return bytes
+  pack(): Packed {
+    // Each source has plans of its own.
+    const shared = sharedByScans.getOrInsertComputed(this.#scans, (scans) => ({
+      id: ++lastId,
+      requests: this.#requests,
+      scans: new WeakRef(scans),
+      source: new WeakRef(this.#source)
+    }))
+    const lists = equalitiesOf(this.#scans).map((equality) => this.#known.get(equality))
+    return new Packed(shared, JSON.stringify([lists, PlanFunction.needed(this.#settings), this.#maxPagedRows]))
   }
 
   /**
    * Gives the joined rows as they are now. The joins narrow nothing if there is no answer by the `deadline`, or no
    * connection by `connectedBy`.
    */
-  run(deadline: number, connectedBy?: number): Effect.Effect<ReadonlyArray<Rows>> {
-    const source = this.#source.deref()
+  run(deadline: number, connectedBy?: number, memo?: Memo): Effect.Effect<ReadonlyArray<Rows>> {
+    const source = this.#source
     const widened = (cause: string) => this.#rowsOf(Scans.withoutProbe(this.#known), cause)
-    if (source === undefined) return Effect.succeed(widened(Causes.ofFailure))
     if (isRefused(this.#scans)) return Effect.succeed(widened(Causes.ofRefusal))
     const paused = overflows.getOrInsertComputed(source, noOverflows)
     let cause = Causes.ofValues
@@ -97,6 +151,10 @@ export class Probe {
       }
     })
     if (query === undefined) return Effect.succeed(widened(cause))
+    // A step that is left out changes the query.
+    const isWhole = cause === Causes.ofValues
+    if (isWhole && memo?.answer !== undefined)
+      return Effect.succeed(this.#rowsOf(query.read(memo.answer).textsOf, cause))
     const call = { settings: [...this.#settings, ...ProbeQuery.settings], queries: [query.text], deadline }
     const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, source, call), {
       onSuccess: ([text]) => text,
@@ -109,11 +167,36 @@ export class Probe {
       if (text === undefined) return widened(Causes.ofFailure)
       const { overflows, textsOf } = query.read(text)
       for (const key of overflows) paused.set(key, RealTime.now() + limits.pause)
+      if (isWhole && overflows.length === 0) memo?.keep(text, this.#readFrom(textsOf))
       return this.#rowsOf(textsOf, overflows.length > 0 ? Causes.ofOverflow : cause)
+    })
+  }
+
+  /** The rows whose change may change the answer. The scan of a page may not count the column that leads to another. */
+  #readFrom(textsOf: (equality: Scans.Equality) => Scans.Texts): ReadonlyArray<Rows> {
+    const sources = Map.groupBy(
+      equalitiesOf(this.#scans).flatMap(({ probed }) => probed),
+      ({ scan }) => scan
+    )
+    return [...sources].flatMap(([scan, probed]) => {
+      const isCounted = [...probed, ...scan.equalities].every(({ column }) => scan.whole.reads?.names.includes(column))
+      return Scans.rowsOf(scan, textsOf).map((rows) => (isCounted ? rows : { ...rows, reads: undefined }))
     })
   }
 
   #rowsOf(textsOf: (equality: Scans.Equality) => Scans.Texts, cause?: string): ReadonlyArray<Rows> {
     return this.#scans.flatMap((scan) => (scan.isJoined ? Scans.rowsOf(scan, textsOf, cause) : []))
   }
+}
+
+/** The lookup for a statement's scans. `columns` is how many its result has. */
+export const of = (
+  requests: Requests,
+  scans: ReadonlyArray<Scans.Scan>,
+  known: Scans.Known,
+  statement: Statement,
+  columns: number
+): Probe => {
+  const maxPagedRows = scans.some(({ isPaged }) => isPaged) ? maxPagedRowsOf(statement, columns) : Infinity
+  return new Probe(requests, scans, known, statement, maxPagedRows)
 }

@@ -1,10 +1,15 @@
 /** `PgCache` probes the joins of an entry only once a joined table has changed. */
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import { assert } from "@effect/vitest"
 import { Effect, Exit, Schema, Scope } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
+import { vi } from "vitest"
+import { Packed } from "../../../src/tables/derive/Probe.ts"
 import { connect, Server, start } from "../../pgcache/support.ts"
+import { until } from "../../support/until.ts"
 import { open, rename, suite } from "./support.ts"
 
 const joined = "select name from todos join users on users.id = author where org = $1"
@@ -64,6 +69,53 @@ suite("a deferred probe", (test) => {
       assert.isFalse(yield* read.isKept)
     })
   }
+
+  test("is not sent again for later loads, until the rows that it has read change", function* () {
+    const t = yield* deferred
+    const isKeptAfter = (write: string) => Effect.flatMap(t.read, (read) => Effect.andThen(t.sql(write), read.isKept))
+    assert.deepStrictEqual(yield* Effect.forEach([1, 2, 1].map(rename), isKeptAfter), [false, true, false])
+    assert.strictEqual(t.probes(), 1)
+    yield* t.sql("update todos set author = 2 where org = 3")
+    assert.deepStrictEqual(yield* Effect.forEach([2, 1].map(rename), isKeptAfter), [false, true])
+    assert.strictEqual(t.probes(), 2)
+  })
+
+  test("is not remembered if its rows change before its answer comes", function* () {
+    const t = yield* deferred
+    const [first, { run }] = [yield* t.read, t.source]
+    const move = Effect.andThen(t.sql("update todos set author = 2 where org = 3"), t.confirm)
+    Object.assign(t.source, { run: (...parts: Parameters<typeof run>) => Effect.tap(run(...parts), move) })
+    yield* Effect.andThen(t.sql(rename(3)), first.isKept)
+    Object.assign(t.source, { run })
+    const second = yield* t.read
+    yield* t.sql(rename(2))
+    assert.isFalse(yield* second.isKept)
+  })
+
+  test("is small, and does not keep a forgotten plan alive", function* () {
+    const t = yield* deferred
+    const packed = yield* Effect.map(
+      t.log.deriver.begin(true)([{ source: t.source, text: joined, parameters: [3], settings: [] }]),
+      ({ probes }) => probes[0]!.pack()
+    )
+    const isCollected = Effect.sync(() => {
+      setFlagsFromString("--expose-gc")
+      runInNewContext("gc")()
+      return packed.unpack() === undefined
+    })
+    assert.isFalse(yield* Effect.delay(isCollected, 1))
+    assert.isBelow(packed.bytes, 200)
+    t.log.deriver.forgetPlans()
+    yield* until(isCollected)
+  })
+
+  test("ends the entry if its plan is gone", function* () {
+    const t = yield* deferred
+    const read = yield* t.read
+    using _ = vi.spyOn(Packed.prototype, "unpack").mockReturnValue(undefined)
+    yield* t.sql(rename(1))
+    assert.isFalse(yield* read.isKept)
+  })
 
   test("ends the entry if it fails", function* () {
     const t = yield* deferred

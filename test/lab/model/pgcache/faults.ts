@@ -11,6 +11,7 @@ import { Admission } from "../../../../src/pgcache/read/Admission.ts"
 import { Flight } from "../../../../src/pgcache/read/Flight.ts"
 import { Habits, limits } from "../../../../src/pgcache/read/Habits.ts"
 import { Load } from "../../../../src/pgcache/read/Load.ts"
+import { lookupPrefix } from "../../../../src/pgcache/read/Probing.ts"
 import { Services } from "../../../../src/pgcache/read/Services.ts"
 import { Caller } from "../../../../src/pgcache/read/Sharing.ts"
 import { Spy } from "../../../../src/pgcache/read/Spy.ts"
@@ -233,6 +234,17 @@ export const faults = {
             return hasProbed() || isUnchanged.call(this, ticket, tags)
           }
       )
+    )
+  },
+  "the answer of a key lookup outlives its rows": {
+    rule: "an old value",
+    planted: replacing(
+      Memory.prototype,
+      "keep",
+      (keep) =>
+        function (this: Memory, key, content, tags, ...rest) {
+          return keep.call(this, key, content, key.startsWith(lookupPrefix) ? [] : tags, ...rest)
+        }
     )
   },
   "services are no part of a key": {
