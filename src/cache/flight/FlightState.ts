@@ -1,6 +1,7 @@
 /**
- * The states of a flight and their transitions, as pure functions. A lookup goes from `looking` to `ended`. A load goes
- * from `loading` through `storing` to `ended`, perhaps by way of `refused`. A write of the key detaches either.
+ * The states of a flight, which is a lookup or load of one key that callers share, and their transitions, as pure
+ * functions. A lookup goes from `looking` to `ended`. A load goes from `loading` through `storing` to `ended`, perhaps
+ * by way of `refused`. A write of the key detaches either.
  */
 
 export type FlightState =

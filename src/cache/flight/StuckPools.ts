@@ -1,7 +1,7 @@
 /**
- * Ends the waits for other callers' loads when a wrapped pool is stuck. A waiting caller may hold, in an untracked
- * transaction, the very connection that the load needs. Nothing tells which caller that is, so all waits end.
- * `tables/driver/Standstill.ts` decides when a pool is stuck.
+ * Ends the waits for other callers' loads when a pool of database connections is stuck. A waiting caller may hold, in a
+ * transaction, the very connection that the load needs. Nothing tells which caller that is, so all waits end, and each
+ * caller loads for itself. `tables/driver` decides when a pool is stuck.
  */
 import { perProcess } from "../../core/model/perProcess.ts"
 import { type Joined, owned, wake } from "./Flight.ts"

@@ -1,6 +1,7 @@
 /**
- * The local path keeps a store's values in this process. It takes the place of the servers in a read, and leaves the
- * verdicts and the sharing of loads as they are. A consistent near cache provides it, in `near/local/`.
+ * The interface of the **local path**, by which a query with `local: true` keeps its values in this process alone. It
+ * takes the place of the servers in a read and after a load, and all else works as in any store. A consistent near
+ * cache provides it, in `near/local/`, since the servers report each write of a tag to that.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -39,7 +40,9 @@ export interface LocalPath {
    * writes one of them, no further caller joins the flight.
    */
   watch<A, R>(use: Use<A, R>, known: ReadonlySet<string>, flight: Flight): TagWatch
-  /** Keeps an entry, which nobody else may refer to, or says why not. A watch must just have vouched for its tags. */
+  /**
+   * Keeps an entry, which nobody else may refer to, or says why not. A watch must just have found its tags unwritten.
+   */
   keep<A, R>(use: Use<A, R>, prepared: Prepared): NotStoredReason | undefined
   remove<A, R>(use: Use<A, R>, key: string): void
 }

@@ -1,4 +1,7 @@
-/** The keys that a call asks for. In a call that loads, the `Source` of `load/Source.ts` implements `Asked`. */
+/**
+ * The keys that a read of a store asks for, and by which kind of method. In a read that loads, its source implements
+ * this.
+ */
 import type { Fixed } from "../keys/StoreKeys.ts"
 
 /** The keys of a call, and the way in which it asks for them. */

@@ -1,4 +1,7 @@
-/** The first step of a lookup: it says what a server's reply means to a call, and decodes the entry that answers it. */
+/**
+ * The first step of a lookup: it says whether a server's reply is a hit or a miss for a call, and why, and decodes the
+ * entry that answers it.
+ */
 
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -116,7 +119,7 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
   }
 }
 
-/** Whether a load can bring an entry back. Plain JSON has no mark of a load, and in doubt counts as written. */
+/** Whether a load can bring an entry back. Plain JSON has no flag of a load, and in doubt counts as written. */
 const isSurelyLoaded = <A, E, R>({ backend, caller, entries }: Call<A, E, R>, { entry, json, key }: Found): boolean => {
   if (Result.isFailure(entry)) return false
   // A written copy of a row would hide a transaction's write as a loaded one does.

@@ -1,4 +1,7 @@
-/** Tells from a finished call where its value came from. */
+/**
+ * Makes the result of `lookup` from a finished call: whether its value was a hit, its age, and the time that it has
+ * left.
+ */
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"

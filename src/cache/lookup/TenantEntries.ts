@@ -1,4 +1,8 @@
-/** The step of a lookup that keeps a tenant's entry within reach of a removal outside namespaces. */
+/**
+ * The step of a lookup for a tenant's entry, in a store where a removal outside namespaces is meant for the tenants
+ * too. No server can list their keys. So a loaded entry must have recorded the version of its key outside, which that
+ * removal ends, or it is a miss. A value that was put needs a marker, for which that removal is refused.
+ */
 import * as Effect from "effect/Effect"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Eager from "../../core/runtime/Eager.ts"

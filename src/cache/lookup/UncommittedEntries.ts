@@ -1,4 +1,8 @@
-/** What a read makes of an entry that was put in an untracked transaction. `transactions/Uncommitted.ts` has the rule. */
+/**
+ * How a read treats an entry that was put in a transaction which may have rolled back, and is flagged until its commit.
+ * A `get` finds it, since it may be the only copy of a counter. A read with a load neither serves nor replaces it,
+ * unless it runs in that very transaction.
+ */
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"

@@ -1,6 +1,7 @@
 /**
- * What a write does about the entries of its keys on the other side of a tenant's border. It ends those that can be
- * loaded again, and leaves the written ones. A removal is a defect if it leaves one that its caller evidently means.
+ * What a write in a tenant's namespace does about the same keys outside namespaces, and the other way round: "across
+ * the border". It ends the entries there that can be loaded again, and leaves those that were put. A removal is a
+ * defect if it leaves one that its caller evidently means.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

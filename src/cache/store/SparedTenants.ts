@@ -1,7 +1,8 @@
 /**
- * Writes of keys outside namespaces that are not meant for the tenants, whose loaded entries follow those keys' versions.
- * Such a write leaves the version, and then closes it, which ends only the outer entries that have read the key outside.
- * In the other order, an outer load could open the version again, and still read the old entry.
+ * Writes of keys outside namespaces that must spare the tenants' entries of those keys. Each loaded entry of a tenant
+ * records the key's version outside, which a write usually removes. Such a write leaves the version, and then gives it
+ * the generation `closed`, which ends only the outer entries that have read the key outside. In the other order, an
+ * outer load could open the version again, and still read the old entry.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

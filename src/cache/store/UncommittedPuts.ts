@@ -1,7 +1,8 @@
 /**
- * Puts values with the flag of `transactions/Uncommitted.ts`, and takes it off after the commit. An entry is read and
- * rewritten under a fence, so whatever anybody has written or removed since stays as it is. A server without fences
- * could not ensure that, so its entries keep the flag, and a further key records the commit.
+ * Puts values in a transaction whose rollback this package would not see. Each entry is flagged as uncommitted, and the
+ * flag is taken off after the commit. An entry is read and rewritten under a fence, a conditional write, so whatever
+ * anybody has written or removed since stays as it is. A server without fences could not ensure that, so its entries
+ * keep the flag, and a further key records the commit.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

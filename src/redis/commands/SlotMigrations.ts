@@ -1,6 +1,6 @@
 /**
- * Asks the masters of a Cluster which slots they have, and where slots are moving. `CLUSTER SLOTS` omits a node that has
- * no slot yet, and other nodes hear of a finished move only later.
+ * Asks the masters of a Cluster which slots they have, and where slots are moving. `CLUSTER SLOTS` omits a node that
+ * has no slot yet, and other nodes hear of a finished move only later.
  */
 import * as Effect from "effect/Effect"
 import * as Num from "effect/Number"

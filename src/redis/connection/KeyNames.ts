@@ -1,6 +1,7 @@
 /**
- * The names of keys on Redis. A key's version gets the key as its hash tag, so that both have one slot, and one script
- * can write the key and remove the version. A key with braces of its own passes its hash tag on, if it has one.
+ * The names of keys on Redis. An entry that was made of another cached key records that key's version, a small entry
+ * which each write of the key removes. The version gets the key as its hash tag, so that both have one slot, and one
+ * script can do both. A key with braces of its own passes its hash tag on, if it has one.
  */
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 

@@ -1,9 +1,11 @@
 /**
- * Keeps the ledger of `FaultEpochs` on Redis, and notices the masters that may lack removals. Each master has a copy, whose
- * `holder` is `<history>@<time>`: the history that it accounts for, and since when. So only the first client to meet a
- * restart or a promotion begins a fault epoch.
+ * Notices the Redis masters that may lack removals, after a restart from a snapshot or a replica's promotion, and
+ * begins a fault epoch for their keys, which turns the entries that were loaded before into misses.
  *
- * A master's copy is read ahead of all other commands on a connection, so no read has to wait for it.
+ * The **ledger** lists those epochs (`core/backend/FaultEpochs.ts`), and each master has a copy. A **history** is a run
+ * of writes on one server, which each restart and promotion ends. A copy's `holder` is `<history>@<time>`: the history
+ * that it accounts for, and since when. So only the first client to meet a fault begins an epoch. A master's copy is
+ * read ahead of all other commands on a connection, so no read has to wait for it.
  */
 
 import type * as Clock from "effect/Clock"

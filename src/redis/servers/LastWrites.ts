@@ -112,7 +112,7 @@ export class LastWrites {
     last.add(key, checksum, at)
   }
 
-  /** Stamps the undated writes with the time `now`, and returns whether there were any. */
+  /** Dates the undated writes with the time `now`, and returns whether there were any. */
   assignTimestamp(now: number): boolean {
     const undated = this.chunks.filter(({ until }) => until === Infinity)
     for (const chunk of undated) chunk.until = now

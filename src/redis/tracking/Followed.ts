@@ -1,7 +1,7 @@
 /**
- * The clients whose commands a channel follows at a single address. That address may move to another server while the
- * old one runs, and each connection stays where it was made. A server that the commands do not use goes on confirming,
- * but reports none of their writes.
+ * Checks that a near cache's tracking connection leads to the same Redis process as its client's commands. A single
+ * address may move to another server while the old one runs, and each connection stays where it was made. The near
+ * cache would then listen to a server that answers as usual, but reports none of the writes.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
