@@ -3,7 +3,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
-import * as Reports from "../cache/stats/Reports.ts"
+import * as StatsReports from "../cache/stats/StatsReports.ts"
 import { unknownOptions } from "../core/model/GhostDBConfig.ts"
 import { logWarnings } from "../core/model/misuse.ts"
 import { illegal, shown } from "../core/model/shown.ts"
@@ -32,7 +32,7 @@ const start = Effect.fnUntraced(function* (options: StatsOptions) {
     const problem = `interval must be longer than 0, and a day at most, not ${shown(interval)}`
     return yield* Effect.die(illegal(problem))
   }
-  const report = Effect.ignore(yield* Reports.writer(yield* tag, Math.max(3 * millis, minute)))
+  const report = Effect.ignore(yield* StatsReports.writer(yield* tag, Math.max(3 * millis, minute)))
   yield* Effect.addFinalizer(() => Effect.exit(Effect.timeoutOption(report, 1000)))
   // The delay is random, so that processes which start together do not keep writing the shared list of reports at the
   // same moment.

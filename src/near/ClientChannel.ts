@@ -8,7 +8,7 @@ import * as Stream from "effect/Stream"
 import type { Backend } from "../core/backend/Backend.ts"
 import type { Invalidation, Invalidations } from "../core/backend/Channel.ts"
 import { logWarnings } from "../core/model/misuse.ts"
-import { otherwise } from "./Confirmations.ts"
+import { otherwise } from "./NearConfirmations.ts"
 import * as ThroughNodes from "./ThroughNodes.ts"
 
 /** Warns, and gives a channel that reports and confirms nothing, so that memory neither holds entries nor answers. */

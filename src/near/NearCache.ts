@@ -28,10 +28,10 @@ import * as BackgroundWrites from "../core/runtime/BackgroundWrites.ts"
 import * as Fibers from "../core/runtime/Fibers.ts"
 import * as ClientMetrics from "../core/telemetry/ClientMetrics.ts"
 import { GhostDB } from "../GhostDB.ts"
-import { Admission } from "./Admission.ts"
-import * as Confirmations from "./Confirmations.ts"
 import * as LocalValues from "./local/LocalValues.ts"
+import { Admission } from "./NearAdmission.ts"
 import * as NearCommands from "./NearCommands.ts"
+import * as NearConfirmations from "./NearConfirmations.ts"
 import * as NearEntries from "./NearEntries.ts"
 import type { ConsistentNearCacheOptions, NearCacheLayerOptions } from "./NearOptions.ts"
 import * as NearOptions from "./NearOptions.ts"
@@ -153,7 +153,7 @@ const makeTier = (
   context: ClientContext.ClientContext,
   clock: Clock.Clock,
   settings: NearOptions.Settings,
-  confirmations: Confirmations.Confirmations | undefined
+  confirmations: NearConfirmations.Confirmations | undefined
 ) => {
   const now = () => Fibers.now(clock)
   const entries = NearEntries.make(settings, now)
@@ -309,7 +309,7 @@ const makeTier = (
 const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, settings: NearOptions.Settings) {
   const { admin, context } = backend
   const confirm = settings.consistent ? settings.invalidations?.confirm : undefined
-  const tier = makeTier(context, clock, settings, confirm && (yield* Confirmations.make(context, confirm)))
+  const tier = makeTier(context, clock, settings, confirm && (yield* NearConfirmations.make(context, confirm)))
   yield* Effect.addFinalizer(() => tier.close)
   const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
   const invalidations = yield* connect(settings.invalidations, forkWrite, tier)

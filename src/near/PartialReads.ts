@@ -13,8 +13,8 @@ import type { KeyResult, Read, ReadManyOptions, Results } from "../core/backend/
 import * as Guesses from "../core/backend/Guesses.ts"
 import * as ReadGroups from "../core/backend/ReadGroups.ts"
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
-import type { Confirmations } from "./Confirmations.ts"
 import type { Fetch } from "./Fetch.ts"
+import type { Confirmations } from "./NearConfirmations.ts"
 import type { Tier } from "./Tier.ts"
 
 /** Reading fewer keys than this again costs less than a confirmation. */

@@ -1,7 +1,7 @@
 /** What the commands of a near cache need of its state. `NearCache.ts` makes it. */
 import type { Memory, Read, ReadOptions } from "../core/backend/Backend.ts"
-import type { Admission } from "./Admission.ts"
-import type { Confirmations } from "./Confirmations.ts"
+import type { Admission } from "./NearAdmission.ts"
+import type { Confirmations } from "./NearConfirmations.ts"
 import type { NearEntries } from "./NearEntries.ts"
 import type { NearRequests } from "./NearRequests.ts"
 

@@ -1,13 +1,13 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Exit, Layer, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, GhostDBTest, NearCache, Stats } from "effect-ghostdb"
-import * as Reports from "../../src/cache/stats/Reports.ts"
+import * as StatsReports from "../../src/cache/stats/StatsReports.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import * as TestClock from "../support/TestClock.ts"
 
 const lookUp = GhostDB.store("numbers", Schema.Number, { ttl: 60 }).getOrElse("key", Effect.succeed(1))
 
-const reporting = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length)
+const reporting = Effect.map(Effect.flatMap(GhostDB, StatsReports.read), (reports) => reports.length)
 
 it.effect("processes that start together are all listed, also after the list was lost or spoiled", () =>
   Effect.gen(function* () {
@@ -33,7 +33,7 @@ it.effect("a process reports at its end, counts for a minute, and is then taken 
     yield* TestClock.adjust("1 minute")
     assert.strictEqual(yield* reporting, 0)
     yield* Effect.provide(lookUp, Stats.layer())
-    const listed = (yield* Reports.read(db)).map(({ process }) => process)
+    const listed = (yield* StatsReports.read(db)).map(({ process }) => process)
     assert.deepStrictEqual(yield* db.get(ReservedKeys.report("")), Option.some(listed))
     assert.deepStrictEqual(yield* GhostDB.get(ReservedKeys.report("")), Option.none())
   }).pipe(Effect.provide(GhostDBTest))
@@ -42,7 +42,9 @@ it.effect("a process reports at its end, counts for a minute, and is then taken 
 it.effect("several layers on one client make one report, which lasts for the longest interval", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
-    const misses = Effect.map(Reports.read(db), (all) => all.flatMap(({ stores }) => stores.map((one) => one.misses)))
+    const misses = Effect.map(StatsReports.read(db), (all) =>
+      all.flatMap(({ stores }) => stores.map((one) => one.misses))
+    )
     yield* Layer.build(Stats.layer({ interval: "1 hour" }))
     yield* Effect.provide(lookUp, Stats.layer())
     yield* Effect.provide(

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import { Context, Deferred, Effect, Exit, Layer, Option, Schema, Scope } from "effect"
 import * as One from "effect-ghostdb"
 import { build } from "esbuild"
-import * as Reports from "../../src/cache/stats/Reports.ts"
+import * as StatsReports from "../../src/cache/stats/StatsReports.ts"
 import * as BeforeCommit from "../../src/cache/transactions/BeforeCommit.ts"
 import { settle } from "../support/cache.ts"
 import * as Series from "../support/Series.ts"
@@ -97,7 +97,7 @@ describe.each(["the first copy's client", "the second copy's client"])("%s, with
         yield* Effect.provide(lookUps, Layer.merge(mine.Stats.layer(), other.Stats.layer()))
         const numbers = [{ store: "n", hits: 1, misses: 1 }]
         expect(yield* mine.GhostDB.storeStats).toMatchObject(numbers)
-        expect(yield* Effect.flatMap(One.GhostDB, Reports.read)).toMatchObject([{ stores: numbers }])
+        expect(yield* Effect.flatMap(One.GhostDB, StatsReports.read)).toMatchObject([{ stores: numbers }])
       })
     )
   )

@@ -1,4 +1,4 @@
-import type { ReportedStore } from "../../src/cache/stats/Reports.ts"
+import type { ReportedStore } from "../../src/cache/stats/StatsReports.ts"
 
 /** The numbers of a store that nobody has used. */
 export const noCounts: Omit<ReportedStore, "store"> = {

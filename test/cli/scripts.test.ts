@@ -4,7 +4,7 @@ import { dirname, join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Layer, Schema } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
-import * as Reports from "../../src/cache/stats/Reports.ts"
+import * as StatsReports from "../../src/cache/stats/StatsReports.ts"
 import { expectAnswers, operatorPages, production, type Route } from "../server/routes.ts"
 import { until } from "../support/until.ts"
 import { folder, live } from "./scene.ts"
@@ -119,7 +119,7 @@ const usedNode = Effect.gen(function* () {
     })
     const vote = votes.getOrElse("1", Effect.succeed(1))
     yield* Effect.all([vote, GhostDB.expireTags(["votes"]), vote])
-    const isReported = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length > 0)
+    const isReported = Effect.map(Effect.flatMap(GhostDB, StatsReports.read), (reports) => reports.length > 0)
     yield* until("the report is stored", isReported).pipe(
       // The first layer reports soon. The second makes each report last for hours instead of a minute.
       Effect.provide([Stats.layer({ interval: "20 millis" }), Stats.layer({ interval: "1 hour" })])

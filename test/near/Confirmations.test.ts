@@ -3,7 +3,7 @@ import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import type { Confirm, Timed } from "../../src/core/backend/Channel.ts"
 import * as Service from "../../src/core/backend/Service.ts"
-import * as Confirmations from "../../src/near/Confirmations.ts"
+import * as NearConfirmations from "../../src/near/NearConfirmations.ts"
 import { start, within } from "../cache/tables/scenes.ts"
 import { settle } from "../support/cache.ts"
 import { recorder } from "../support/recorder.ts"
@@ -12,7 +12,7 @@ import { makeServer } from "./processes.ts"
 const beforeFirstMessage = Effect.gen(function* () {
   const { db } = yield* (yield* makeServer()).connect()
   const rounds: Array<Parameters<Confirm>> = []
-  const confirmations = yield* Confirmations.make(Service.backendOf(db).context, (...round) => rounds.push(round))
+  const confirmations = yield* NearConfirmations.make(Service.backendOf(db).context, (...round) => rounds.push(round))
   const step = (run: () => void) => Effect.andThen(Effect.sync(run), settle)
   const receive = (message: Timed) => step(() => confirmations.receive(message))
   const confirmed = Effect.withFiber((caller) => confirmations.confirm(caller, undefined))

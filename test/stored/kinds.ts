@@ -18,8 +18,8 @@ import { GhostDB, Resolver, Stats } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
-import * as WriteTimes from "../../src/cache/context/WriteTimes.ts"
-import * as Reports from "../../src/cache/stats/Reports.ts"
+import * as WriteClock from "../../src/cache/context/WriteClock.ts"
+import * as StatsReports from "../../src/cache/stats/StatsReports.ts"
 import * as GenerationWrites from "../../src/cache/tags/GenerationWrites.ts"
 import * as TagVersions from "../../src/cache/tags/TagVersions.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
@@ -555,7 +555,7 @@ const since1e3acdd: Kinds = {
       ]).pipe(Effect.provide(Stats.layer({ interval: "1 hour" })))
     },
     read: () =>
-      Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
+      Effect.map(Effect.flatMap(GhostDB, StatsReports.read), (reports) =>
         reports.flatMap(({ stores }) =>
           stores.map((one) => ({
             ...Struct.pick(one, ["store", "hits", "misses", "audited", "getHits", "getMisses"]),
@@ -597,7 +597,7 @@ const sinceC0bb0de: Kinds = {
       ]).pipe(Effect.provide(Stats.layer({ interval: "1 hour" })))
     },
     read: () =>
-      Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
+      Effect.map(Effect.flatMap(GhostDB, StatsReports.read), (reports) =>
         reports.flatMap(({ stores }) =>
           stores.map((one) => ({
             ...Struct.pick(one, ["hits", "misses", "audited", "getHits", "getMisses", "unchangedAfterInvalidation"]),
@@ -729,7 +729,7 @@ const sinceA6505fa: Kinds = {
     write: () => putKey("repeat", "before"),
     end: () =>
       Effect.gen(function* () {
-        const since = WriteTimes.next(yield* Clock.Clock)
+        const since = WriteClock.next(yield* Clock.Clock)
         yield* putKey("repeat", "after")
         yield* TagVersions.expireAgain(yield* backend, ["\u0001tag:repeat"], () => since)
       }),

@@ -5,7 +5,7 @@ import { Effect, Layer, References, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import type { Browser, BrowserContextOptions, Page } from "playwright-core"
-import * as Reports from "../../src/cache/stats/Reports.ts"
+import * as StatsReports from "../../src/cache/stats/StatsReports.ts"
 import type { NodesState, StreamStart } from "../../src/cli/commands/ui/wire.ts"
 import { causes, sixStores, traffic } from "../cli/causes.ts"
 import { fileOf, folder } from "../cli/scene.ts"
@@ -46,7 +46,9 @@ const rowOf = (page: Page, node: string) => page.locator("#nodes tbody tr", { ha
 /** Reports the client's stores, and waits for the first report: a page that finds none asks again after 30 seconds. */
 const report = Effect.andThen(
   Layer.build(Stats.layer({ interval: "1s" })),
-  Effect.repeat(Effect.delay(Effect.flatMap(GhostDB, Reports.read), 50), { until: (reports) => reports.length > 0 })
+  Effect.repeat(Effect.delay(Effect.flatMap(GhostDB, StatsReports.read), 50), {
+    until: (reports) => reports.length > 0
+  })
 )
 
 /** Asserts that no cell of the tables is cut off, at widths on both sides of each change of the layout. */

@@ -9,7 +9,7 @@ import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import * as Auditing from "../context/Auditing.ts"
 import * as Audited from "./Audited.ts"
-import * as Leftovers from "./Leftovers.ts"
+import * as LeftoverEntries from "./LeftoverEntries.ts"
 import * as SharedValues from "./SharedValues.ts"
 
 /**
@@ -22,12 +22,12 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext
     (test) =>
       Effect.gen(function* () {
         const { findings } = test
-        for (const one of Audited.clientsOf(test)) yield* Leftovers.beforeTest(test, one)
+        for (const one of Audited.clientsOf(test)) yield* LeftoverEntries.beforeTest(test, one)
         const exit = yield* Effect.exit(Auditing.local.locallyWith(self, (outer) => ({ findings, load: outer?.load })))
         test.isEnding = true
         // Entries are checked only after a success, since a failed test may have stopped between a write and its
         // invalidation.
-        if (Exit.isSuccess(exit)) for (const one of Audited.clientsOf(test)) yield* Leftovers.afterTest(test, one)
+        if (Exit.isSuccess(exit)) for (const one of Audited.clientsOf(test)) yield* LeftoverEntries.afterTest(test, one)
         findings.unshift(...test.verdicts.flatMap((verdict) => verdict()))
         for (const context of test.missed) {
           if (test.clients.size === 0 || test.clients.has(context)) yield* warnOnce(context, unaudited)
@@ -70,7 +70,7 @@ export const checkAtClose = (context: ClientContext): Effect.Effect<void, never,
       const client = Audited.auditedOf(context)
       if (client === undefined) return
       const own = Exit.isSuccess(exit) ? Audited.using(client).filter(({ clients }) => clients.has(context)) : []
-      for (const test of own) yield* Leftovers.afterTest(test, client)
+      for (const test of own) yield* LeftoverEntries.afterTest(test, client)
       client.reads.clear()
     })
   )

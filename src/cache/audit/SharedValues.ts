@@ -19,7 +19,7 @@ import type { Asked } from "../lookup/Asked.ts"
 import type { Call, Delivery, OnValue } from "../lookup/Call.ts"
 import * as Audited from "./Audited.ts"
 import * as Compare from "./Compare.ts"
-import * as Snapshot from "./Snapshot.ts"
+import * as ValueSnapshot from "./ValueSnapshot.ts"
 
 /** Gives the report of one value, if it has changed. */
 type Check = () => ReadonlyArray<Error>
@@ -107,7 +107,7 @@ const atOnce = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefined =>
  */
 const changesOf = <A, R>(entries: Entries<A, R>, value: A, original: A) => {
   const encoded = (one: A): Json => JsonValue.copy(atOnce(() => entries.encode("", one)) ?? null)
-  const records = [Snapshot.of, encoded].map((formOf) => ({ formOf, before: formOf(value) }))
+  const records = [ValueSnapshot.of, encoded].map((formOf) => ({ formOf, before: formOf(value) }))
   return (...others: ReadonlyArray<A>): ReadonlyArray<string> => {
     for (const { before, formOf } of records) {
       const paths = Compare.differences(formOf(value), [before, ...[original, ...others].map(formOf)])

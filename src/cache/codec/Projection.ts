@@ -9,7 +9,7 @@ import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaNodes from "./SchemaNodes.ts"
-import type { Declared, List, Struct } from "./Shape.ts"
+import type { Declared, List, Struct } from "./SchemaShape.ts"
 import * as ValueKinds from "./ValueKinds.ts"
 
 export interface Copy<A> {

@@ -3,7 +3,7 @@
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
 import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
-import { guardOf, type List, type Shape, type Struct, shapeOf } from "./Shape.ts"
+import { guardOf, type List, type Shape, type Struct, shapeOf } from "./SchemaShape.ts"
 import { isObject } from "./ValueKinds.ts"
 
 /** Keeps the answer of a function for each node. */

@@ -8,7 +8,7 @@ import * as ValueCodec from "../codec/ValueCodec.ts"
 import * as Entries from "../entry/Entries.ts"
 import type { Settings } from "../options/Settings.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
-import type { Source, Wanted } from "./Source.ts"
+import type { Source, Wanted } from "./LoadSource.ts"
 
 export class EffectSource<A, E, R> implements Source<A, E, R> {
   private readonly key: string

@@ -5,13 +5,13 @@ import * as Option from "effect/Option"
 import type { StoredEntry } from "../entry/EntryFormat.ts"
 import type { Joined } from "../flight/Flight.ts"
 import * as Lock from "../flight/Lock.ts"
-import type { Missing, Verdict } from "../lookup/Verdict.ts"
+import type { Missing, Verdict } from "../lookup/LookupVerdict.ts"
 import * as StoreStats from "../stats/StoreStats.ts"
 import * as Warnings from "../Warnings.ts"
 import * as Load from "./Load.ts"
+import { isNamedFailure, type LoadCall, type Loading, type LoadResult, replacesStale } from "./LoadSource.ts"
 import * as ReloadLimit from "./ReloadLimit.ts"
 import * as ReloadPauses from "./ReloadPauses.ts"
-import { isNamedFailure, type LoadCall, type Loading, type LoadResult, replacesStale } from "./Source.ts"
 
 /**
  * Callers wait for a reload that has outlived the old value, but only until it has run for this many milliseconds:

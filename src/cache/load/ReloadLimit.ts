@@ -7,7 +7,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { Call } from "../lookup/Call.ts"
-import type { Missing } from "../lookup/Verdict.ts"
+import type { Missing } from "../lookup/LookupVerdict.ts"
 import * as ReloadPauses from "./ReloadPauses.ts"
 import { ReloadTurns } from "./ReloadTurns.ts"
 

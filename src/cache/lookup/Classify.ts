@@ -27,8 +27,8 @@ import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 import * as TagState from "../tags/TagState.ts"
 import type { Call, Changing } from "./Call.ts"
 import * as Caller from "./Caller.ts"
+import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./LookupVerdict.ts"
 import * as Trust from "./Trust.ts"
-import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./Verdict.ts"
 
 type Meaning<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
 

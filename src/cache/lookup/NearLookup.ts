@@ -10,7 +10,7 @@ import * as HeldEntries from "../entry/HeldEntries.ts"
 import * as Settings from "../options/Settings.ts"
 import type { Expected } from "../tags/Prefetched.ts"
 import type { Call } from "./Call.ts"
-import type { Reply } from "./Verdict.ts"
+import type { Reply } from "./LookupVerdict.ts"
 
 /**
  * The replies from memory, in the order of the keys. A key without one is read with the options that come with them.

@@ -9,7 +9,7 @@ import * as Eager from "../../core/runtime/Eager.ts"
 import * as StoreUse from "../context/StoreUse.ts"
 import * as TenantMarkers from "../tags/TenantMarkers.ts"
 import type { Call } from "./Call.ts"
-import { unusable, type Verdict } from "./Verdict.ts"
+import { unusable, type Verdict } from "./LookupVerdict.ts"
 
 /** Revises the verdict on an entry that a call has found in a view that `followsOutside`. */
 export const heed = <A, E, R>(

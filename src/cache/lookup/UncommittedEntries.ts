@@ -13,7 +13,7 @@ import * as Freshness from "../entry/Freshness.ts"
 import * as Uncommitted from "../transactions/Uncommitted.ts"
 import type { Call } from "./Call.ts"
 import * as Classify from "./Classify.ts"
-import { type Reply, unusable, type Verdict } from "./Verdict.ts"
+import { type Reply, unusable, type Verdict } from "./LookupVerdict.ts"
 
 /** The flag of an entry whose transaction is not known to have committed. */
 export const flagOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {

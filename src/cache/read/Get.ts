@@ -8,8 +8,8 @@ import * as Eager from "../../core/runtime/Eager.ts"
 import * as ExpectedTags from "../entry/ExpectedTags.ts"
 import type { Call } from "../lookup/Call.ts"
 import * as Lookup from "../lookup/Lookup.ts"
+import { errorReply, type Reply, type Verdict } from "../lookup/LookupVerdict.ts"
 import * as NearLookup from "../lookup/NearLookup.ts"
-import { errorReply, type Reply, type Verdict } from "../lookup/Verdict.ts"
 
 type GetError = CommandError | Schema.SchemaError
 

@@ -8,7 +8,7 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import type { Call } from "../lookup/Call.ts"
 import { statsOf } from "../stats/ReadCounts.ts"
 import * as StoreStats from "../stats/StoreStats.ts"
-import * as Warnings from "../transactions/Warnings.ts"
+import * as TransactionWarnings from "../transactions/TransactionWarnings.ts"
 
 /** The share of a store's reads that counts as nearly all. */
 const nearlyAll = 0.95
@@ -59,7 +59,7 @@ const isNearlyAll = ({ numbers, reads }: StoreStats.Recorder) => {
  */
 export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<void> => {
   const { backend, bypass, caller, entries, isolation } = call
-  if (call.transaction?._tag === "Untracked") return Warnings.untracked(backend)
+  if (call.transaction?._tag === "Untracked") return TransactionWarnings.untracked(backend)
   const transaction = call.transaction ?? caller.driverTransaction
   // A transaction inside another store's load is no mistake, and gets no warning.
   if (transaction === undefined || (bypass ?? isolation) !== "transaction" || caller.loads.length > 0)
@@ -68,6 +68,6 @@ export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<v
   const own = ofStores.get(recorder) ?? new Repeats()
   ofStores.set(recorder, own)
   return own.add(transaction, key, Fibers.now(caller.clock)) && isNearlyAll(recorder)
-    ? Warnings.onlyInTransactions(backend, recorder.store)
+    ? TransactionWarnings.onlyInTransactions(backend, recorder.store)
     : Effect.void
 }

@@ -4,7 +4,7 @@
  * removals are sent once more when the failed one is confirmed, one after the other.
  */
 import type { Backend } from "../../core/backend/Backend.ts"
-import * as Order from "./Order.ts"
+import * as RemovalOrder from "./RemovalOrder.ts"
 import { capacity, type Removal } from "./Removals.ts"
 
 /**
@@ -19,8 +19,8 @@ interface Step {
 const firstLimit = 1000
 
 /**
- * A long list of steps is merged into at most this many rounds (see `inRounds` in `Order.ts`). With the retry before
- * them, that keeps the order for cached values that are nested four levels deep.
+ * A long list of steps is merged into at most this many rounds (see `inRounds` in `RemovalOrder.ts`). With the retry
+ * before them, that keeps the order for cached values that are nested four levels deep.
  */
 const mostRounds = 3
 
@@ -123,7 +123,7 @@ export class Repeats {
   #merged(steps: ReadonlyArray<Step>): Array<Step> {
     const number = steps.at(-1)?.number ?? 0
     const removals = steps.map((step) => this.#unspared(step).removal)
-    return Order.steps(removals, mostRounds).map((removal) => ({ removal, number }))
+    return RemovalOrder.steps(removals, mostRounds).map((removal) => ({ removal, number }))
   }
 
   #record({ backend, keys }: Removal, sentAt: (key: string) => number): void {

@@ -37,7 +37,7 @@ export interface Envelopes {
 /** Which written value a removal leaves under a key or a tag. */
 export interface Spare {
   /**
-   * It was written after this time of `WriteTimes`. That is 0 if the original removal has ended all earlier values, or
+   * It was written after this time of `WriteClock`. That is 0 if the original removal has ended all earlier values, or
    * {@link allWritten}.
    */
   readonly since: number

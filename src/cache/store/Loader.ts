@@ -10,7 +10,7 @@ import { illegal, kindOf, shown } from "../../core/model/shown.ts"
 import * as SharedBatch from "../../core/runtime/SharedBatch.ts"
 import * as Difference from "../codec/Difference.ts"
 import { isPlain } from "../codec/ValueKinds.ts"
-import type { Alone, Source } from "../load/Source.ts"
+import type { Alone, Source } from "../load/LoadSource.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
 import type { Loader } from "./StoreOf.ts"
 

@@ -1,7 +1,7 @@
 /** Formats the nodes' latest metrics, and the statistics of stores, in Prometheus' text format. Pure. */
 
 import { missReasons, notStoredReasons } from "../../cache/stats/Reasons.ts"
-import type { Report, ReportedStore } from "../../cache/stats/Reports.ts"
+import type { Report, ReportedStore } from "../../cache/stats/StatsReports.ts"
 import { requests } from "../../client/operator/Rates.ts"
 import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
 import * as Prometheus from "../../core/model/Prometheus.ts"

@@ -3,7 +3,7 @@
  * loads that stored nothing.
  */
 import * as Effect from "effect/Effect"
-import * as Reports from "../../cache/stats/Reports.ts"
+import * as StatsReports from "../../cache/stats/StatsReports.ts"
 import { GhostDB } from "../../GhostDB.ts"
 import { type CacheOptions, underPrefix, withClient } from "../connect/client.ts"
 import { glossary, loadParts, type Part, readParts } from "../reports/reasons.ts"
@@ -75,7 +75,7 @@ export const stores = Effect.fnUntraced(function* (options: {
 }) {
   const { connection, json, prometheus } = options
   if (json && prometheus) return yield* new UsageError({ message: "--json and --prometheus exclude each other" })
-  const reports = yield* withClient(connection, Effect.flatMap(GhostDB, Reports.read))
+  const reports = yield* withClient(connection, Effect.flatMap(GhostDB, StatsReports.read))
   if (prometheus) return yield* print(storeExposition(reports))
   const all = summarize(reports)
   if (json) return yield* print(toJson({ stores: all }))

@@ -1,5 +1,5 @@
 /** The numbers of one store over all processes. */
-import type { ReportedStore } from "../../cache/stats/Reports.ts"
+import type { ReportedStore } from "../../cache/stats/StatsReports.ts"
 
 export interface StoreSummary extends ReportedStore {
   /** The share of `hits` among `hits` and `misses`, from 0 to 1; null before the first lookup. */

@@ -1,5 +1,5 @@
 /** Sums the processes' reports for each store. Pure. */
-import type { Report, ReportedStore } from "../../cache/stats/Reports.ts"
+import type { Report, ReportedStore } from "../../cache/stats/StatsReports.ts"
 import { conclusionOf } from "./conclusion.ts"
 import type { StoreSummary } from "./StoreSummary.ts"
 

@@ -4,8 +4,8 @@
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as Changes from "../../cache/codec/Changes.ts"
 import * as Copies from "../../cache/codec/Copies.ts"
+import * as RoundTripLosses from "../../cache/codec/RoundTripLosses.ts"
 import * as Clones from "./Clones.ts"
 
 /**
@@ -16,7 +16,7 @@ export const make = <A, R>(schema: Schema.Codec<A, unknown, R, R>): ((loaded: A)
   let project: ((loaded: A) => Option.Option<A>) | undefined
   let hasInstances = false
   return (loaded) => {
-    if (hasInstances || Changes.arePossible(schema.ast)) return Option.none()
+    if (hasInstances || RoundTripLosses.arePossible(schema.ast)) return Option.none()
     // A suspended schema may not be declared yet when the query is.
     project ??= Schema.decodeUnknownOption(Schema.toType(schema))
     const copy = Option.map(Option.flatten(Option.liftThrowable(project)(loaded)), Clones.ofData)

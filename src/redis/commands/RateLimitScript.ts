@@ -14,8 +14,8 @@ import {
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import { Script } from "../connection/ClaimScripts.ts"
-import { type CallEnvironment, now, type RedisRequest } from "./Call.ts"
 import { one } from "./Keys.ts"
+import { type CallEnvironment, now, type RedisRequest } from "./RedisCall.ts"
 
 /**
  * The function `take` of `core/model/RateCount.ts` in Lua. It gives no answers: the client works them out from the

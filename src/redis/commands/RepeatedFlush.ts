@@ -11,9 +11,9 @@ import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { markerFor } from "../consistency/LocalMarker.ts"
 import { maxAttempts, type Warn } from "../consistency/Repairs.ts"
 import type { Server } from "../servers/Server.ts"
-import type { CallEnvironment } from "./Call.ts"
 import { removeEntriesOn } from "./Flush.ts"
-import type { Scanned } from "./Scans.ts"
+import type { Scanned } from "./PrefixScans.ts"
+import type { CallEnvironment } from "./RedisCall.ts"
 import { askInTime } from "./ServerCall.ts"
 
 /**

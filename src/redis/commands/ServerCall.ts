@@ -7,7 +7,7 @@ import type { Fault, NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { OnReply } from "../connection/Connection.ts"
 import type { Route, Server } from "../servers/Server.ts"
-import { type CallEnvironment, deadlineExceeded, now, retriesOf } from "./Call.ts"
+import { type CallEnvironment, deadlineExceeded, now, retriesOf } from "./RedisCall.ts"
 
 /** A command and its arguments. */
 type RawCommand = readonly [name: string, ...args: ReadonlyArray<string>]

@@ -10,10 +10,10 @@ import * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import { withoutOwnReads } from "../connection/ClaimScripts.ts"
 import { isForbidden } from "../connection/Faults.ts"
 import type { Server } from "../servers/Server.ts"
-import { type CallEnvironment, now } from "./Call.ts"
 import { flush } from "./Flush.ts"
 import { spanAttributesOf } from "./Keys.ts"
-import { scan } from "./Scans.ts"
+import { scan } from "./PrefixScans.ts"
+import { type CallEnvironment, now } from "./RedisCall.ts"
 import { ask, mastersOf, onAll } from "./ServerCall.ts"
 
 /** Runs a command until its deadline, with a span and metrics. */

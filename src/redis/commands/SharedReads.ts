@@ -6,7 +6,7 @@ import type * as Result from "effect/Result"
 import type { Read } from "../../core/backend/Backend.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
-import { type CallEnvironment, type Start, start as startAlone } from "./Call.ts"
+import { type CallEnvironment, type Start, start as startAlone } from "./RedisCall.ts"
 
 type Reader = (result: Result.Result<Read, NoMoreServers>) => void
 

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Num from "effect/Number"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import type { Server } from "../servers/Server.ts"
-import type { CallEnvironment } from "./Call.ts"
+import type { CallEnvironment } from "./RedisCall.ts"
 import { askInTime } from "./ServerCall.ts"
 
 /** Matches the start of a line of `CLUSTER NODES`. Only the line of the answering node lists moving slots. */

@@ -9,7 +9,7 @@ import { Ttl } from "../../core/model/Ttl.ts"
 import { Script } from "../connection/ClaimScripts.ts"
 import { isTransient } from "../connection/Faults.ts"
 import { checksumOf } from "../servers/LastWrites.ts"
-import type { RedisRequest } from "./Call.ts"
+import type { RedisRequest } from "./RedisCall.ts"
 
 /**
  * Takes a version's JSON, its TTL in seconds, and the latest `until` that it may inherit, and replies with the text

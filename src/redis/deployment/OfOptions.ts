@@ -5,7 +5,7 @@ import * as Result from "effect/Result"
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
 import * as Pem from "../../core/model/Pem.ts"
 import type { Credentials } from "../connection/Connection.ts"
-import * as Cluster from "../discovery/Cluster.ts"
+import * as ClusterDiscovery from "../discovery/ClusterDiscovery.ts"
 import { type Address, nameOf } from "../discovery/MasterSource.ts"
 import * as Sentinels from "../discovery/Sentinels.ts"
 import { plainClientProblem, type RedisOptions, urlsOf } from "../RedisOptions.ts"
@@ -106,7 +106,7 @@ const ofUrls = (
   return {
     ...common,
     name: nameOf(only),
-    source: cluster ? Cluster.source({ seeds: () => seeds, dial, translate }) : only
+    source: cluster ? ClusterDiscovery.source({ seeds: () => seeds, dial, translate }) : only
   }
 }
 

@@ -1,6 +1,6 @@
 /** Random series of removals through `Order` and `Repeats`, short and so long that they are merged. */
 import { expect, it } from "vitest"
-import * as Order from "../../../src/cache/removals/Order.ts"
+import * as RemovalOrder from "../../../src/cache/removals/RemovalOrder.ts"
 import type { Removal } from "../../../src/cache/removals/Removals.ts"
 import { Repeats } from "../../../src/cache/removals/Repeats.ts"
 import type { Backend } from "../../../src/core/backend/Backend.ts"
@@ -48,7 +48,7 @@ it("steps remove each key through its own back end and as its own kind, in the o
   for (const seed of seeds(60)) {
     const random = Random.make(seed, "steps")
     const calls = callsOf(random, random.pick([5, 40, 300]))
-    expectSame(random, calls, Order.steps(calls))
+    expectSame(random, calls, RemovalOrder.steps(calls))
   }
 })
 

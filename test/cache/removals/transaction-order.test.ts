@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Metric, Schema } from "effect"
 import { ClientMetrics, GhostDB, GhostDBTest, NoMoreServers, Transactions } from "effect-ghostdb"
-import * as Order from "../../../src/cache/removals/Order.ts"
+import * as RemovalOrder from "../../../src/cache/removals/RemovalOrder.ts"
 import * as Removals from "../../../src/cache/removals/Removals.ts"
 import type { Backend } from "../../../src/core/backend/Backend.ts"
 import * as Service from "../../../src/core/backend/Service.ts"
@@ -107,7 +107,7 @@ describe("many removals", () => {
     store
   })
   const shape = (removals: ReadonlyArray<Removals.Removal>) =>
-    Order.steps(removals).map(({ keys, store }) => `${keys.length} ${store}`)
+    RemovalOrder.steps(removals).map(({ keys, store }) => `${keys.length} ${store}`)
 
   it("go out together for each store", () => {
     const loop = (length: number, ...stores: Array<string>) =>
@@ -126,7 +126,7 @@ describe("many removals", () => {
       const random = Random.make(seed, "order")
       const stores = ["a", "b", "c", "d"].slice(0, random.int(2, 4))
       const calls = Array.from({ length: random.pick([10, 300]) }, () => call(random.pick(stores), random.int(0, 30)))
-      const steps = Order.steps(calls)
+      const steps = RemovalOrder.steps(calls)
       for (let tries = 0; tries < 20; tries++) {
         const places = stores.map((store) => calls.findIndex((one) => one.store === store && random.chance(0.2)))
         const chain = calls.filter((_, at) => places.includes(at))

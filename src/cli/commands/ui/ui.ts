@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Record from "effect/Record"
-import * as Reports from "../../../cache/stats/Reports.ts"
+import * as StatsReports from "../../../cache/stats/StatsReports.ts"
 import type { GhostDBService } from "../../../core/model/GhostDBService.ts"
 import { isLoopback } from "../../../server/NodeServer.ts"
 import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRedis } from "../../connect/client.ts"
@@ -36,7 +36,7 @@ const readPage = Effect.try({
 })
 
 const readStores = (db: GhostDBService, where: string): Effect.Effect<Stores> =>
-  Effect.match(Reports.read(db), {
+  Effect.match(StatsReports.read(db), {
     onFailure: () => ({
       stores: [],
       note: "The numbers cannot be read: their server does not answer.",

@@ -6,8 +6,8 @@ import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as Ledger from "../../core/model/Ledger.ts"
 import { holdsReceipts } from "../connection/ReceiptKeys.ts"
 import type { Server } from "../servers/Server.ts"
-import type { CallEnvironment } from "./Call.ts"
 import { markerInfix, markerValue, prefixMarkedBy } from "./NestedPrefixes.ts"
+import type { CallEnvironment } from "./RedisCall.ts"
 import { askInTime } from "./ServerCall.ts"
 
 /** One `SCAN` visits about this many keys, so that the server can serve other clients in between. */

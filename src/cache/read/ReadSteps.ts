@@ -8,8 +8,6 @@ import * as Exit from "effect/Exit"
 import * as JsonValue from "../../core/model/JsonValue.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { Flight, Joined } from "../flight/Flight.ts"
-import * as Reload from "../load/Reload.ts"
-import * as ReloadPauses from "../load/ReloadPauses.ts"
 import {
   type Culprit,
   type Failed,
@@ -19,10 +17,12 @@ import {
   type Outcome,
   replacesStale,
   type Source
-} from "../load/Source.ts"
+} from "../load/LoadSource.ts"
+import * as Reload from "../load/Reload.ts"
+import * as ReloadPauses from "../load/ReloadPauses.ts"
 import * as Caller from "../lookup/Caller.ts"
 import * as Lookup from "../lookup/Lookup.ts"
-import { type Kept, type Missing, type Reply, reasonOfOld, unusable, type Verdict } from "../lookup/Verdict.ts"
+import { type Kept, type Missing, type Reply, reasonOfOld, unusable, type Verdict } from "../lookup/LookupVerdict.ts"
 import { LoadTimeout } from "../options/LoadTimeout.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
 import type { Reader } from "./Reader.ts"

@@ -14,7 +14,7 @@ import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
 import * as Difference from "./Difference.ts"
 import * as SchemaNodes from "./SchemaNodes.ts"
-import type { List } from "./Shape.ts"
+import type { List } from "./SchemaShape.ts"
 import * as ValueKinds from "./ValueKinds.ts"
 
 export type Path = ReadonlyArray<PropertyKey>
