@@ -137,7 +137,7 @@ class Watcher implements Supervisor.Supervisor {
   }
 }
 
-const watcher = perProcess("Watched/2/watcher", () => new Watcher())
+const watcher = perProcess("Watched/watcher", () => new Watcher())
 
 const withWatcher = (supervisor: Supervisor.Supervisor | undefined): Supervisor.Supervisor =>
   supervisor === undefined || supervisor === watcher ? watcher : Supervisor.combine(supervisor, watcher)

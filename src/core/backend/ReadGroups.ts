@@ -18,7 +18,7 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 const maxAge = 1000
 
 /** The last tick, and the tick at which all groups last began afresh. All copies of the package share them. */
-const ticks = perProcess("ReadGroups/1/ticks", () => ({ last: 0, ofRestart: 0 }))
+const ticks = perProcess("ReadGroups/ticks", () => ({ last: 0, ofRestart: 0 }))
 
 /** Gives a number that is greater than all earlier ones. */
 export const tick = (): number => ++ticks.last
@@ -79,7 +79,7 @@ export class Group {
  * The innermost group that each fiber has entered itself, which its reads use. It is not part of the fiber's context: a
  * fork may also work for later callers, as a resolver does, and a captured context could bring an older group back.
  */
-const entered = perProcess("ReadGroups/1/entered", () => new WeakMap<AnyFiber, Group | undefined>())
+const entered = perProcess("ReadGroups/entered", () => new WeakMap<AnyFiber, Group | undefined>())
 
 /** The innermost group that a fiber has entered or inherited, which its writes concern. */
 const inherited = Fibers.inherited<Group | undefined>("effect-ghostdb/ReadGroups/1", undefined)

@@ -8,7 +8,7 @@ import type { Recording } from "./Recording.ts"
 export type Callback = (...parts: Array<unknown>) => void
 
 /** One copy of the package may wrap a driver, and another run the loads. */
-const shared = perProcess("Observe/1/callers", () => ({
+const shared = perProcess("Observe/callers", () => ({
   recordings: new WeakMap<EnclosingLoads.Load, Recording>(),
   hasDrivers: false
 }))

@@ -126,7 +126,7 @@ interface Runner {
   readonly batch: Begun | undefined
 }
 
-const runners = perProcess("Observe/1/runners", () => new WeakMap<object, Runner>())
+const runners = perProcess("Observe/runners", () => new WeakMap<object, Runner>())
 
 /** Begins to watch the waits of a load. Its fibers must have the {@link supervised} context. */
 export const watch = (recording: Recording): Waits => {
