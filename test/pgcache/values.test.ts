@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util"
 import { assert, describe, layer } from "@effect/vitest"
-import { Clock, Context, Effect, Exit, Schema, SchemaGetter } from "effect"
+import { Clock, Context, Effect, Exit, Schema, SchemaGetter, Tracer } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
@@ -234,6 +234,25 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           Effect.all([readAll, run("update users set name = 'Ann'"), readAll])
         )
         assert.deepStrictEqual(after, ["Ann", "Ann", "Ann"])
+      }))
+
+    test("gives each hit in together a span of its own, which shows no value", () =>
+      Effect.gen(function* () {
+        const [query, spans] = [PgCache.query("traced", findName, ofUser), [] as Array<Tracer.Span>]
+        const span: Tracer.Tracer["span"] = (options) => spans[spans.push(new Tracer.NativeSpan(options)) - 1]!
+        yield* query(1)
+        const hits = Effect.withSpan(PgCache.together(Effect.all([query(1), query(1), query(1)])), "request")
+        assert.deepStrictEqual(yield* Effect.withTracer(hits, Tracer.make({ span })), ["Ada", "Ada", "Ada"])
+        const own = spans
+          .filter(({ name }) => name === "ghostdb getOrElse")
+          .map(({ attributes, parent, status }) => [
+            Object.fromEntries(attributes),
+            Object(parent).value?.name,
+            Object(status).exit?._tag,
+            Object(status).exit?.value
+          ])
+        const one = [{ "db.system.name": "ghostdb", "ghostdb.cache.outcome": "hit" }, "request", "Success", undefined]
+        assert.deepStrictEqual(own, [one, one, one])
       }))
 
     test("has the metrics and the spans of a store", () =>

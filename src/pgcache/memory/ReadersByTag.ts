@@ -37,10 +37,6 @@ export class Reader {
     return this.records.map(({ condition, plain }) => withCondition(plain, condition))
   }
 
-  written(): string | undefined {
-    return this.changed
-  }
-
   /** The bytes that it would take if it shared no tag. */
   get bytesAlone(): number {
     return this.records.reduce((sum, tag) => sum + sizes.reference + sizeOf(tag), sizes.reader)

@@ -10,8 +10,8 @@ import type { Sent } from "../../tables/observe/Recording.ts"
 import * as Parsed from "../../tables/text/Parsed.ts"
 import { day, Scanner } from "../../tables/text/Times.ts"
 import type { Call } from "./Call.ts"
-import { isClient } from "./Kinds.ts"
 import type { Load } from "./Load.ts"
+import { isClient } from "./Prints.ts"
 import type { Tally } from "./Tally.ts"
 
 const [second, minute, quarterHour, hour] = [1000, 60_000, 900_000, 3_600_000]

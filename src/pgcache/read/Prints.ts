@@ -7,7 +7,6 @@ import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import * as Sha256 from "../../core/model/Sha256.ts"
-import { isClient } from "./Kinds.ts"
 
 /** Gives the text of a function, a symbol or an instance. */
 export type Identify = (value: WeakKey) => string
@@ -104,6 +103,19 @@ export const ofService = (value: unknown): string => {
 
 /** An argument with more instances is too expensive to compare on each hit. */
 const mostInstances = 500
+
+/** The methods of the clients of pg, PGlite, Drizzle, Kysely and Prisma. Those of postgres.js and Effect are functions. */
+const ofClients = [
+  ["query", "connect"],
+  ["query", "transaction"],
+  ["select", "transaction"],
+  ["selectFrom", "transaction"],
+  ["$queryRaw", "$executeRaw"]
+]
+
+/** Whether it is a client of a database. Its statements are observed, so its inner state has no part in a result. */
+export const isClient = (value: object): boolean =>
+  ofClients.some((names) => names.every((name) => typeof Reflect.get(value, name) === "function"))
 
 const ofClient = (client: object): string =>
   of(
