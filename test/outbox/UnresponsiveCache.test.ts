@@ -12,7 +12,7 @@ it.live("a writer in a caller's way goes on waiting while Redis confirms one pro
     let removals = 0
     const redis = {
       context: {},
-      takesClaims: () => true,
+      takesLeases: () => true,
       getMany: () => Effect.succeed([]),
       delete: () => Effect.sync(() => removals++)
     }
@@ -51,7 +51,7 @@ const setUp = Effect.gen(function* () {
       return state.isDown ? [Result.fail({ _tag: "NoMoreServers" })] : []
     }).pipe(Effect.tap(() => (state.delay > 0 ? Effect.sleep(state.delay) : Effect.void)))
   const givingWay = yield* UnresponsiveCache.make(
-    [{ context: {}, takesClaims: () => true, getMany, delete: () => held(removals, {}) } as never],
+    [{ context: {}, takesLeases: () => true, getMany, delete: () => held(removals, {}) } as never],
     { warn: (_: string, reason: unknown) => Effect.sync(() => warnings.push(reason)) } as never,
     { watch: Effect.void, isStalled: () => state.isStalled }
   )

@@ -143,7 +143,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
           return yield* Effect.as(hasBegun.await, fiber)
         })
       const loads = [yield* load(a), yield* load(b)]
-      // The restart brings back a claim that another process has removed.
+      // The restart brings back a lease that another process has removed.
       yield* save(servers[0])
       yield* call(servers[0], "del", `ghostdb:${a}`)
       yield* kill(servers[0])

@@ -2,12 +2,12 @@
 import { describe, expect, it } from "@effect/vitest"
 import { broken, type Fence } from "../../src/core/model/Fence.ts"
 import { NoMoreServers } from "../../src/core/model/GhostDBError.ts"
-import { claimPrefix } from "../../src/redis/connection/ClaimScripts.ts"
 import type { OnReply } from "../../src/redis/connection/Connection.ts"
-import { Claims } from "../../src/redis/consistency/Claims.ts"
+import { leasePrefix } from "../../src/redis/connection/LeaseScripts.ts"
+import { Leases } from "../../src/redis/consistency/Leases.ts"
 import type { Route } from "../../src/redis/servers/Server.ts"
 
-/** A server that has every claim, as a replica may that lacks the last writes. */
+/** A server that has every lease, as a replica may that lacks the last writes. */
 const server = () => {
   const route = { server: {}, send: (_: string, __: unknown, onReply: OnReply) => onReply(undefined, 1) }
   // Nothing else is used here.
@@ -15,80 +15,80 @@ const server = () => {
 }
 
 /** Takes a fence. `meanwhile` runs before the server's reply arrives. */
-const fenceOf = (claims: Claims, route: Route, meanwhile = () => {}) =>
+const fenceOf = (leases: Leases, route: Route, meanwhile = () => {}) =>
   new Promise<Fence>((resolve) => {
     const send: Route["send"] = (_, __, onReply) => {
       meanwhile()
-      onReply(undefined, `${claimPrefix}1`)
+      onReply(undefined, `${leasePrefix}1`)
     }
-    claims.claim({ ...route, send }, "key", "plain", (_, fence) => resolve(fence!))
+    leases.take({ ...route, send }, "key", "plain", (_, fence) => resolve(fence!))
   })
 
-const uses: Record<string, (claims: Claims, route: Route, fence: Fence, onReply: OnReply) => void> = {
-  "is stored": (claims, route, fence, onReply) => onReply(undefined, claims.expectedBy(fence, route) && 1),
-  "is stored through a gateway": (claims, route, { text }, onReply) =>
-    onReply(undefined, claims.expectedBy({ text }, route) && 1),
-  "goes to late callers": (claims, route, fence, onReply) => claims.check(route, "key", fence, onReply)
+const uses: Record<string, (leases: Leases, route: Route, fence: Fence, onReply: OnReply) => void> = {
+  "is stored": (leases, route, fence, onReply) => onReply(undefined, leases.expectedBy(fence, route) && 1),
+  "is stored through a gateway": (leases, route, { text }, onReply) =>
+    onReply(undefined, leases.expectedBy({ text }, route) && 1),
+  "goes to late callers": (leases, route, fence, onReply) => leases.check(route, "key", fence, onReply)
 }
 
 describe.each(Object.entries(uses))("a loaded value %s", (_, use) => {
   const setUp = () => {
-    const [claims, own, other] = [new Claims(), server(), server()]
+    const [leases, own, other] = [new Leases(), server(), server()]
     const holds = (route: Route, fence: Fence) =>
-      new Promise((resolve) => use(claims, route, fence, (_, reply) => resolve(reply === 1)))
-    return { claims, holds, other, own }
+      new Promise((resolve) => use(leases, route, fence, (_, reply) => resolve(reply === 1)))
+    return { leases, holds, other, own }
   }
 
   it("only if its load began after each restart of its server", async () => {
-    const { claims, holds, own } = setUp()
+    const { leases, holds, own } = setUp()
     for (const _ of ["first", "second"]) {
-      const before = await fenceOf(claims, own)
-      claims.invalidateFences(own.server)
-      const after = await fenceOf(claims, own)
+      const before = await fenceOf(leases, own)
+      leases.invalidateFences(own.server)
+      const after = await fenceOf(leases, own)
       expect([await holds(own, before), await holds(own, after)]).toEqual([false, true])
     }
   })
 
   it("although another server has restarted", async () => {
-    const { claims, holds, other, own } = setUp()
-    const fence = await fenceOf(claims, own)
-    claims.invalidateFences(other.server)
+    const { leases, holds, other, own } = setUp()
+    const fence = await fenceOf(leases, own)
+    leases.invalidateFences(other.server)
     expect(await holds(own, fence)).toBe(true)
   })
 
   it("where its slot has moved to, unless a server has failed during the load", async () => {
-    const { claims, holds, other, own } = setUp()
-    claims.invalidateFences(own.server)
-    const fence = await fenceOf(claims, own)
+    const { leases, holds, other, own } = setUp()
+    leases.invalidateFences(own.server)
+    const fence = await fenceOf(leases, own)
     expect(await holds(other, fence)).toBe(true)
-    claims.invalidateFences(own.server)
+    leases.invalidateFences(own.server)
     expect(await holds(other, fence)).toBe(false)
   })
 
-  it("in no case if the reply to its claim comes from a master that has been replaced", async () => {
-    const { claims, holds, other, own } = setUp()
-    const fence = await fenceOf(claims, own, () => claims.invalidateFences(own.server))
+  it("in no case if the reply to its lease comes from a master that has been replaced", async () => {
+    const { leases, holds, other, own } = setUp()
+    const fence = await fenceOf(leases, own, () => leases.invalidateFences(own.server))
     expect(await holds(other, fence)).toBe(false)
   })
 
   it("under another client's fence, which only the server can judge", async () => {
-    const { claims, holds, own } = setUp()
-    claims.invalidateFences(own.server)
-    expect(await holds(own, await fenceOf(new Claims(), own))).toBe(true)
+    const { leases, holds, own } = setUp()
+    leases.invalidateFences(own.server)
+    expect(await holds(own, await fenceOf(new Leases(), own))).toBe(true)
   })
 
   it("in no case after an unknown error of a server that has run scripts before", async () => {
-    const { claims, holds, own } = setUp()
+    const { leases, holds, own } = setUp()
     const error = new NoMoreServers({ failures: [{ node: "own", reason: "BadReply", detail: "ERR of a proxy" }] })
-    expect([claims.afterFailure(error, 0), claims.areTaken]).toEqual([broken, false])
-    await fenceOf(claims, own)
-    expect([await holds(own, claims.afterFailure(error, 0)), claims.areTaken]).toEqual([false, true])
+    expect([leases.afterFailure(error, 0), leases.areTaken]).toEqual([broken, false])
+    await fenceOf(leases, own)
+    expect([await holds(own, leases.afterFailure(error, 0)), leases.areTaken]).toEqual([false, true])
   })
 })
 
 it("a key that another program uses gives no fence", () => {
   const fences: Array<Fence | undefined> = []
   const send: Route["send"] = (_, __, onReply) => onReply(undefined, null)
-  new Claims().claim({ ...server(), send }, "key", "plain", (_, fence) => fences.push(fence))
+  new Leases().take({ ...server(), send }, "key", "plain", (_, fence) => fences.push(fence))
   expect(fences).toEqual([undefined])
 })

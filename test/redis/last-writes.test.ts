@@ -257,7 +257,7 @@ describe("the repair of a key whose last write was the value new", () => {
   /** Each case says what happens after the first read is sent, what the server holds then, and whether that must go. */
   const cases: Record<string, readonly [(scene: Scene) => unknown, holds: string | null, isRemoved: boolean]> = {
     "keeps that value": [() => {}, "new", false],
-    "keeps that value under a load's claim": [() => {}, "new \t ", false],
+    "keeps that value under a load's lease": [() => {}, "new \t ", false],
     "removes another value": [() => {}, "old", true],
     "removes nothing where there is no entry": [() => {}, null, false],
     "does not believe a server that has been replaced since it was asked": [

@@ -42,7 +42,7 @@ describe.skipIf(!isInstalled)("while the first slot moves to a new shard", { con
     })
   )
 
-  it.live("a flush does not claim success if that shard is away", () =>
+  it.live("a flush does not lease success if that shard is away", () =>
     Effect.gen(function* () {
       const { options, target } = yield* growing
       yield* kill(target)

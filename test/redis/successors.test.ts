@@ -9,7 +9,7 @@ import * as TagVersions from "../../src/cache/tags/TagVersions.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import { backendOf } from "../../src/core/backend/Service.ts"
 import { idempotent } from "../../src/redis/commands/Receipts.ts"
-import * as Scripts from "../../src/redis/connection/ClaimScripts.ts"
+import * as Scripts from "../../src/redis/connection/LeaseScripts.ts"
 import { listening } from "../support/listening.ts"
 import * as TestClock from "../support/TestClock.ts"
 import { ofTenant, passingOn } from "../support/wrappers.ts"
@@ -85,8 +85,8 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     ["one of the same millisecond", ["set", text({ at: now })], 1, day],
     ["one from a clock that is ahead", ["set", text({ at: now + 5000.25 })], 5001.25, day],
     ["one with further members", ["set", text({ token: "t", ends: [["x", 1]], new: true })], 0, day],
-    ["a claimed one", ["set", `${text({})}${" \t".repeat(20)}`], 0, day],
-    ["a bare claim", ["rpush", "ghostdb-claim:1"], 0, 10 * minute],
+    ["a leased one", ["set", `${text({})}${" \t".repeat(20)}`], 0, day],
+    ["a bare lease", ["rpush", "ghostdb-claim:1"], 0, 10 * minute],
     ["other JSON", ["set", text({ id: 1, at: now })], 0, 10 * minute],
     ["text that is no JSON", ["set", "{"], 0, 10 * minute]
   ] as const)("gives the successor of %s the same time and lifetime in both ways", ([, [name, ...args], ahead, life]) =>

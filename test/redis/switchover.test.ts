@@ -228,7 +228,7 @@ describe.skipIf(!isInstalled)("a local value on the new server", () => {
   /** What a writer does on the old server, and what the new one has under the key of the row's tag. */
   const losses = {
     "an expiry of a tag without a version": [write(1), undefined],
-    "an expiry of a tag whose key a load has claimed": [write(1), ["rpush", tagKey, "ghostdb-claim:any"]],
+    "an expiry of a tag whose key a load has leased": [write(1), ["rpush", tagKey, "ghostdb-claim:any"]],
     "an expiry of a tag with an older version": [write(1), ["set", tagKey, '{"at":1,"id":"old"}']],
     "an expiry with keepStale": [GhostDB.expireTags(["outbox-table:todos/id=1"], { keepStale: true }), undefined],
     "a flush": [Effect.asVoid(GhostDB.flush), undefined]

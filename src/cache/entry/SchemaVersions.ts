@@ -69,7 +69,7 @@ const rankOf = (entry: Json): number => Number(membersOf(entry).rank ?? 0)
 
 /**
  * The version under a key that may have been written. A `put` leaves one version, and loads add theirs. So of several
- * without the mark of a load, all but the oldest were loaded by a release that marked none.
+ * that are not flagged as loaded, all but the oldest were loaded by a release that flagged none.
  */
 const writtenVersion = (json: Json) =>
   entriesIn(json)

@@ -1,4 +1,8 @@
-/** Holds loaded entries against the faults of their servers, which `core/backend/FaultEpochs.ts` explains. */
+/**
+ * Checks whether a loaded entry may have missed a removal because its server has, as after a restart from a snapshot.
+ * Each such fault begins a **fault epoch**, and an entry records the latest one at its load. It is a miss if a later
+ * epoch concerns its key or its tags. `core/backend/FaultEpochs.ts` keeps the epochs.
+ */
 import * as Effect from "effect/Effect"
 import type { Located } from "../../core/backend/Backend.ts"
 import type { FaultEpochs } from "../../core/backend/FaultEpochs.ts"
@@ -21,7 +25,7 @@ const clientsOf = <A, R>(
   return all.map((context) => NodeKeeper.use(context)).filter((distrust) => distrust !== undefined)
 }
 
-/** The test that an ordinary hit passes. */
+/** Whether an entry is trusted without a look at its keys, as it is unless a fault has followed its load. */
 export const isEvident = <A, R>(
   { backend }: Reader<A, R>,
   { origin }: Found,

@@ -151,7 +151,7 @@ export const watch = Effect.fnUntraced(function* (backend: Backend, keys: Readon
     ([key, fence]) => (fence === undefined || isBroken(fence) ? [] : { key, fence })
   )
   // A watch on Redis goes by a flag on loaded values, and so needs no empty key.
-  if (backend.takesClaims?.() === true) return fenced
+  if (backend.takesLeases?.() === true) return fenced
   const open = fenced.map(({ key }) => key)
   const reads = yield* backend.getMany(open, { fresh: true, strict: true, holdFor: 0 })
   const isEmpty = reads.map((read) => Result.isSuccess(read) && read.success._tag === "Miss")

@@ -98,7 +98,7 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
       })
     }
     // A full Redis has no room for a fence, but takes a version. Without its generation, the old values would stay.
-    if (server.takesClaims?.() === true && open.length > 0 && !open.some((key) => wereFenced.has(key))) {
+    if (server.takesLeases?.() === true && open.length > 0 && !open.some((key) => wereFenced.has(key))) {
       const [keys, targets] = [open, open.map((key) => ({ key }))]
       open = yield* Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
     }
@@ -111,7 +111,7 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
     left.push(...open, ...(yield* Effect.forEach(unfenced, alone, { concurrency: "unbounded" })).flat())
   }
   // A Redis that forbids scripts has no loaded entries to end.
-  if (left.length === 0 || server.takesClaims?.() === false) return all
+  if (left.length === 0 || server.takesLeases?.() === false) return all
   const lacksGeneration = ([key, state]: readonly [string, State]) =>
     state._tag === "Version" && generationsFor(key, state)
   return [...(yield* read(backend, left))].some(lacksGeneration) ? yield* refusal : all

@@ -97,7 +97,7 @@ export interface Backend extends Commands {
    * Whether a load currently needs a separate round trip to get its fence, and the server is known to give one. This is
    * the case on Redis, where a fence is a lease.
    */
-  readonly takesClaims?: (() => boolean) | undefined
+  readonly takesLeases?: (() => boolean) | undefined
   /**
    * Whether a `put` of so many tag versions should currently have the option `inheritsUntil`, which saves reading the
    * old versions first. The back end of a user's wrapper lacks this, since the wrapper may replace values.

@@ -50,7 +50,7 @@ export const make = Effect.fnUntraced(function* (
   /** Why the last writer has given way, until that is logged. */
   let unlogged: string | undefined
 
-  const onRedis = distinct.filter((backend) => backend.takesClaims !== undefined)
+  const onRedis = distinct.filter((backend) => backend.takesLeases !== undefined)
   const scope = yield* Effect.scope
   let [removedAt, isRemoving] = [Number.NEGATIVE_INFINITY, false]
 

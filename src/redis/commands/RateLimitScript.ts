@@ -13,7 +13,7 @@ import {
 } from "../../core/model/RateLimitProtocol.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
-import { Script } from "../connection/ClaimScripts.ts"
+import { Script } from "../connection/LeaseScripts.ts"
 import { one } from "./Keys.ts"
 import { type CallEnvironment, now, type RedisRequest } from "./RedisCall.ts"
 

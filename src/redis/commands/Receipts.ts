@@ -8,11 +8,11 @@
 import type { IdempotentWrite, WriteSequence } from "../../core/backend/IdempotentWrite.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import * as IdempotencyKey from "../../core/model/IdempotencyKey.ts"
-import { Script } from "../connection/ClaimScripts.ts"
 import { type Connection, type OnReply, uploadTime } from "../connection/Connection.ts"
 import { isTransient, lacksCommand } from "../connection/Faults.ts"
+import { Script } from "../connection/LeaseScripts.ts"
 import { receiptsInfix } from "../connection/ReceiptKeys.ts"
-import type { Claims } from "../consistency/Claims.ts"
+import type { Leases } from "../consistency/Leases.ts"
 import type { Route, Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
 import * as WriteTimes from "./WriteTimes.ts"
@@ -89,7 +89,7 @@ const tooLate: Fault = { reason: "Deadline", detail: "the write has come too lat
 
 export interface ReceiptsEnvironment {
   readonly servers: Servers
-  readonly claims: Claims
+  readonly leases: Leases
   readonly writeSequence: WriteSequence
   readonly prefix: string
   readonly attemptTimeout: number
@@ -126,7 +126,7 @@ export class Receipts {
 
   /** Sends one attempt of a write. */
   once(attempt: Attempt, ...[script, args, onReply, plainly]: Parameters<Once>): void {
-    const { claims, now, servers } = this.#env
+    const { leases, now, servers } = this.#env
     const { key, kind, route, version } = attempt
     /** Removes the version by a command of its own, where no script has surely done that. */
     const removingVersion: OnReply = (fault, reply) => {
@@ -136,7 +136,7 @@ export class Receipts {
       const onRemoved: OnReply = (fault) => onReply(fault && (lacksCommand(fault) ? undefined : fault), reply)
       servers.route(version).send("unlink", [version], onRemoved)
     }
-    if (plainly !== undefined && (now() < this.#pausedUntil || claims.isPaused(now()))) {
+    if (plainly !== undefined && (now() < this.#pausedUntil || leases.isPaused(now()))) {
       plainly(removingVersion)
       return
     }

@@ -17,7 +17,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { Registry } from "../../core/runtime/Registry.ts"
 import type { OnReply } from "../connection/Connection.ts"
 import * as KeyNames from "../connection/KeyNames.ts"
-import type { Claims } from "../consistency/Claims.ts"
+import type { Leases } from "../consistency/Leases.ts"
 import type { Repairs } from "../consistency/Repairs.ts"
 import { type Checksum, deletedChecksum } from "../servers/LastWrites.ts"
 import type { Route, Server } from "../servers/Server.ts"
@@ -32,7 +32,7 @@ import type { WriteKind } from "./WriteTimes.ts"
 export interface CallEnvironment {
   readonly servers: Servers
   readonly repairs: Repairs
-  readonly claims: Claims
+  readonly leases: Leases
   readonly settings: GhostDBConfig.Settings
   readonly prefix: string
   readonly clock: Clock.Clock

@@ -7,8 +7,8 @@ import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import { type Metrics, SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
 import * as CommandSpan from "../../core/telemetry/CommandSpan.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
-import { withoutOwnReads } from "../connection/ClaimScripts.ts"
 import { isForbidden } from "../connection/Faults.ts"
+import { withoutOwnReads } from "../connection/LeaseScripts.ts"
 import type { Server } from "../servers/Server.ts"
 import { flush } from "./Flush.ts"
 import { spanAttributesOf } from "./Keys.ts"
@@ -40,7 +40,7 @@ const nodeSize =
     Effect.flatMap(mastersOf(env), (masters) => {
       const master = masters.find(({ name }) => name === node)
       if (master === undefined) return Effect.succeedNone
-      // Claims are lists, and do not count as entries.
+      // Leases are lists, and do not count as entries.
       return Effect.map(scan(env, master, Effect.succeed, ["TYPE", "string"]), ({ keys }) => Option.some(keys.size))
     })
 

@@ -6,14 +6,14 @@
 import type { Entry, WriteOptions } from "../../core/backend/Backend.ts"
 import type { Written } from "../../core/model/Answer.ts"
 import { Ttl } from "../../core/model/Ttl.ts"
-import { Script } from "../connection/ClaimScripts.ts"
 import { isTransient } from "../connection/Faults.ts"
+import { Script } from "../connection/LeaseScripts.ts"
 import { checksumOf } from "../servers/LastWrites.ts"
 import type { RedisRequest } from "./RedisCall.ts"
 
 /**
  * Takes a version's JSON, its TTL in seconds, and the latest `until` that it may inherit, and replies with the text
- * that it has stored. It reads by `MGET`, for which a claim is a miss. It formats the times itself, since `cjson`
+ * that it has stored. It reads by `MGET`, for which a lease is a miss. It formats the times itself, since `cjson`
  * rounds them to 14 digits.
  */
 const script = new Script(`

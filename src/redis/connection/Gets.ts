@@ -1,5 +1,5 @@
 /**
- * Reads entries by `MGET`. Unlike `GET`, it reports a miss for a key that holds only a load's claim, which is a list.
+ * Reads entries by `MGET`. Unlike `GET`, it reports a miss for a key that holds only a load's lease, which is a list.
  */
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { OnReply, ServerConnection } from "./Connection.ts"
@@ -17,7 +17,7 @@ const answer = (key: string, fault: Fault | undefined, value: unknown, onReply: 
   const own: Fault | undefined =
     value instanceof Error ? { reason: "BadReply", detail: refusalOf(value, [key]) } : fault
   if (own === undefined) onReply(undefined, value)
-  // A claim is a list, and must be a miss, as it is for a server's own `MGET`.
+  // A lease is a list, and must be a miss, as it is for a server's own `MGET`.
   else if (own.detail.startsWith("WRONGTYPE")) onReply(undefined, null)
   else onReply(own, undefined)
 }

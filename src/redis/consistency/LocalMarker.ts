@@ -1,8 +1,8 @@
 /**
- * Redis reports nothing for a key that it lacks, and the tags of a local value usually have no versions there. So code
- * that invalidates a tag by the absence of its version, and not by writing one, must also remove the marker of local
- * values. That key exists while any near cache has such values, and its report ends them all
- * (`near/local/FlushMarker.ts`).
+ * Some cached values live only in a process's memory, and end when Redis reports a write of one of their tags. But
+ * Redis reports nothing for a key that it lacks, and such tags usually have no version there. So code that invalidates
+ * a tag by the absence of its version must also remove the **marker**. That key exists while any process has such
+ * values, and the report of its removal ends them all (`near/local/FlushMarker.ts`).
  */
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 

@@ -3,9 +3,9 @@
  * version. The tag's entries would otherwise keep their old values.
  */
 
-import * as Scripts from "../connection/ClaimScripts.ts"
 import type { OnReply, ServerConnection } from "../connection/Connection.ts"
-import { entryArgs } from "./Claims.ts"
+import * as Scripts from "../connection/LeaseScripts.ts"
+import { entryArgs } from "./Leases.ts"
 
 /**
  * Wraps the callback of the `SET` of a tag's version, and writes the version by a script if the server is full. If the

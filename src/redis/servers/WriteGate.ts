@@ -4,9 +4,9 @@
  * connection of its own finds out when writes work again.
  */
 import type { Fault } from "../../core/model/GhostDBError.ts"
-import { claimPrefix } from "../connection/ClaimScripts.ts"
 import type { Connection } from "../connection/Connection.ts"
 import { isDemoted, replyTimedOut } from "../connection/Faults.ts"
+import { leasePrefix } from "../connection/LeaseScripts.ts"
 import { later } from "../connection/Timers.ts"
 
 export interface GateEnvironment {
@@ -109,7 +109,7 @@ export class WriteGate {
       this.hasWriteSinceProbe = false
       this.cancelProbe = later(pause, () => this.probe())
     }
-    const probe = this.env.connect(() => probe.send("lrem", [this.key ?? "", "1", claimPrefix], end), end)
+    const probe = this.env.connect(() => probe.send("lrem", [this.key ?? "", "1", leasePrefix], end), end)
     this.cancelProbe = cancel
   }
 

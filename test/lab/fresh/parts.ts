@@ -12,8 +12,8 @@ export interface Part {
 /** By the value of `--without`. */
 export const parts: Readonly<Record<string, Part>> = {
   claims: {
-    name: "a loaded value is stored whatever has become of its claim",
-    file: "src/redis/connection/ClaimScripts.ts",
+    name: "a loaded value is stored whatever has become of its lease",
+    file: "src/redis/connection/LeaseScripts.ts",
     find: "if found ~= ARGV[1] then return 0 end",
     put: ""
   },

@@ -1,4 +1,4 @@
-/** A load that stores nothing leaves no claim on Redis, and takes none from another load. */
+/** A load that stores nothing leaves no lease on Redis, and takes none from another load. */
 
 import { describe, expect, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Option, Schema } from "effect"
@@ -18,11 +18,11 @@ const setUp = Effect.gen(function* () {
   const { client, port } = yield* Effect.flatMap(freePort, start)
   const options = { url: `redis://127.0.0.1:${port}`, ...patient }
   const call = (name: string, ...args: ReadonlyArray<string>) => Effect.promise(() => client.call(name, ...args))
-  const claims = async () => (await client.scan(0, "COUNT", 1000, "TYPE", "list"))[1]
+  const leases = async () => (await client.scan(0, "COUNT", 1000, "TYPE", "list"))[1]
   /** Nobody waits for a release, so the test has to. */
-  const expectClaims = (count: number, why = "") =>
-    Effect.promise(() => vi.waitFor(async () => expect(await claims(), why).toHaveLength(count), { timeout: 20_000 }))
-  return { call, db: yield* Redis.make(options), expectClaims, options }
+  const expectLeases = (count: number, why = "") =>
+    Effect.promise(() => vi.waitFor(async () => expect(await leases(), why).toHaveLength(count), { timeout: 20_000 }))
+  return { call, db: yield* Redis.make(options), expectLeases, options }
 })
 
 const store = GhostDB.forSchema(Schema.String, { prefix: "s:", ttl: 60 })
@@ -59,10 +59,10 @@ const ways: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
   "a refresh that fails": store.refresh("a", Effect.fail("no"))
 }
 
-describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
+describe.skipIf(!isInstalled)("the lease of a load that stores nothing", () => {
   it.live("goes, whatever the reason, also through a wrapper or a gateway", () =>
     Effect.gen(function* () {
-      const { call, db, expectClaims } = yield* setUp
+      const { call, db, expectLeases } = yield* setUp
       const { address } = yield* Effect.provideService(Gateway.make(), GhostDB, db)
       const services: Record<string, GhostDBService> = {
         directly: db,
@@ -79,12 +79,12 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
       for (const [route, service] of Object.entries(services)) {
         for (const [way, run] of Object.entries(ways)) {
           yield* Effect.flatMap(Effect.forkChild(Effect.provideService(run, GhostDB, service)), Fiber.await)
-          yield* expectClaims(0, `${way} ${route}`)
+          yield* expectLeases(0, `${way} ${route}`)
         }
         const { fiber } = yield* begin(service, (load) => store.getOrElse("a", load))
-        yield* expectClaims(1, route)
+        yield* expectLeases(1, route)
         yield* Fiber.interrupt(fiber)
-        yield* expectClaims(0, `an interruption ${route}`)
+        yield* expectLeases(0, `an interruption ${route}`)
       }
       expect(yield* call("dbsize")).toBe(0)
     }).pipe(Effect.provide(recorder().layer))
@@ -92,7 +92,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
 
   it.live("goes from a key that a wrapper reads as a fallback, and does not write", () =>
     Effect.gen(function* () {
-      const { db, expectClaims } = yield* setUp
+      const { db, expectLeases } = yield* setUp
       const get = (key: string) =>
         Effect.flatMap(db.get(key), (found) => (Option.isSome(found) ? Effect.succeed(found) : db.get(`old:${key}`)))
       const loads = Effect.all([
@@ -101,49 +101,49 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
       ])
       yield* Effect.provideService(loads, GhostDB, { ...db, get })
       expect(yield* db.get("s:stored")).toEqual(Option.some("value"))
-      yield* expectClaims(0)
+      yield* expectLeases(0)
     })
   )
 
   it.live("goes if its caller has left before the reply, or the client closes at once", () =>
     Effect.gen(function* () {
-      const { call, db, expectClaims, options } = yield* setUp
+      const { call, db, expectLeases, options } = yield* setUp
       const { address } = yield* Effect.provideService(Gateway.make(), GhostDB, db)
       const client = yield* Effect.provide(NodeClient.make({ nodes: [address], ...patient }), SocketTransport.layer)
       yield* Effect.provideService(store.getOrElse("connected", value), GhostDB, client)
       for (const service of [db, client]) {
         yield* call("config", "resetstat")
         yield* call("client", "pause", "60000", "write")
-        const claiming = yield* Effect.forkChild(backendOf(service).fences([{ key: "a" }, { key: "b" }], false))
+        const leasing = yield* Effect.forkChild(backendOf(service).fences([{ key: "a" }, { key: "b" }], false))
         yield* Effect.repeat(call("info", "clients"), { until: (info) => String(info).includes("blocked_clients:1") })
-        yield* Fiber.interrupt(claiming)
+        yield* Fiber.interrupt(leasing)
         yield* call("client", "unpause")
         yield* Effect.repeat(call("info", "commandstats"), {
           until: (info) => /cmdstat_rpush:calls=2/.test(String(info))
         })
-        yield* expectClaims(0)
+        yield* expectLeases(0)
       }
       yield* Effect.flip(Effect.provide(store.getOrElse("a", Effect.fail("no")), Redis.layer(options)))
-      yield* expectClaims(0)
+      yield* expectLeases(0)
     })
   )
 
   it.live("goes when a fiber ends that has missed a key of Persistence and set nothing", () =>
     Effect.gen(function* () {
-      const { db, expectClaims } = yield* setUp
+      const { db, expectLeases } = yield* setUp
       const misses = Effect.gen(function* () {
         const backing = yield* (yield* Persistence.BackingPersistence).make("store")
         yield* Effect.replicateEffect(backing.get("a"), 2)
-        yield* expectClaims(1)
+        yield* expectLeases(1)
       }).pipe(Effect.provide(GhostDBPersistence.layer()), Effect.provideService(GhostDB, db))
       yield* Effect.flatMap(Effect.forkChild(misses), Fiber.join)
-      yield* expectClaims(0)
+      yield* expectLeases(0)
     })
   )
 
   it.live("stays for another load of the key, and a later one is not released in its place", () =>
     Effect.gen(function* () {
-      const { db, expectClaims, options } = yield* setUp
+      const { db, expectLeases, options } = yield* setUp
       const other = yield* Redis.make(options)
       const loads = (key: string) => (load: Effect.Effect<string, string>) => store.getOrElse(key, load)
       for (const key of ["first fails", "second fails", "deleted between"]) {
@@ -159,7 +159,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
       }
       const both = [yield* begin(db, loads("both fail")), yield* begin(other, loads("both fail"))]
       for (const { end } of both) yield* end(Effect.fail("no"))
-      yield* expectClaims(0)
+      yield* expectLeases(0)
     })
   )
 
@@ -176,7 +176,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     })
   )
 
-  it.live("is shared with another process, which reads an entry that has been claimed", () =>
+  it.live("is shared with another process, which reads an entry that has been leased", () =>
     Effect.gen(function* () {
       const { db, options } = yield* setUp
       const other = yield* Redis.make(options)

@@ -1,7 +1,7 @@
 /**
- * Keeps a loaded value from replacing a newer one. Before a program reads its source, it claims the key by putting a
- * marker on it, and the value is stored only if the marker is still there. A plain write by any program removes the
- * marker, so writes need no extra work.
+ * Keeps a loaded value from replacing a newer one. Before a program reads its source, it takes a **lease** on the key
+ * by putting a marker there, and the value is stored only if the marker is still there. A plain write by any program
+ * removes the marker, so writes need no extra work. To the cache layer, a lease is a `Fence`.
  */
 import { randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
@@ -11,9 +11,9 @@ import type { Fault, NodeFailure, NoMoreServers } from "../../core/model/GhostDB
 import { logWarnings } from "../../core/model/misuse.ts"
 import { Ttl } from "../../core/model/Ttl.ts"
 import { LogThrottle } from "../../core/runtime/LogThrottle.ts"
-import * as Scripts from "../connection/ClaimScripts.ts"
 import type { OnReply, ServerConnection } from "../connection/Connection.ts"
 import { isTransient, lacksCommand } from "../connection/Faults.ts"
+import * as Scripts from "../connection/LeaseScripts.ts"
 import type { Route, Server } from "../servers/Server.ts"
 
 /** The longest time between two tries on a server that runs no scripts, in milliseconds. */
@@ -23,11 +23,11 @@ export const entryArgs = (text: string | Buffer, seconds: number) =>
   seconds === Ttl.forever ? [text] : [text, `${seconds}`]
 
 /**
- * The fence that a load holds for its claim on a key. `found` is the reply of the claim script, and `client`,
+ * The fence that a load holds for its lease on a key. `found` is the reply of the lease script, and `client`,
  * `lossEvents` and `generation` let `isInvalidated` tell whether the server may have lost writes since. It is turned
  * into text only when it leaves the process, as through a gateway.
  */
-class Claim implements Fence {
+class Lease implements Fence {
   readonly client: string | undefined
   readonly lossEvents: number
   readonly found: string | undefined
@@ -55,27 +55,27 @@ class Claim implements Fence {
   }
 }
 
-const partsOf = (fence: Fence): Claim => {
-  if (fence instanceof Claim) return fence
+const partsOf = (fence: Fence): Lease => {
+  if (fence instanceof Lease) return fence
   const [, client, lossEvents, , found, generation, kind] = fence.text.split(" ")
-  return new Claim(client, Number(lossEvents), found, Number(generation), kind === "plain")
+  return new Lease(client, Number(lossEvents), found, Number(generation), kind === "plain")
 }
 
-/** The fence for an `add`, which may replace a claim but no entry. A fence that was taken on an entry is broken. */
-export const forAdd = (fence: Fence): Fence => (partsOf(fence).found?.startsWith(Scripts.claimPrefix) ? fence : broken)
+/** The fence for an `add`, which may replace a lease but no entry. A fence that was taken on an entry is broken. */
+export const forAdd = (fence: Fence): Fence => (partsOf(fence).found?.startsWith(Scripts.leasePrefix) ? fence : broken)
 
 /** The script that stores a value under a fence. */
 export const fillFor = (fence: Fence): Scripts.Script => (partsOf(fence).isPlain ? Scripts.fillPlain : Scripts.fill)
 
-/** The claims of one client. */
-export class Claims {
+/** The leases of one client. */
+export class Leases {
   private readonly client = randomUUID()
   /** Counts the events, such as failovers and restarts, in which any server may have lost writes. */
   private lossEvents = 0
   /** The generation of each server: a unique number, which is replaced when the server may have lost writes. */
   private readonly generations = new WeakMap<Server, number>()
   private count = 0
-  private hasClaimed = false
+  private hasLeased = false
   private readonly throttle = new LogThrottle()
   /** Since when the server has refused scripts, and when it is asked again; undefined while it runs them. */
   private refusal: { readonly since: number; readonly retryAt: number } | undefined
@@ -83,7 +83,7 @@ export class Claims {
   private readonly warnings = new Map<string, boolean>()
 
   /**
-   * Invalidates the fences of a server, since the server or its successor may again have a claim that a write had
+   * Invalidates the fences of a server, since the server or its successor may again have a lease that a write had
    * removed.
    */
   invalidateFences(server: Server): void {
@@ -92,22 +92,22 @@ export class Claims {
   }
 
   /**
-   * Whether loads take claims. It is false from the time that the server refuses scripts until it runs a script again.
+   * Whether loads take leases. It is false from the time that the server refuses scripts until it runs a script again.
    */
   get areTaken(): boolean {
     return this.refusal === undefined
   }
 
-  /** Whether loads go without claims at this time, because the server has just refused scripts. */
+  /** Whether loads go without leases at this time, because the server has just refused scripts. */
   isPaused(time: number): boolean {
     return this.refusal !== undefined && time < this.refusal.retryAt
   }
 
   /**
-   * Claims a key before its value is loaded. An `"exact"` entry records its own expiry, so the server may keep it until
-   * the load is over. `ClaimScripts.watch` explains a `"watch"`. The reply is a fence, if there can be one.
+   * Leases a key before its value is loaded. An `"exact"` entry records its own expiry, so the server may keep it until
+   * the load is over. `LeaseScripts.watch` explains a `"watch"`. The reply is a fence, if there can be one.
    */
-  claim(
+  take(
     route: Route,
     key: string,
     kind: "exact" | "plain" | "watch",
@@ -115,16 +115,16 @@ export class Claims {
   ): void {
     const { client, lossEvents } = this
     const [script, prefix] =
-      kind === "watch" ? [Scripts.watch, Scripts.watchPrefix] : [Scripts.claim, Scripts.claimPrefix]
+      kind === "watch" ? [Scripts.watch, Scripts.watchPrefix] : [Scripts.lease, Scripts.leasePrefix]
     const args = [`${prefix}${client}:${this.count++}`, `${Scripts.lifetime}`, ...(kind === "exact" ? ["exact"] : [])]
     const isPlain = kind === "plain" && !ReservedKeys.namesTagVersion(key)
     script.run(route, key, args, (fault, reply) => {
       if (fault === undefined) {
-        this.hasClaimed = true
+        this.hasLeased = true
         this.refusal = undefined
       }
       if (typeof reply !== "string") return onReply(fault, undefined)
-      onReply(fault, new Claim(client, lossEvents, reply, this.generationOf(route.server), isPlain))
+      onReply(fault, new Lease(client, lossEvents, reply, this.generationOf(route.server), isPlain))
     })
   }
 
@@ -142,12 +142,12 @@ export class Claims {
   }
 
   /**
-   * Gives up the claim of a load that stores nothing. Other loads of the key keep theirs. The command is sent once and
-   * nobody waits for it: a second `LREM` would take another load's share, and a claim that stays expires by itself.
+   * Gives up the lease of a load that stores nothing. Other loads of the key keep theirs. The command is sent once and
+   * nobody waits for it: a second `LREM` would take another load's share, and a lease that stays expires by itself.
    */
   release(connection: ServerConnection, key: string, fence: Fence): void {
     const { found } = partsOf(fence)
-    if (found?.startsWith(Scripts.claimPrefix) !== true) return
+    if (found?.startsWith(Scripts.leasePrefix) !== true) return
     const onReply: OnReply = (fault) => {
       if (fault !== undefined && lacksCommand(fault)) this.warn(noRelease)
     }
@@ -156,7 +156,7 @@ export class Claims {
   }
 
   /**
-   * Handles a failed claim, and returns the fence that the load uses instead. That is `broken`, so its value is not
+   * Handles a failed lease, and returns the fence that the load uses instead. That is `broken`, so its value is not
    * stored: nothing would show a write during the load.
    */
   afterFailure({ failures }: NoMoreServers, time: number): Fence {
@@ -165,7 +165,7 @@ export class Claims {
       if (refusal !== undefined) this.warnOfRefusal(refusal, time)
       return broken
     }
-    // The back-off grows with the age of the refusal, so a brief refusal pauses claims briefly.
+    // The back-off grows with the age of the refusal, so a brief refusal pauses leases briefly.
     const since = this.refusal?.since ?? time
     this.refusal = { since, retryAt: time + Math.min((time - since) / 10, maxPause) }
     this.warn(noScripts)
@@ -193,7 +193,7 @@ export class Claims {
    * moves. But once any server may have lost writes, the fence is valid only on the server that gave it, and only if
    * that server has lost none.
    */
-  private isInvalidated({ client, lossEvents, generation }: Claim, { server }: Route): boolean {
+  private isInvalidated({ client, lossEvents, generation }: Lease, { server }: Route): boolean {
     // Only this client's fences can be judged: behind a load balancer, one gateway gets the fences of another.
     return client === this.client && lossEvents !== this.lossEvents && generation !== this.generationOf(server)
   }
@@ -212,10 +212,10 @@ export class Claims {
 
   /**
    * Whether a fault says that the server runs no scripts. Proxies refuse scripts in their own words, so any permanent
-   * error counts until a claim has worked.
+   * error counts until a lease has worked.
    */
   private refusesScripts(fault: Fault): boolean {
-    return lacksCommand(fault) || (!this.hasClaimed && /^ERR\b/.test(fault.detail) && !isTransient(fault))
+    return lacksCommand(fault) || (!this.hasLeased && /^ERR\b/.test(fault.detail) && !isTransient(fault))
   }
 }
 

@@ -1,10 +1,10 @@
 /**
- * The Lua scripts for claims. A claim is a marker that a load puts on its key before it reads its source, and the
- * loaded value is stored only if the marker is still there. On the server, a claim has one of two forms:
+ * The Lua scripts for leases. A lease is a marker that a load puts on its key before it reads its source, and the
+ * loaded value is stored only if the marker is still there. On the server, a lease has one of two forms:
  *
- * - On a key without an entry, a claim is a list that has its id once for each load that holds it. `MGET`, by which
+ * - On a key without an entry, a lease is a list that has its id once for each load that holds it. `MGET`, by which
  *   this package reads, takes a list for a miss; `SET` and `UNLINK` end it, and so does the `LREM` of its last holder.
- * - On an entry, a claim is random white space after the JSON, which readers ignore. Any write replaces it, even one
+ * - On an entry, a lease is random white space after the JSON, which readers ignore. Any write replaces it, even one
  *   of the same value. It stays until then, for all later loads.
  *
  * During a deploy, two releases run their scripts on the same keys, so {@link content} must be the same in both.
@@ -12,11 +12,11 @@
 import { createHash } from "node:crypto"
 import type { OnReply, ServerConnection } from "./Connection.ts"
 
-/** What the id of a claim begins with. */
-export const claimPrefix = "ghostdb-claim:"
+/** What the id of a lease begins with. It is part of the stored format. */
+export const leasePrefix = "ghostdb-claim:"
 
 /**
- * The most loads that can hold one claim at a time. With more, the claim's list starts anew. Otherwise holders that
+ * The most loads that can hold one lease at a time. With more, the lease's list starts anew. Otherwise holders that
  * never release it, such as killed processes, could let the list of a key that is asked for all the time grow without
  * end.
  */
@@ -45,7 +45,7 @@ export class Script {
 }
 
 /**
- * The Lua that reads what lies under the key: it sets `text` for an entry, and `found` to the id of a claim.
+ * The Lua that reads what lies under the key: it sets `text` for an entry, and `found` to the id of a lease.
  * {@link withoutOwnReads} relies on exactly these reads.
  */
 const inspectKey = `
@@ -57,18 +57,18 @@ if kind == 'string' then
   left = redis.call('PTTL', key)
 elseif kind == 'list' then
   found = redis.call('LINDEX', key, 0)
-  if string.sub(found, 1, ${claimPrefix.length}) ~= '${claimPrefix}' then found = nil end
+  if string.sub(found, 1, ${leasePrefix.length}) ~= '${leasePrefix}' then found = nil end
 end
 `
 
 /**
- * The Lua for what {@link inspectKey} has found, in a few characters: the id of a claim, or the hash of an entry; nil for
- * anything that this package has not written. Hashing takes most of a script's time for a large entry.
+ * The Lua for what {@link inspectKey} has found, in a few characters: the id of a lease, or the hash of an entry; nil
+ * for anything that this package has not written. Hashing takes most of a script's time for a large entry.
  */
 const content = "(text and redis.sha1hex(text) or found)"
 
 /**
- * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the claim scripts
+ * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the lease scripts
  * make. `hits` and `misses` are the server's counts of all reads, and `calls` gives the number of calls of a command.
  * Each run of the Lua in `inspectKey` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow
  * it. Each script that calls `TIME` also reads one key, such as that of a receipt, and `GETRANGE` reads
@@ -89,12 +89,12 @@ export const withoutOwnReads = (hits: number, misses: number, calls: (command: s
 }
 
 /**
- * Claims a key before a load, and replies with what the key then holds ({@link content}): the claim's id, or
+ * Leases a key before a load, and replies with what the key then holds ({@link content}): the lease's id, or
  * the hash of the entry. The arguments are a new id, a lifetime in milliseconds, and a third argument if the entry
  * records its own expiry. Such an entry is kept for at least that lifetime, because its expiry must not look like a
  * write.
  */
-export const claim = new Script(`${inspectKey}
+export const lease = new Script(`${inspectKey}
 if kind == 'string' then
   if not string.find(string.sub(text, -40), '^[ \\t]+$') then
     text = text .. string.gsub(redis.sha1hex(ARGV[1]), '.', function(digit) return digit < '8' and ' ' or '\\t' end)
@@ -116,7 +116,7 @@ end
 return ${content}`)
 
 /** What the id of a watch begins with. */
-export const watchPrefix = `${claimPrefix}watch:`
+export const watchPrefix = `${leasePrefix}watch:`
 
 /**
  * The Lua that names the list of a key's watches. While there is one, a load of plain JSON stores its value with the
@@ -128,10 +128,10 @@ local watches = KEYS[1] .. '\\1watch' .. (string.find(KEYS[1], '[{}]') and '' or
 local loaded = '\\t\\r\\t\\r \\r'
 `
 
-/** How long a claim lives, in milliseconds. A value that takes longer to load is not stored. */
+/** How long a lease lives, in milliseconds. A value that takes longer to load is not stored. */
 export const lifetime = 3_600_000
 
-/** Takes the first two arguments of {@link claim}, and begins a watch. One that nobody ends gives way to later ones. */
+/** Takes the first two arguments of {@link lease}, and begins a watch. One that nobody ends gives way to later ones. */
 export const watch = new Script(`${nameWatches}
 local count = redis.pcall('RPUSH', watches, ARGV[1])
 if type(count) == 'table' then return nil end
@@ -143,13 +143,15 @@ return ARGV[1]`)
 export const unwatch = new Script(`${nameWatches}
 redis.pcall('LREM', watches, 1, ARGV[1])`)
 
-/** Takes the id of a watch, ends it, and removes the key if it has a claim, or a value that was loaded under a watch. */
+/**
+ * Takes the id of a watch, ends it, and removes the key if it has a lease, or a value that was loaded under a watch.
+ */
 export const removeLoaded = new Script(`${unwatch.text}${inspectKey}
 if not (found or text) or text and not string.find(string.sub(text, -46), loaded .. '[ \\t]*$') then return 0 end
 redis.call('UNLINK', key)
 return 1`)
 
-/** Takes the reply of `claim`, and removes the key if it has not changed since. */
+/** Takes the reply of `lease`, and removes the key if it has not changed since. */
 export const remove = new Script(`${inspectKey}
 return ${content} == ARGV[1] and redis.call('UNLINK', key) or 0`)
 
@@ -158,7 +160,7 @@ if ARGV[3] then redis.call('SET', key, ARGV[2], 'EX', ARGV[3]) else redis.call('
 return 1`
 
 /**
- * Stores a loaded value if the key has not changed since `claim`. The arguments are the reply of `claim`, the value's
+ * Stores a loaded value if the key has not changed since `lease`. The arguments are the reply of `lease`, the value's
  * text, and its TTL in seconds, if any.
  */
 export const fill = new Script(`${inspectKey}
@@ -172,18 +174,18 @@ if redis.pcall('PEXPIRE', watches, '${lifetime}') == 1 then ARGV[2] = ARGV[2] ..
 export const put = new Script(`
 local key = KEYS[1]${store}`)
 
-/** Removes the key, and replies with 1 if it held more than a claim. */
+/** Removes the key, and replies with 1 if it held more than a lease. */
 export const unlink = new Script(`${inspectKey}
 local count = redis.call('UNLINK', key)
 return kind == 'list' and found and 0 or count`)
 
-/** Takes the reply of `claim` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
+/** Takes the reply of `lease` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
 export const check = new Script(`${inspectKey}
 return ${content} == ARGV[1] and 1 or 0`)
 
 /**
- * Takes the arguments of {@link fill}, and stores the text if the key is empty or holds only a load's claim. With a TTL
- * of 0 it only removes the claim, which a full server does too.
+ * Takes the arguments of {@link fill}, and stores the text if the key is empty or holds only a load's lease. With a TTL
+ * of 0 it only removes the lease, which a full server does too.
  */
 export const add = new Script(`${inspectKey}
 if kind ~= 'none' and (kind ~= 'list' or not found) then return 0 end

@@ -15,8 +15,8 @@ import { shared } from "./shared.ts"
 
 const [first, second] = ["a", "b"]
 
-/** Claims keys before their values are loaded, as the cache layer does. */
-const claim = (db: GhostDBService, isExact = false, keys = [first, second]) =>
+/** Leases keys before their values are loaded, as the cache layer does. */
+const lease = (db: GhostDBService, isExact = false, keys = [first, second]) =>
   backendOf(db).fences(
     keys.map((key) => ({ key })),
     isExact
@@ -30,12 +30,12 @@ const fill = (db: GhostDBService, fences: ReadonlyArray<Fence | undefined>, ttl 
   )
 
 for (const [name, service] of onRedis) {
-  describe.skipIf(!isInstalled)(`claims on ${name}`, () => {
+  describe.skipIf(!isInstalled)(`leases on ${name}`, () => {
     layer(Layer.fresh(service))((it) => {
       it.effect("a loaded value is stored, and the first of two loads wins", () =>
         Effect.gen(function* () {
           const db = yield* GhostDB
-          const [one, other] = [yield* claim(db), yield* claim(db)]
+          const [one, other] = [yield* lease(db), yield* lease(db)]
           expect(yield* fill(db, one)).toEqual(["STORED", "STORED"])
           expect(yield* fill(db, other)).toEqual(["REFUSED", "REFUSED"])
           expect(yield* GhostDB.get(first)).toEqual(Option.some("loaded"))
@@ -74,7 +74,7 @@ for (const [name, service] of onRedis) {
             Effect.gen(function* () {
               const db = yield* GhostDB
               yield* before === "nothing" ? GhostDB.delete(first) : GhostDB.put(first, "old", 60)
-              const fences = yield* claim(db, true)
+              const fences = yield* lease(db, true)
               yield* write
               const found = yield* GhostDB.get(first)
               expect((yield* fill(db, fences))[0]).toBe("REFUSED")
@@ -84,23 +84,23 @@ for (const [name, service] of onRedis) {
         }
       }
 
-      it.effect("a load from before a delete is refused, although its client has claimed the key again", () =>
+      it.effect("a load from before a delete is refused, although its client has leased the key again", () =>
         Effect.gen(function* () {
           const db = yield* GhostDB
           yield* GhostDB.deleteMany([first, second])
-          const before = yield* claim(db)
+          const before = yield* lease(db)
           yield* GhostDB.deleteMany([first, second])
-          const after = yield* claim(db)
+          const after = yield* lease(db)
           expect(yield* fill(db, before)).toEqual(["REFUSED", "REFUSED"])
           expect(yield* fill(db, after)).toEqual(["STORED", "STORED"])
         })
       )
 
-      it.effect("a claimed key has no entry: it is read as a miss, takes an add, and is not counted", () =>
+      it.effect("a leased key has no entry: it is read as a miss, takes an add, and is not counted", () =>
         Effect.gen(function* () {
           const db = yield* GhostDB
           yield* GhostDB.flush
-          yield* claim(db)
+          yield* lease(db)
           expect(yield* GhostDB.get(first)).toEqual(Option.none())
           const sizes = yield* Effect.forEach(yield* GhostDB.ping, GhostDB.nodeSize)
           expect(new Set(sizes.map(Option.getOrNull))).toEqual(new Set([0]))
@@ -129,23 +129,23 @@ const both = Effect.gen(function* () {
   }
 })
 
-describe.skipIf(!isInstalled)("claims on a server of their own", () => {
-  it.live("a claim extends a short TTL only with exact expiry, and leaves another program's list untouched", () =>
+describe.skipIf(!isInstalled)("leases on a server of their own", () => {
+  it.live("a lease extends a short TTL only with exact expiry, and leaves another program's list untouched", () =>
     Effect.gen(function* () {
       const { client, db, prefix } = yield* both
       const left = (key: string) => Effect.promise(() => client.pttl(`${prefix}${key}`))
       yield* db.put(first, { value: 1, expiresAt: 0 }, 60)
       yield* db.put(second, "plain", 60)
-      yield* claim(db, true, [first])
-      yield* claim(db, false, [second])
+      yield* lease(db, true, [first])
+      yield* lease(db, false, [second])
       expect(yield* left(first)).toBeGreaterThan(60_000)
       yield* db.put("lasting", { value: 1, expiresAt: 0 }, 3600)
-      yield* claim(db, true, ["lasting"])
+      yield* lease(db, true, ["lasting"])
       expect(yield* left("lasting")).toBeGreaterThan(3_000_000)
       // Its readers rely on the server.
       expect(yield* left(second)).toBeLessThanOrEqual(60_000)
       yield* Effect.promise(() => client.rpush(`${prefix}list`, "own"))
-      expect(yield* claim(db, true, ["list"])).toEqual([undefined])
+      expect(yield* lease(db, true, ["list"])).toEqual([undefined])
       expect(yield* left("list")).toBe(-1)
       expect(yield* db.add("list", 1)).toBe("NOT_STORED")
     })
@@ -163,8 +163,8 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
         const db = yield* Redis.make({ url, prefix, username, password: Redacted.make("any") })
         expect(yield* db.add(first, "own", 60)).toBe("STORED")
         expect(yield* db.add(first, "again")).toBe("NOT_STORED")
-        expect(yield* claim(db)).toEqual([broken, broken])
-        expect(yield* claim(db)).toEqual([broken, broken])
+        expect(yield* lease(db)).toEqual([broken, broken])
+        expect(yield* lease(db)).toEqual([broken, broken])
         expect(yield* fill(db, [broken, broken])).toEqual(["REFUSED", "REFUSED"])
         const store = GhostDB.forSchema(Schema.Number, { prefix: "store:" })
         const value = store.getOrElse("it", Effect.succeed(1)).pipe(Effect.provideService(GhostDB, db))
@@ -175,7 +175,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
     })
   )
 
-  it.live("the server's metrics count the gets of programs, and not the reads of claims", () =>
+  it.live("the server's metrics count the gets of programs, and not the reads of leases", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)
       const store = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 })
@@ -205,10 +205,10 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
     })
   )
 
-  it.effect("a load that outlasts its claim is not stored, since its key may have been deleted", () =>
+  it.effect("a load that outlasts its lease is not stored, since its key may have been deleted", () =>
     Effect.gen(function* () {
       const { client, db, prefix } = yield* both
-      const fences = yield* claim(db)
+      const fences = yield* lease(db)
       expect(yield* Effect.promise(() => client.ttl(`${prefix}${first}`))).toBeGreaterThan(3000)
       yield* TestClock.adjust("2 hours")
       yield* Effect.promise(() => client.del(`${prefix}${first}`))
@@ -222,12 +222,12 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
       const before = yield* start(port)
       const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, ...patient })
-      const fences = yield* claim(db)
-      const claims = yield* Effect.promise(() => before.client.lrange("ghostdb:a", 0, -1))
+      const fences = yield* lease(db)
+      const leases = yield* Effect.promise(() => before.client.lrange("ghostdb:a", 0, -1))
       before.child.kill("SIGKILL")
       const after = yield* start(port)
       // As on a replica that lacks the last writes: another process may have deleted the key.
-      yield* Effect.promise(() => after.client.rpush("ghostdb:a", ...claims))
+      yield* Effect.promise(() => after.client.rpush("ghostdb:a", ...leases))
       expect(yield* fill(db, fences)).toEqual(["REFUSED", "REFUSED"])
     })
   )

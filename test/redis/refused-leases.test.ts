@@ -1,4 +1,4 @@
-/** A server that refuses a claim for a moment does not end claims. `REDIS_SERVER` with Redis 6.2 tries its own words. */
+/** A server that refuses a lease for a moment does not end leases. `REDIS_SERVER` with Redis 6.2 tries its own words. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
@@ -31,8 +31,8 @@ const setUp = Effect.gen(function* () {
   return { afterRace, call, lines, load }
 })
 
-describe.skipIf(!isInstalled)("after a refused claim", () => {
-  it.effect("the next load is guarded again, whichever right was missing, and no claim is left for ever", () =>
+describe.skipIf(!isInstalled)("after a refused lease", () => {
+  it.effect("the next load is guarded again, whichever right was missing, and no lease is left for ever", () =>
     Effect.gen(function* () {
       const { afterRace, call, lines, load } = yield* setUp
       for (const right of ["evalsha", "type", "rpush", "pexpire"]) {
