@@ -218,13 +218,39 @@ const onSpan = (span: Tracer.Span, fiber: AnyFiber): void => {
 
 const evaluate = "~effect/Effect/evaluate"
 
+type AroundStep = NonNullable<Tracer.Tracer["context"]>
+
+/** A step of a fiber, which a tracer runs. The reads inside it are the program's again. */
+class TracedStep<X> {
+  readonly #step: { [evaluate](fiber: AnyFiber): X }
+  readonly #fiber: AnyFiber
+
+  constructor(step: { [evaluate](fiber: AnyFiber): X }, fiber: AnyFiber) {
+    this.#step = step
+    this.#fiber = fiber
+  }
+
+  [evaluate](): X {
+    const before = Readers.setTracing(false)
+    try {
+      return this.#step[evaluate](this.#fiber)
+    } finally {
+      Readers.setTracing(before)
+    }
+  }
+}
+
 /** A tracer may read its storage around each step of a fiber, which is too often to look at the stack. */
 const contextAround =
-  (context: NonNullable<Tracer.Tracer["context"]>): NonNullable<Tracer.Tracer["context"]> =>
-  (primitive, fiber) =>
-    Readers.withTracing(true, () =>
-      context({ [evaluate]: () => Readers.withTracing(false, () => primitive[evaluate](fiber)) }, fiber)
-    )
+  (context: AroundStep): AroundStep =>
+  (step, fiber) => {
+    const before = Readers.setTracing(true)
+    try {
+      return context(new TracedStep(step, fiber), fiber)
+    } finally {
+      Readers.setTracing(before)
+    }
+  }
 
 const tracerAround = (outer: Tracer.Tracer): Tracer.Tracer => ({
   ...(outer === Tracer.nativeTracer && { isSilent: true }),

@@ -86,15 +86,11 @@ export const isOfTracer = (storage: object): boolean => ofTracers.get(storage) =
 
 let isTracing = false
 
-/** Calls a function whose reads of a tracer's storage are known to be that tracer's own, or else ends such a stretch. */
-export const withTracing = <A>(isOn: boolean, f: () => A): A => {
+/** Says whether the reads of a tracer's storage are now known to be that tracer's own, and gives the setting before. */
+export const setTracing = (isOn: boolean): boolean => {
   const before = isTracing
   isTracing = isOn
-  try {
-    return f()
-  } finally {
-    isTracing = before
-  }
+  return before
 }
 
 /** Whether the present read of a storage is a tracer's own. Call it inside the hook. */

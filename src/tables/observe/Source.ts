@@ -31,7 +31,11 @@ export const watchers = perProcess("Observe/1/watchers", () => new Set<Watcher>(
 
 const ofRoutinesIn = (text: string) => {
   const all: Array<Settings.Change> = []
-  for (const watcher of watchers) for (const change of watcher.changesBy(text)) all.push(change)
+  if (watchers.size === 0) return all
+  // The watchers remember their answers, and a query's shape is the same for each length of a list and any comment.
+  const parsed = Parsed.of(text)
+  const asked = parsed.firstWord === "select" ? parsed.shape.text : text
+  for (const watcher of watchers) for (const change of watcher.changesBy(asked)) all.push(change)
   return all
 }
 
