@@ -95,7 +95,7 @@ describe.concurrent("a put on a published server", () => {
     })
   )
 
-  it.live("is one request with `overwrites: false`, except for the stamps of tags", () =>
+  it.live("is one request with `overwrites: false`, except for the versions of tags", () =>
     Effect.gen(function* () {
       const { context, sent } = yield* published({ overwrites: false })
       yield* Effect.gen(function* () {

@@ -103,15 +103,15 @@ for (const [dialect, configured] of [
         dialect,
         Effect.gen(function* () {
           const { client, cluster, isOwn, owner } = yield* world
-          const stamps = keys.map((key) => `\u0001tag:${key}`).filter(isOwn)
+          const versions = keys.map((key) => `\u0001tag:${key}`).filter(isOwn)
           const db = yield* client
-          for (const key of stamps) yield* db.put(key, { at: 9, id: "a" })
+          for (const key of versions) yield* db.put(key, { at: 9, id: "a" })
           yield* cluster.stop(owner)
-          for (const key of stamps) yield* db.put(key, { at: 2, id: "b" })
+          for (const key of versions) yield* db.put(key, { at: 2, id: "b" })
           yield* cluster.start(owner, { keep: true })
-          const found = yield* Effect.forEach(stamps, (yield* client).get)
+          const found = yield* Effect.forEach(versions, (yield* client).get)
           expect([...values(found)]).toEqual(
-            stamps.map(() => ({ at: 10, id: expect.stringMatching(/.{8}/), until: 30 * 86_400_000 }))
+            versions.map(() => ({ at: 10, id: expect.stringMatching(/.{8}/), until: 30 * 86_400_000 }))
           )
         })
       )
