@@ -1,7 +1,8 @@
 /**
- * Writes with `failover: "whenDown"` whose owner is out of reach, but may still be running. Such a write fails, since
- * other clients may read from the owner. It still leaves a hint on the fallback node, so that the owner drops the old
- * value when any client delivers the hint.
+ * With `failover: "whenDown"`, a write fails if its key's node (the owner) times out, since other clients may still
+ * read from that node. The owner's value is outdated all the same. So the key is deleted on the next node of the ring,
+ * which records that as a **hint**. Any client that reaches both nodes delivers the hint, and the owner drops the
+ * value.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

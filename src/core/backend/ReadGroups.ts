@@ -1,9 +1,11 @@
 /**
- * A read group is the effect inside `NearCache.together`. Its reads count as begun when the group began, so that one
- * confirmation of a consistent near cache serves them all. The group begins afresh after each of its own writes, and
- * whenever its fiber has waited for anything but the near cache, since that may have included a write.
+ * A consistent near cache answers from memory only after a **confirmation**: a round trip, begun after the read, that
+ * reports all earlier writes. A **read group**, the effect inside `NearCache.together`, saves round trips. Its reads
+ * count as begun when the group began, so one confirmation serves them all.
  *
- * Times here are ticks of a counter, since only their order matters, and a clock may stand still.
+ * The group begins afresh after each of its own writes, and whenever its fiber has waited for anything but the near
+ * cache, since that may have included a write. Times here are ticks of a counter, since only their order matters, and a
+ * clock may stand still.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -168,7 +170,7 @@ export const takeUrgency = (fiber: AnyFiber): boolean => {
 
 /**
  * Lets all groups of the process begin afresh. That follows a wait for the outbox, because another process may have
- * applied the writer's notes, and a driver's promise does not show whose write it was.
+ * applied the writer's change records, and a driver's promise does not show whose write it was.
  */
 export const restartAll = (): void => {
   ticks.ofRestart = tick()
