@@ -47,7 +47,7 @@ export const flagOf = (context: ClientContext, key: string, json: unknown): stri
   return puts.findLast((put) => put.checksum === checksum)?.flag
 }
 
-/** Notes that the client has stored an entry outside transactions, which may equal one that was rolled back. */
+/** Records that the client has stored an entry outside transactions, which may equal one that was rolled back. */
 export const stored = (context: ClientContext, { key, value }: Entry): void => {
   if (putsOf(context)?.get(key) === undefined) return
   const checksum = checksumOf(value)

@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import type { Located } from "../../core/backend/Backend.ts"
-import type { FaultEpochs } from "../../core/backend/FaultEpochs.ts"
 import { isElsewhere } from "../../core/backend/ErrorOrigins.ts"
+import type { FaultEpochs } from "../../core/backend/FaultEpochs.ts"
 import type { Found } from "../entry/EntryFormat.ts"
 import * as NodeKeeper from "../epochs/NodeKeeper.ts"
 import type { Access, Call } from "./Call.ts"
@@ -22,7 +22,7 @@ const clientsOf = <A, R>(
   const all = [backend.context]
   for (const { origin } of keys)
     for (const { backend } of origin?.places ?? []) if (!all.includes(backend.context)) all.push(backend.context)
-  return all.map((context) => NodeKeeper.use(context)).filter((distrust) => distrust !== undefined)
+  return all.map((context) => NodeKeeper.use(context)).filter((epochs) => epochs !== undefined)
 }
 
 /** Whether an entry is trusted without a look at its keys, as it is unless a fault has followed its load. */

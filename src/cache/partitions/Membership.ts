@@ -66,9 +66,9 @@ const joined = (spans: ReadonlyArray<Span>): ReadonlyArray<Span> => {
 }
 
 /** All that the records say together. It leaves out the nodes that are not among `nodes`. */
-export const merge = (nodes: ReadonlyArray<string>, ...notes: ReadonlyArray<Membership>): Membership => {
+export const merge = (nodes: ReadonlyArray<string>, ...records: ReadonlyArray<Membership>): Membership => {
   const byNode = Map.groupBy(
-    notes.flatMap(({ absences }) => absences),
+    records.flatMap(({ absences }) => absences),
     ({ node }) => node
   )
   const absences = [...byNode]
@@ -82,7 +82,7 @@ export const merge = (nodes: ReadonlyArray<string>, ...notes: ReadonlyArray<Memb
       return { node, round, since, lists, ...(Number.isFinite(distrusted) && { distrusted }) }
     })
     .sort((one, other) => (one.node < other.node ? -1 : 1))
-  return { absences, spans: joined(notes.flatMap(({ spans }) => spans)) }
+  return { absences, spans: joined(records.flatMap(({ spans }) => spans)) }
 }
 
 /** Whether two results of {@link merge} say the same. */

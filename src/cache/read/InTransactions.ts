@@ -15,10 +15,10 @@ const nearlyAll = 0.95
 
 /**
  * The thresholds for the warning, in transactions that begin with a key that an earlier transaction began with. It
- * takes `surely` of them within the first `period` milliseconds, and `habit` of them after that. Fewer may come from a
+ * takes `surely` of them within the first `period` milliseconds, and `later` of them after that. Fewer may come from a
  * job at the program's start.
  */
-const repeats = { habit: 100, period: 60_000, surely: 1000 }
+const repeats = { later: 100, period: 60_000, surely: 1000 }
 
 /** The most keys that a store remembers. Each is the first key that a transaction has read. */
 const keptKeys = 1000
@@ -42,7 +42,7 @@ class Repeats {
       return false
     }
     this.#since ??= now
-    return ++this.#count >= (now - this.#since < repeats.period ? repeats.surely : repeats.habit)
+    return ++this.#count >= (now - this.#since < repeats.period ? repeats.surely : repeats.later)
   }
 }
 

@@ -19,7 +19,10 @@ import * as OutsideEntries from "./OutsideEntries.ts"
 import * as SparedTenants from "./SparedTenants.ts"
 import type { Views } from "./TenantViews.ts"
 
-/** A call stores given or loaded values, removes entries, or runs a write to the database and then removes them. */
+/**
+ * The kind of a write. It stores given or loaded values, removes entries, or runs a write to the database and then
+ * removes them.
+ */
 export type Way = "put" | "refresh" | "remove" | "invalidating"
 
 type Guard = <B, F, S>(call: Effect.Effect<B, F, S>, keys: ReadonlyArray<string>) => Effect.Effect<B, F, S>

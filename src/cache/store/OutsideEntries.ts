@@ -103,7 +103,10 @@ const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Bac
   const retry = BorderRetries.make(backend, (keys) =>
     Effect.map(endOutside(keys), ({ due }) => failing(keys, keys.map(Result.succeed), due))
   )
-  /** Runs a write beside its crossing. A key that has failed on its own side is left to the write's caller. */
+  /**
+   * Runs a write together with its counterpart outside namespaces. A key that has failed on its own side is left to the
+   * write's caller.
+   */
   const beside = Effect.fnUntraced(function* <A extends string>(
     keys: ReadonlyArray<string>,
     options: WriteOptions | undefined,

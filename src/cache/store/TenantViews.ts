@@ -1,5 +1,6 @@
 /**
- * The views of a store. A view is the store with one owner's keys and tags. No code beneath it knows of namespaces.
+ * The views of a store. A view is the store as one tenant sees it, with that tenant's namespace in each key and tag.
+ * Callers outside any namespace have a view too. No code beneath it knows of namespaces.
  */
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"

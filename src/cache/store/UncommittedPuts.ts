@@ -29,12 +29,12 @@ export const flagged =
       if (puts.isCommitted) return write(backend, entries, values, settings, caller)
       const format = flagging(entries.format, puts.flag)
       // A forked fiber's write may outlast the commit.
-      const noted = Effect.suspend(() => {
+      const recorded = Effect.suspend(() => {
         for (const { key } of values)
           if (keyError(key) === undefined) puts.keys.set(key, format.isExact ? settings.staleFor : undefined)
         return puts.isCommitted ? unflag(puts) : Effect.void
       })
-      return Effect.ensuring(write(backend, { ...entries, format }, values, settings, caller), noted)
+      return Effect.ensuring(write(backend, { ...entries, format }, values, settings, caller), recorded)
     })
 
 /** By key, the milliseconds for which its store serves stale values. */

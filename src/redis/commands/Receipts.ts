@@ -1,5 +1,7 @@
 /**
- * Applies each write once, by a script around it. `core/model/IdempotencyKey.ts` explains the protocol.
+ * Applies each write once, by a script around it. A write carries an idempotency key: its sender, a **lane**, which has
+ * one write at a time, and a serial number. The server keeps each lane's last outcome as a **receipt**, and answers a
+ * retry with it. `core/model/IdempotencyKey.ts` has the protocol.
  *
  * A sender's receipts are lines in a few keys on each master. A script may use such a key although it is not among its
  * `KEYS`, and in a Cluster although it has another slot. Where a server refuses that, the write has no receipt.

@@ -50,8 +50,8 @@ export class Successors {
   }
 
   /**
-   * The request for one version. It answers `REFUSED` after any error that a retry would not mend, as from a full
-   * server or for a user without scripts, because plain commands may still work there.
+   * The request for one version. It answers `REFUSED` after any error that a retry would not fix, as from a full server
+   * or for a user without scripts, because plain commands may still work there.
    */
   request(entry: Entry, inheritsUntil: number, valueForRetry: WriteOptions["valueForRetry"]): RedisRequest<Written> {
     const text = JSON.stringify(entry.value)
