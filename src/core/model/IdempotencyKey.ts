@@ -53,10 +53,9 @@ export const encode = ({ lane, sender, sentAt, serial, within }: IdempotencyKey)
 
 /** Returns undefined if the text is no idempotency key. */
 export const decode = (text = ""): IdempotencyKey | undefined => {
-  const [sender = "", ...numbers] = text.split(" ", 5)
-  const [lane = -1, serial = -1, sentAt = Number.NaN, within = Number.NaN] = numbers.map(Number)
-  const isValid = isSender(sender) && isCount(lane) && isCount(serial) && Number.isFinite(sentAt + within)
-  return isValid ? { sender, lane, serial, sentAt, within } : undefined
+  const parts = /^([\w-]{1,40}) (\d{1,15}) (\d{1,15}) (\S+) (\S+)/.exec(text)
+  if (parts === null) return undefined
+  const [sentAt, within] = [Number(parts[4]), Number(parts[5])]
+  if (!Number.isFinite(sentAt + within)) return undefined
+  return { sender: parts[1] ?? "", lane: Number(parts[2]), serial: Number(parts[3]), sentAt, within }
 }
-
-const isCount = (number: number): boolean => Number.isSafeInteger(number) && number >= 0
