@@ -4,7 +4,7 @@ import { broken, type Fence } from "../../src/core/model/Fence.ts"
 import { NoMoreServers } from "../../src/core/model/GhostDBError.ts"
 import type { OnReply } from "../../src/redis/connection/Connection.ts"
 import { leasePrefix } from "../../src/redis/connection/LeaseScripts.ts"
-import { Leases } from "../../src/redis/consistency/Leases.ts"
+import { Leases } from "../../src/redis/consistency/KeyLeases.ts"
 import type { Route } from "../../src/redis/servers/Server.ts"
 
 /** A server that has every lease, as a replica may that lacks the last writes. */

@@ -3,7 +3,7 @@
  * batch with the context of its first caller alone, yet the tags that the batch reads belong to all callers' loads.
  *
  * Without `Resolver.forCallers`, nothing shows which batch a request is in. So each batch counts as serving every fiber
- * of a load or a tenant that waits for any request. `WatchedFibers.ts` knows those fibers.
+ * of a load or a tenant that waits for any request. `Watched.ts` knows those fibers.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -14,7 +14,7 @@ import { type Connection, type OnReply, uploadTime } from "../connection/Connect
 import { isTransient, lacksCommand } from "../connection/Faults.ts"
 import { Script } from "../connection/LeaseScripts.ts"
 import { receiptsInfix } from "../connection/ReceiptKeys.ts"
-import type { Leases } from "../consistency/Leases.ts"
+import type { Leases } from "../consistency/KeyLeases.ts"
 import type { Route, Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
 import * as WriteTimes from "./WriteTimes.ts"

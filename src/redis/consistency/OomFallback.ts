@@ -5,7 +5,7 @@
 
 import type { OnReply, ServerConnection } from "../connection/Connection.ts"
 import * as Scripts from "../connection/LeaseScripts.ts"
-import { entryArgs } from "./Leases.ts"
+import { entryArgs } from "./KeyLeases.ts"
 
 /**
  * Wraps the callback of the `SET` of a tag's version, and writes the version by a script if the server is full. If the

@@ -14,8 +14,8 @@ export const parts: Readonly<Record<string, Part>> = {
   claims: {
     name: "a loaded value is stored whatever has become of its lease",
     file: "src/redis/connection/LeaseScripts.ts",
-    find: "if found ~= ARGV[1] then return 0 end",
-    put: ""
+    find: "~= ARGV[1] then return 0 end",
+    put: "and false then return 0 end"
   },
   refusals: {
     name: "callers share a value that Redis has refused",
