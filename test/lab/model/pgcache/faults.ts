@@ -7,6 +7,7 @@ import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
 import { Patience } from "../../../../src/pgcache/log/Patience.ts"
 import { History } from "../../../../src/pgcache/memory/History.ts"
 import { Memory } from "../../../../src/pgcache/memory/Memory.ts"
+import { ReadersByTag } from "../../../../src/pgcache/memory/ReadersByTag.ts"
 import { Admission } from "../../../../src/pgcache/read/Admission.ts"
 import { Flight } from "../../../../src/pgcache/read/Flight.ts"
 import { Habits, limits } from "../../../../src/pgcache/read/Habits.ts"
@@ -97,6 +98,17 @@ export const faults = {
       () =>
         function (this: Memory, position) {
           this.history.restart(position)
+        }
+    )
+  },
+  "a change flags no entry whose tag has a condition": {
+    rule: "an old value",
+    planted: replacing(
+      ReadersByTag.prototype,
+      "flag",
+      (flag) =>
+        function (this: ReadersByTag, plain) {
+          flag.call(this, plain, () => false)
         }
     )
   },
