@@ -2,7 +2,7 @@
 // @ts-nocheck: The fakes have only the members that a batch uses.
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Result, Scope } from "effect"
-import * as AppliedNotes from "../../src/outbox/apply/AppliedNotes.ts"
+import * as AppliedRecords from "../../src/outbox/apply/AppliedRecords.ts"
 import * as Batches from "../../src/outbox/apply/Batches.ts"
 import { LocalLeases } from "../../src/outbox/apply/LocalLeases.ts"
 import * as Settle from "../../src/outbox/apply/Settle.ts"
@@ -11,7 +11,7 @@ import { setLimits } from "./timeLimits.ts"
 
 const health = { count: () => Effect.void, failed: () => Effect.void }
 
-const noteOf = (id, more = {}) => ({ id, noted: "", rule: "users", xid: id, rows: [id], replicas: null, ...more })
+const recordOf = (id, more = {}) => ({ id, noted: "", rule: "users", xid: id, rows: [id], replicas: null, ...more })
 
 const test = (name, setUp, body) =>
   it.live(name, () => Effect.flatMap(Effect.andThen(stopTime, setUp), Effect.fnUntraced(body)))
@@ -22,7 +22,7 @@ describe("a note that this process is applying", () => {
     const hold = (name, ...ids) =>
       started(
         leases.hold(
-          ids.map((id) => noteOf(id)),
+          ids.map((id) => recordOf(id)),
           () => held(holders, { name })
         )
       )
@@ -46,8 +46,8 @@ describe("a note that this process is applying", () => {
   it.live("does not hold up a writer who is about to wait when it is released", () =>
     Effect.gen(function* () {
       const [clock, leases, releases] = [yield* stopTime, new LocalLeases(), []]
-      yield* started(leases.hold([noteOf("1")], (release) => releases.push(release) && Effect.never))
-      const [second, now] = [leases.hold([noteOf("1")], () => Effect.succeed("applied")), clock()]
+      yield* started(leases.hold([recordOf("1")], (release) => releases.push(release) && Effect.never))
+      const [second, now] = [leases.hold([recordOf("1")], () => Effect.succeed("applied")), clock()]
       // The writer reads the clock after it has found the lease, and before it waits.
       clock.mockImplementation(() => releases[0]() ?? now)
       expect(yield* started(second)).toEqual({ value: "applied" })
@@ -65,9 +65,9 @@ describe("a note that this process is applying", () => {
 describe("an applied note", () => {
   const setUp = Effect.gen(function* () {
     const [deletes, scope] = [[], yield* Scope.make()]
-    const notes = { remove: (keys) => held(deletes, { ids: keys.map(({ id }) => id) }) }
+    const records = { remove: (keys) => held(deletes, { ids: keys.map(({ id }) => id) }) }
     const applied = yield* Scope.provide(
-      AppliedNotes.make(() => notes, health),
+      AppliedRecords.make(() => records, health),
       scope
     )
     const deleteLater = (id) => Effect.andThen(applied.deleteLater([{ id, rule: "users", data: 7 }]), pass())
@@ -86,7 +86,7 @@ describe("an applied note", () => {
   )
 
   test("does not pass for a later one of its name", setUp, function* ({ applied, deleteLater, deletes }) {
-    const isKnown = () => applied.has(noteOf("1", { rows: ["7"] }))
+    const isKnown = () => applied.has(recordOf("1", { rows: ["7"] }))
     yield* deleteLater("1")
     expect(isKnown()).toBe(true)
     yield* deletes[0].answer()
@@ -114,31 +114,31 @@ describe("a batch", () => {
     const [removals, deletes, driver] = [[], [], { isShared: false }]
     const backend = { context: {}, delete: (keys) => Effect.as(held(removals, { keys }), keys.map(Result.succeed)) }
     const rule = { name: "users", entriesOf: (row) => Result.succeed({ keys: [row], tags: [] }) }
-    const notes = () => ({ remove: (keys) => held(deletes, { keys }) })
+    const records = () => ({ remove: (keys) => held(deletes, { keys }) })
     const batches = Batches.make({
-      applied: yield* AppliedNotes.make(notes, health),
+      applied: yield* AppliedRecords.make(records, health),
       checkReplicas: () => Effect.succeed(() => ""),
       sharesConnections: () => driver.isShared,
       targets: [{ backend, rule }],
       health,
-      notes
+      records
     })
     return { batches, deletes, driver, removals, settle: (...taken) => started(batches.ofPeek(taken, false)) }
   })
 
   test("is not applied again, nor held up, while its delete runs", setUp, function* ({ deletes, removals, settle }) {
-    yield* Effect.all([settle(noteOf("1")), settle(noteOf("1"))])
+    yield* Effect.all([settle(recordOf("1")), settle(recordOf("1"))])
     expect(deletes.length).toBe(0)
     yield* removals[0].answer()
     expect([removals.length, deletes.length]).toEqual([1, 2])
   })
 
   test("takes only the cache's time for a slow cache", setUp, function* ({ batches, removals, settle }) {
-    yield* Effect.all([settle(noteOf("1")), pass(110)])
+    yield* Effect.all([settle(recordOf("1")), pass(110)])
     expect([batches.hasWaited(100), batches.hasWaited(120)]).toEqual([true, false])
     yield* removals[0].answer()
     expect(batches.hasWaited(100)).toBe(false)
-    const broken = yield* settle(noteOf("2"))
+    const broken = yield* settle(recordOf("2"))
     yield* Effect.all([removals[1].fail("broken"), pass(110)])
     expect([broken, batches.hasWaited(100)]).toEqual([{ error: "broken" }, false])
   })
@@ -148,7 +148,7 @@ describe("a batch", () => {
     setUp,
     function* (fakes) {
       const { batches, deletes, driver, removals } = fakes
-      const settled = yield* started(batches.ofPeek([noteOf("1")], true))
+      const settled = yield* started(batches.ofPeek([recordOf("1")], true))
       driver.isShared = true
       yield* removals[0].answer()
       expect([settled, deletes.length]).toEqual([{}, 1])
@@ -162,7 +162,7 @@ describe("a batch", () => {
       { isUnleased: false, count: 0, isContested: false }
     ]
     for (const [at, { count, isContested, isUnleased }] of cases.entries()) {
-      const settled = yield* fakes.settle(noteOf(`${at}`, { isUnleased }))
+      const settled = yield* fakes.settle(recordOf(`${at}`, { isUnleased }))
       yield* fakes.removals[at].answer()
       yield* fakes.deletes[at].answer({ count })
       expect(settled.value.isContested).toBe(isContested)
@@ -175,14 +175,14 @@ describe("a later rule's note is applied again", () => {
   const keptOf = (...taken) =>
     Effect.gen(function* () {
       const kept = []
-      const batches = taken.map((note) => {
-        const result = note.rule === "down" ? Result.fail({ _tag: "NoMoreServers", failures: [] }) : Result.succeed()
-        const rule = { name: note.rule, entriesOf: (row) => Result.succeed({ keys: [row], tags: [] }) }
-        return { taken: [note], target: { rule, backend: { context: {}, delete: () => Effect.succeed([result]) } } }
+      const batches = taken.map((record) => {
+        const result = record.rule === "down" ? Result.fail({ _tag: "NoMoreServers", failures: [] }) : Result.succeed()
+        const rule = { name: record.rule, entriesOf: (row) => Result.succeed({ keys: [row], tags: [] }) }
+        return { taken: [record], target: { rule, backend: { context: {}, delete: () => Effect.succeed([result]) } } }
       })
       const settings = {
         checkReplicas: () => Effect.succeed(({ rule }) => (rule === "lagging" ? "0" : "1")),
-        notes: { keep: (updates) => Effect.sync(() => kept.push(...updates.map(({ rule }) => rule))) },
+        records: { keep: (updates) => Effect.sync(() => kept.push(...updates.map(({ rule }) => rule))) },
         remove: () => Effect.succeed(false),
         health: { ...health, warn: () => Effect.void },
         stuck: { add: () => {} }
@@ -193,15 +193,15 @@ describe("a later rule's note is applied again", () => {
 
   it.effect("if an earlier one of its transaction has just been postponed", () =>
     Effect.gen(function* () {
-      const others = [noteOf("2", { rule: "own", xid: "1" }), noteOf("3", { rule: "other" })]
-      expect(yield* keptOf(noteOf("1", { rule: "lagging" }), ...others)).toEqual(["lagging", "own"])
+      const others = [recordOf("2", { rule: "own", xid: "1" }), recordOf("3", { rule: "other" })]
+      expect(yield* keptOf(recordOf("1", { rule: "lagging" }), ...others)).toEqual(["lagging", "own"])
     })
   )
 
   it.effect("if an outage has made the remaining rules run side by side", () =>
     Effect.gen(function* () {
-      const others = [noteOf("2", { rule: "names" }), noteOf("3", { rule: "pages", xid: "2" })]
-      expect(yield* keptOf(noteOf("1", { rule: "down" }), ...others)).toEqual(["down", "names", "pages"])
+      const others = [recordOf("2", { rule: "names" }), recordOf("3", { rule: "pages", xid: "2" })]
+      expect(yield* keptOf(recordOf("1", { rule: "down" }), ...others)).toEqual(["down", "names", "pages"])
     })
   )
 })

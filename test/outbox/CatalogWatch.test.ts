@@ -12,7 +12,7 @@ const setUp = Effect.gen(function* () {
     rough: "first",
     start: "1",
     epoch: "1",
-    claims: Exit.void as Exit.Exit<void, string>
+    negotiation: Exit.void as Exit.Exit<void, string>
   }
   const found = () => ({
     exactVersion: database.stamp,
@@ -24,7 +24,9 @@ const setUp = Effect.gen(function* () {
     rules: [Outbox.table("members")],
     query: () => Effect.sync(() => [{ ...database }]),
     read: () => Effect.sync(found),
-    claims: { update: () => Effect.sync(() => ({ standing: { epoch: database.epoch }, exit: database.claims })) },
+    negotiator: {
+      update: () => Effect.sync(() => ({ standing: { epoch: database.epoch }, exit: database.negotiation }))
+    },
     health: { checked: () => Effect.void, failed: () => Effect.void },
     onChecked: ({ exactVersion }: ReturnType<typeof found>) => Effect.sync(() => checked.push(exactVersion)),
     installation: { ...found(), standing: { epoch: "1" } }
@@ -59,11 +61,11 @@ it.effect("of two queries that report a new epoch, only the first causes a check
 it.effect("a check whose claims cannot be written fails, but counts for the catalog, and is repeated", () =>
   Effect.gen(function* () {
     const { checked, database, watch } = yield* setUp
-    Object.assign(database, { stamp: "second", claims: Exit.fail("the disk is full") })
+    Object.assign(database, { stamp: "second", negotiation: Exit.fail("the disk is full") })
     expect([yield* Effect.flip(watch.check), checked.splice(0)]).toEqual(["the disk is full", ["second"]])
 
     yield* Effect.all([Effect.forkChild(watch.run), watch.used, TestClock.adjust(checkInterval)])
-    database.claims = Exit.void
+    database.negotiation = Exit.void
     for (const _ of [1, 2]) yield* TestClock.adjust(checkInterval)
     expect(checked).toHaveLength(2)
   })

@@ -3,7 +3,7 @@ import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { catchUp, type Run } from "../../src/outbox/apply/CatchUp.ts"
 import type { Window } from "../../src/outbox/apply/Search.ts"
-import * as Waits from "../../src/outbox/apply/Waits.ts"
+import * as WriterWaits from "../../src/outbox/apply/WriterWaits.ts"
 import { setLimits } from "./timeLimits.ts"
 
 const idle = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
@@ -40,7 +40,7 @@ const eventsOf = (answers: ReadonlyArray<Answer>, skipsUpdates = false) => {
       ofLaneBefore: (_: unknown, before: number) => event(`lane ..${before}`, { ...idle, hasProgressed: true })
     },
     requestRetry: event("retry", undefined),
-    watch: { current: () => ({ standing: { guests: [] } }) },
+    watch: { current: () => ({ standing: { unowned: [] } }) },
     skipsUpdates
   }
   return Effect.map(catchUp(settings as never, run, false), (reason) => (reason ? [...events, reason] : events))
@@ -105,11 +105,11 @@ it.live("a writer whose run fails after a failover hides the tables for the note
   Effect.gen(function* () {
     const hidden: Array<unknown> = []
     const looks = [Effect.succeed({ taken: [], rest: { ...nothing, next: 5 } }), Effect.fail("no answer")]
-    const { waitFrom } = yield* Waits.make({
+    const { waitFrom } = yield* WriterWaits.make({
       lanes: { take: () => looks.shift() },
       batches: { ofPeek: () => Effect.succeed(idle) },
       requestRetry: Effect.void,
-      watch: { current: () => ({ standing: { guests: [] } }), check: Effect.void },
+      watch: { current: () => ({ standing: { unowned: [] } }), check: Effect.void },
       health: { failed: () => Effect.void },
       stuck: { add: (...range: ReadonlyArray<unknown>) => hidden.push(...range) }
     } as never)

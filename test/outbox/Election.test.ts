@@ -1,13 +1,13 @@
 /** Who gets a claim, over hours and days. */
 import * as FastCheck from "fast-check"
 import { expect, it } from "vitest"
-import * as Election from "../../src/outbox/check/claims/Election.ts"
+import * as Election from "../../src/outbox/check/ownership/Election.ts"
 
 /** A check by a cache at some hour, while the caches in `running` have layers. Its address is its first letter, and `m…` is a `GhostDBMemory`. */
 type Check = readonly [hour: number, cache: string, ...running: ReadonlyArray<string>]
 
 const holdersAfter = (...checks: ReadonlyArray<Check>) => {
-  let claim: Election.Claim | undefined
+  let claim: Election.Ownership | undefined
   for (const [hour, id, ...caches] of checks) {
     const running = caches.map((cache) => ({ cache, seen: hour * 3.6e6 }))
     claim = Election.next(
@@ -16,7 +16,7 @@ const holdersAfter = (...checks: ReadonlyArray<Check>) => {
         ? { id: Election.inProcess, memory: id, address: undefined, owns: (one) => one === Election.inProcess }
         : { id, address: id[0], owns: (one) => one === id },
       hour * 3.6e6,
-      { claim, began: 0 }
+      { remembered: claim, began: 0 }
     )
   }
   return claim?.holders.map(({ cache, memory }) => memory ?? cache).join()

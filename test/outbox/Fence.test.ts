@@ -1,9 +1,9 @@
 /** A layer changes a note only under the claims' present epoch. `claims.test.ts` has the fence in the SQL. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Fence from "../../src/outbox/apply/Fence.ts"
+import * as EpochFence from "../../src/outbox/apply/EpochFence.ts"
 
-const holder = (epoch: string, more = {}) => ({ epoch, guests: [], unrecorded: [], ...more })
+const holder = (epoch: string, more = {}) => ({ epoch, unowned: [], unannounced: [], ...more })
 
 /** Sends notes of two queues, while the layer knows the standing `known`, and the database has `present`. */
 const eventsOf = (write: "remove" | "keep", known: ReturnType<typeof holder>, present: typeof known) => {
@@ -14,23 +14,23 @@ const eventsOf = (write: "remove" | "keep", known: ReturnType<typeof holder>, pr
       events.push(event)
       standing = present
     })
-  const send = (notes: ReadonlyArray<{ rule: string }>) =>
+  const send = (records: ReadonlyArray<{ rule: string }>) =>
     Effect.sync(() => {
-      events.push(`${notes.map(({ rule }) => rule)} ${standing.epoch === present.epoch ? "written" : "refused"}`)
+      events.push(`${records.map(({ rule }) => rule)} ${standing.epoch === present.epoch ? "written" : "refused"}`)
       return { count: 0, epoch: present.epoch }
     })
-  const notes = Fence.around(() => ({ remove: send, keep: send }) as never, {
+  const records = EpochFence.around(() => ({ remove: send, keep: send }) as never, {
     current: () => ({ standing }),
     checkEpoch: () => check("checked"),
     checkAndTake: (queues: ReadonlyArray<string>) => check(`${queues} recorded`)
   } as never)
-  return Effect.as(notes()[write]([{ rule: "a" }, { rule: "b" }] as never), events)
+  return Effect.as(records()[write]([{ rule: "a" }, { rule: "b" }] as never), events)
 }
 
 describe.each(["remove", "keep"] as const)("%s", (write) => {
   it.effect("is repeated after a change of the claims, without the queues that the layer has lost", () =>
     Effect.gen(function* () {
-      const asGuestOf = (guests: ReadonlyArray<string>) => eventsOf(write, holder("1"), holder("2", { guests }))
+      const asGuestOf = (unowned: ReadonlyArray<string>) => eventsOf(write, holder("1"), holder("2", { unowned }))
       expect(yield* asGuestOf([])).toEqual(["a,b refused", "checked", "a,b written"])
       expect(yield* asGuestOf(["a"])).toEqual(["a,b refused", "checked", "b written"])
       expect(yield* asGuestOf(["a", "b"])).toEqual(["a,b refused", "checked"])
@@ -39,9 +39,9 @@ describe.each(["remove", "keep"] as const)("%s", (write) => {
 
   it.effect("first records that a stand-in takes notes, which may show that it has lost the claim", () =>
     Effect.gen(function* () {
-      const standIn = holder("1", { unrecorded: ["a", "c"] })
+      const standIn = holder("1", { unannounced: ["a", "c"] })
       expect(yield* eventsOf(write, standIn, holder("2"))).toEqual(["a recorded", "a,b written"])
-      expect(yield* eventsOf(write, standIn, holder("2", { guests: ["a"] }))).toEqual(["a recorded", "b written"])
+      expect(yield* eventsOf(write, standIn, holder("2", { unowned: ["a"] }))).toEqual(["a recorded", "b written"])
     })
   )
 })

@@ -10,18 +10,18 @@ const setUp = (initial = {}) => {
   const server = {
     next: 100,
     running: [],
-    notes: [],
+    records: [],
     taken: [],
     version: "1",
     epoch: "1",
-    guests: [],
+    unowned: [],
     checks: 0,
     ...initial
   }
   const read = () => ({
     coarseVersion: server.version,
     exactVersion: server.version,
-    standing: { epoch: server.epoch, guests: server.guests },
+    standing: { epoch: server.epoch, unowned: server.unowned },
     horizon: server.next,
     broken: []
   })
@@ -37,16 +37,16 @@ const setUp = (initial = {}) => {
       const result = { ...found, epoch, coarseVersion: version, snapshot: { next: server.next++, running } }
       return Effect.andThen(meanwhile, error === undefined ? Effect.succeed(result) : Effect.fail(error))
     })
-  const notesIn = (cursor) =>
-    server.notes
+  const recordsIn = (cursor) =>
+    server.records
       .filter((xid) => Cursor.covers(cursor, xid))
       .map((xid) => ({ rule: "users", xid, position: xid, age: 60, size: 1, postponed: null, replicas: null }))
-  const notes = {
-    peek: (rules, cursor) => answer({ taken: server.taken, seen: rules.length === 0 ? [] : notesIn(cursor) }),
-    heads: (parts) => answer({ heads: parts.map(({ cursor, isPostponed }) => (isPostponed ? [] : notesIn(cursor))) })
+  const records = {
+    peek: (rules, cursor) => answer({ taken: server.taken, seen: rules.length === 0 ? [] : recordsIn(cursor) }),
+    heads: (parts) => answer({ heads: parts.map(({ cursor, isPostponed }) => (isPostponed ? [] : recordsIn(cursor))) })
   }
   const watch = { current: () => known, used: Effect.void, check, checkIfChanged: check, checkEpoch: () => check }
-  const lanes = Lanes.make({ targets: [{ rule: { name: "users" } }], notes: () => notes, watch })
+  const lanes = Lanes.make({ targets: [{ rule: { name: "users" } }], records: () => records, watch })
   const take = (since = 0) => lanes.take({ since, before: undefined, isLeased: false, awaitsReplicas: true })
   return {
     check,
@@ -67,7 +67,7 @@ const events = {
   "a move of the outbox": { change: { version: "2" } },
   "a move of the outbox that fails its query": { change: { version: "2", error: { code: "42P01" } } },
   "a failover to lower transaction ids": { change: { next: 10 } },
-  "the end of another cache's claim": { initial: { guests: ["users"] }, change: { epoch: "2", guests: [] } }
+  "the end of another cache's claim": { initial: { unowned: ["users"] }, change: { epoch: "2", unowned: [] } }
 }
 
 for (const [event, { change, initial }] of Object.entries(events)) {
@@ -76,7 +76,7 @@ for (const [event, { change, initial }] of Object.entries(events)) {
       Effect.gen(function* () {
         const { looks, server } = setUp(initial)
         yield* looks.poll
-        Object.assign(server, change, { notes: [5] })
+        Object.assign(server, change, { records: [5] })
         if (look === "writer") expect(yield* looks.writer).toBeUndefined()
         expect([positionsOf(yield* looks[look]), server.checks]).toEqual([[5], 1])
       })
@@ -90,7 +90,7 @@ for (const look of ["poll", "sweep", "writer"]) {
       const { looks, server } = setUp()
       yield* looks.poll
       server.meanwhile = Effect.suspend(() => {
-        Object.assign(server, { version: "2", notes: [5] })
+        Object.assign(server, { version: "2", records: [5] })
         return looks.poll
       })
       yield* looks[look]
@@ -112,7 +112,7 @@ it.effect.each(["poll", "writer"])("a %s's late answer hides no restored note th
   Effect.gen(function* () {
     const { looks, server } = setUp()
     yield* looks.poll
-    Object.assign(server, { notes: [5], meanwhile: looks.sweep })
+    Object.assign(server, { records: [5], meanwhile: looks.sweep })
     expect(positionsOf(yield* looks[look])).toEqual([])
     expect(positionsOf(yield* looks.poll)).toEqual([5])
   })
@@ -120,7 +120,7 @@ it.effect.each(["poll", "writer"])("a %s's late answer hides no restored note th
 
 it.effect("a sweep that fails hides no note that the polls have reached meanwhile", () =>
   Effect.gen(function* () {
-    const { looks, server } = setUp({ notes: [5], error: timeout })
+    const { looks, server } = setUp({ records: [5], error: timeout })
     server.meanwhile = looks.poll
     yield* Effect.flip(looks.sweep)
     const result = yield* looks.poll
@@ -130,11 +130,11 @@ it.effect("a sweep that fails hides no note that the polls have reached meanwhil
 
 it.effect("while no sweep ends, polls keep to the new notes, and all others see the old ones too", () =>
   Effect.gen(function* () {
-    const { looks, server, take, unapplied } = setUp({ notes: [5, 100], error: timeout })
+    const { looks, server, take, unapplied } = setUp({ records: [5, 100], error: timeout })
     yield* Effect.flip(looks.sweep)
     yield* take(50)
     expect(positionsOf(yield* looks.poll)).toEqual([100])
-    server.notes = [5]
+    server.records = [5]
     expect([(yield* unapplied).rules, positionsOf(yield* looks.writer)]).toEqual([["users"], [5]])
     expect([(yield* looks.poll).isPartial, server.checks]).toEqual([false, 0])
   })
@@ -146,7 +146,7 @@ it.effect.each(["a move of the outbox", "a failover to lower transaction ids"])(
     Effect.gen(function* () {
       const { looks, server, unapplied } = setUp()
       yield* looks.poll
-      Object.assign(server, events[event].change, { notes: [5] })
+      Object.assign(server, events[event].change, { records: [5] })
       expect(yield* unapplied).toBeUndefined()
       expect((yield* unapplied).rules).toEqual(["users"])
     })
@@ -156,7 +156,7 @@ it.effect("nor after a move that a periodic check has found first", () =>
   Effect.gen(function* () {
     const { check, looks, server, unapplied } = setUp()
     yield* looks.poll
-    Object.assign(server, { version: "2", notes: [5] })
+    Object.assign(server, { version: "2", records: [5] })
     yield* check
     expect((yield* unapplied).rules).toEqual(["users"])
   })
@@ -166,7 +166,7 @@ it.effect("the snapshots of a former server do not hide the lag of a note", () =
   Effect.gen(function* () {
     const { looks, server } = setUp({ running: [5] })
     yield* looks.poll
-    Object.assign(server, { next: 10, running: [], notes: [5] })
+    Object.assign(server, { next: 10, running: [], records: [5] })
     expect((yield* looks.poll).found[0].age).toBe(60)
   })
 )
@@ -189,7 +189,7 @@ it.effect("a question about stuck notes counts although a poll overtakes it, or 
 
 it.effect("polls after a failed sweep take their notes lane by lane, from the time at which it began", () =>
   Effect.gen(function* () {
-    const { looks, server, take } = setUp({ notes: [100], error: timeout })
+    const { looks, server, take } = setUp({ records: [100], error: timeout })
     server.meanwhile = take(50)
     yield* Effect.flip(looks.sweep)
     expect(positionsOf(yield* looks.poll)).toEqual([100])
@@ -201,9 +201,9 @@ it.effect("a sweep leaves a note to a peek only if that would see it", () =>
   Effect.gen(function* () {
     const { looks, server } = setUp()
     yield* looks.poll
-    server.notes = [100]
+    server.records = [100]
     expect((yield* looks.sweep).needsWork).toBe(false)
-    server.notes = [5]
+    server.records = [5]
     expect((yield* looks.sweep).needsWork).toBe(true)
   })
 )

@@ -2,16 +2,16 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Latch, Result, Scope } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Negotiator from "../../src/outbox/check/claims/Negotiator.ts"
+import * as Negotiator from "../../src/outbox/check/ownership/Negotiator.ts"
 import * as Names from "../../src/outbox/declare/Names.ts"
 import { settle } from "../support/cache.ts"
 import { setLimits } from "./timeLimits.ts"
 
 const rule = Outbox.table("members")
 const queue = Names.queue(rule.name)
-const installation = { hasClaims: true, schema: "ghostdb", broken: [], shared: new Map() } as never
+const installation = { hasOwnership: true, schema: "ghostdb", broken: [], shared: new Map() } as never
 
-/** The function of `ClaimTables.ts` for one queue. Each call first runs the next effect of `ahead`. */
+/** The function of `OwnershipTables.ts` for one queue. Each call first runs the next effect of `ahead`. */
 const makeDatabase = () => {
   const [layers, ahead]: [Map<string, string>, Array<Effect.Effect<unknown, string>>] = [new Map(), []]
   const stored = { epoch: 0, claim: undefined }
@@ -53,7 +53,7 @@ const layerOf = ({ query }: ReturnType<typeof makeDatabase>, { backend } = makeC
       scope
     )
     const role = Effect.map(claims.update(installation, []), ({ standing }) =>
-      standing.held.has(queue) ? "holder" : standing.guests.includes(queue) ? "guest" : "no claims"
+      standing.held.has(queue) ? "holder" : standing.unowned.includes(queue) ? "guest" : "no claims"
     )
     return { ...claims, role, warnings, stop: Scope.close(scope, Exit.void) }
   })

@@ -2,16 +2,16 @@
 // @ts-nocheck: The fakes have only the members that the queries use.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Notes from "../../src/outbox/apply/Notes.ts"
 import * as QueryFunction from "../../src/outbox/apply/QueryFunction.ts"
+import * as Records from "../../src/outbox/apply/Records.ts"
 import { xidSpan } from "../../src/outbox/declare/Names.ts"
 
 it.effect("a peek does not pass for complete once the ids of notes have wrapped around", () =>
   Effect.gen(function* () {
     const seenAt = (next) => {
       const answer = () => Effect.succeed([{ snapshot: `${next}:${next}:`, seen: "[]" }])
-      const notes = Notes.make({}, { schema: "ghostdb", standing: {} }, "", answer)
-      return Effect.map(notes.peek(["users"], { from: xidSpan - 2, open: [] }, undefined, 200), ({ seen }) => seen)
+      const records = Records.make({}, { schema: "ghostdb", standing: {} }, "", answer)
+      return Effect.map(records.peek(["users"], { from: xidSpan - 2, open: [] }, undefined, 200), ({ seen }) => seen)
     }
     expect([yield* seenAt(xidSpan - 1), yield* seenAt(xidSpan)]).toEqual([[], undefined])
   })
@@ -19,12 +19,12 @@ it.effect("a peek does not pass for complete once the ids of notes have wrapped 
 
 it.effect("the layer's function is called again if a migration has put it back just after a refusal", () =>
   Effect.gen(function* () {
-    let [fingerprint, calls] = ["damaged", 0]
+    let [catalogHash, calls] = ["damaged", 0]
     const autocommit = () => (calls++ === 0 ? Effect.fail({ code: "42883" }) : Effect.succeed([]))
     const installed = { queryFunctions: { includes: () => true }, schema: "ghostdb", serverInfo: { startedAt: "" } }
-    const run = QueryFunction.make({ autocommit }, () => ({ ...installed, fingerprint }))
+    const run = QueryFunction.make({ autocommit }, () => ({ ...installed, catalogHash }))
     const sendText = () => {
-      fingerprint = "migrated"
+      catalogHash = "migrated"
       return Effect.succeed([])
     }
     for (let count = 0; count < 2; count++) yield* run("poll", [], { column: "" }, sendText)

@@ -2,7 +2,7 @@
 // @ts-nocheck: The fakes have only the members that a transaction uses.
 import { expect, it } from "@effect/vitest"
 import { Effect, Result } from "effect"
-import * as OwnNotes from "../../src/outbox/apply/OwnNotes.ts"
+import * as OwnRecords from "../../src/outbox/apply/OwnRecords.ts"
 
 const outage = Result.fail({ _tag: "NoMoreServers" })
 
@@ -26,8 +26,8 @@ const setUp = ({ down = [], schema = "ghostdb" } = {}) =>
     const checkIfChanged = Effect.sync(() => {
       schema = "ghostdb"
     })
-    const stepOf = yield* OwnNotes.start({
-      applied: { deleteLater: (notes) => Effect.sync(() => calls.deleted.push(...notes.map(({ rule }) => rule))) },
+    const stepOf = yield* OwnRecords.start({
+      applied: { deleteLater: (records) => Effect.sync(() => calls.deleted.push(...records.map(({ rule }) => rule))) },
       watch: {
         candidateSchemas: ["ghostdb", "public"],
         current: () => ({ schema }),
@@ -37,7 +37,7 @@ const setUp = ({ down = [], schema = "ghostdb" } = {}) =>
       health: { count: () => Effect.void },
       stuck: { add: (_, queues) => calls.stuck.push(...queues) },
       requestRetry: Effect.sync(() => calls.retries++),
-      withoutNotes: Effect.void,
+      withoutRecords: Effect.void,
       sql,
       targets
     })

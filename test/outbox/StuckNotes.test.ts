@@ -6,9 +6,9 @@ import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.ts"
 import * as FailOpen from "../../src/core/backend/FailOpen.ts"
 import * as ReadGroups from "../../src/core/backend/ReadGroups.ts"
 import * as Service from "../../src/core/backend/Service.ts"
-import type { Notes } from "../../src/outbox/apply/Notes.ts"
+import type { Records } from "../../src/outbox/apply/Records.ts"
 import { settle } from "../../src/outbox/apply/Settle.ts"
-import * as StuckNotes from "../../src/outbox/apply/StuckNotes.ts"
+import * as StuckRecords from "../../src/outbox/apply/StuckRecords.ts"
 import * as Health from "../../src/outbox/check/Health.ts"
 import * as DeclaredTable from "../../src/tables/declare/DeclaredTable.ts"
 import * as TableTags from "../../src/tables/declare/TableTags.ts"
@@ -21,8 +21,13 @@ const rules = tables.map((name) => ({ ...DeclaredTable.make(name, {}, {}), name 
 const setUp = Effect.gen(function* () {
   const cache = Service.backendOf(yield* GhostDB).context
   /** `notes` has the transactions whose notes wait, by table. `meanwhile` runs while an answer is on its way. */
-  const database = { notes: {} as Record<string, ReadonlyArray<number>>, next: 100, counts: true, meanwhile: () => {} }
-  const { add, check } = yield* StuckNotes.make({
+  const database = {
+    records: {} as Record<string, ReadonlyArray<number>>,
+    next: 100,
+    counts: true,
+    meanwhile: () => {}
+  }
+  const { add, check } = yield* StuckRecords.make({
     cache,
     rules,
     // The list's own loop stops at its warning, so only the test asks the database.
@@ -30,7 +35,7 @@ const setUp = Effect.gen(function* () {
     unapplied: (ranges) =>
       Effect.sync(() => {
         const waiting = [...ranges].filter(([table, { before = Infinity, since }]) =>
-          database.notes[table]?.some((xid) => since <= xid && xid < before)
+          database.records[table]?.some((xid) => since <= xid && xid < before)
         )
         database.meanwhile()
         return database.counts ? { rules: waiting.map(([table]) => table), next: database.next } : undefined
@@ -43,9 +48,9 @@ const setUp = Effect.gen(function* () {
       return fromAll ? [rule.name] : []
     })
   /** The tables that stay hidden after a check that finds these notes. */
-  const hiddenWith = (notes: typeof database.notes) =>
+  const hiddenWith = (records: typeof database.records) =>
     Effect.suspend(() => {
-      database.notes = notes
+      database.records = records
       return Effect.map(check, hidden)
     })
   return { add, check, database, hidden, hiddenWith }
@@ -54,7 +59,7 @@ const setUp = Effect.gen(function* () {
 const test = (name: string, body: (list: Effect.Success<typeof setUp>) => Effect.Effect<void>) =>
   it.effect(name, () => Effect.provide(Effect.flatMap(setUp, body), GhostDBTest))
 
-const of = (...xids: ReadonlyArray<number>) => StuckNotes.rangeOf(xids.map(String))
+const of = (...xids: ReadonlyArray<number>) => StuckRecords.rangeOf(xids.map(String))
 
 test("each table is hidden until its own notes are applied, in each incident", ({ add, hiddenWith }) =>
   Effect.gen(function* () {
@@ -99,8 +104,8 @@ test("a request needs a new confirmation each time that a table is shown again",
     const since = Effect.withFiber((fiber) => Effect.succeed(ReadGroups.sinceOf(fiber)))
     const restarts: Array<boolean> = []
     add(of(10))
-    for (const notes of [{ teams: [10] }, { teams: [10] }, {}]) {
-      const [before, , after] = yield* Effect.all([since, ReadGroups.readingInForks(hiddenWith(notes)), since])
+    for (const records of [{ teams: [10] }, { teams: [10] }, {}]) {
+      const [before, , after] = yield* Effect.all([since, ReadGroups.readingInForks(hiddenWith(records)), since])
       restarts.push(after !== before)
     }
     expect(restarts).toEqual([true, false, true])
@@ -130,15 +135,15 @@ it.effect("a batch that the cache refuses reports each transaction of each of it
   Effect.gen(function* () {
     const { hiddenWith, ...stuck } = yield* setUp
     const backend = FailOpen.strict(Service.backendOf(yield* GhostDB))
-    const note = { noted: "", rows: [TableTags.unknownRows], replicas: null, isOutOfOrder: false }
-    const takenOf = (rule: string) => ["10", "20"].map((xid) => ({ ...note, rule, id: xid, xid }))
+    const record = { noted: "", rows: [TableTags.unknownRows], replicas: null, isOutOfOrder: false }
+    const takenOf = (rule: string) => ["10", "20"].map((xid) => ({ ...record, rule, id: xid, xid }))
     const batches = rules.map((rule) => ({ target: { backend, rule }, taken: takenOf(rule.name) }))
     // Refused notes need no other query.
-    const notes = { keep: () => Effect.succeed({ count: 0, epoch: undefined }) } as Pick<Notes, "keep"> as Notes
+    const records = { keep: () => Effect.succeed({ count: 0, epoch: undefined }) } as Pick<Records, "keep"> as Records
     const health = yield* Health.make([], 200)
     yield* refuse("put")
     yield* settle(
-      { remove: () => Effect.succeed(false), checkReplicas: () => Effect.succeed(() => ""), health, notes, stuck },
+      { remove: () => Effect.succeed(false), checkReplicas: () => Effect.succeed(() => ""), health, records, stuck },
       batches,
       false
     )

@@ -4,7 +4,7 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Fingerprint from "../../src/outbox/check/Fingerprint.ts"
+import * as CatalogHash from "../../src/outbox/check/CatalogHash.ts"
 import * as Installation from "../../src/outbox/check/Installation.ts"
 import type * as LostCommits from "../../src/outbox/check/LostCommits.ts"
 import * as Names from "../../src/outbox/declare/Names.ts"
@@ -49,7 +49,7 @@ const prepared = Effect.gen(function* () {
 
 /** All that a layer acts on. */
 const findingsOf = ({
-  fingerprint,
+  catalogHash,
   horizon,
   lastLoss,
   now,
@@ -142,7 +142,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         const { sent } = yield* prepared
         const catalogsIn = (text = "") => new Set(text.match(/(?<=(?:from|join) )pg_\w+/g))
-        assert.deepStrictEqual(catalogsIn(sent[1]), catalogsIn(Fingerprint.of("")))
+        assert.deepStrictEqual(catalogsIn(sent[1]), catalogsIn(CatalogHash.of("")))
       }).pipe(isolated())
     )
 

@@ -6,7 +6,7 @@ import { Effect, Layer } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBMemory, GhostDBOff, GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Notes from "../../src/outbox/apply/Notes.ts"
+import * as Records from "../../src/outbox/apply/Records.ts"
 import * as Installation from "../../src/outbox/check/Installation.ts"
 import * as Names from "../../src/outbox/declare/Names.ts"
 import * as Pool from "../../src/tables/connection/Pool.ts"
@@ -145,12 +145,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       const query = Session.make(Pool.ofClient(yield* SqlClient.SqlClient))
       const found = yield* Installation.reader(undefined, [members])(query)
       const under = (epoch: string) =>
-        Notes.make(query, { ...found, standing: { ...found.standing, epoch } }, "''", (_, __, ___, sendText) =>
+        Records.make(query, { ...found, standing: { ...found.standing, epoch } }, "''", (_, __, ___, sendText) =>
           sendText()
         )
       const [former, present] = [under("1"), under(yield* value(Names.epoch("ghostdb")))]
-      const note = JSON.parse(yield* value(`select json_build_object('id', id::text, 'noted', noted) from ${notes}`))
-      const results = yield* Effect.all([former, present].flatMap(({ keep, remove }) => [keep([note]), remove([note])]))
+      const record = JSON.parse(yield* value(`select json_build_object('id', id::text, 'noted', noted) from ${notes}`))
+      const results = yield* Effect.all(
+        [former, present].flatMap(({ keep, remove }) => [keep([record]), remove([record])])
+      )
       expect(results.map(({ count }) => count)).toEqual([0, 0, 1, 1])
     })
 
@@ -215,7 +217,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     test("a cache at the holder's address leaves it alone once it has seen it run", function* () {
       yield* setUp
       const guest = yield* processOf(yield* cacheAt("production"))
-      yield* Effect.andThen(run(`update ${notes}_layers set seen = now()`), withLimits({ claim: 0 }, guest(check)))
+      yield* Effect.andThen(run(`update ${notes}_layers set seen = now()`), withLimits({ ownership: 0 }, guest(check)))
       expect(yield* guest(isCached())).toBe(false)
     })
 
@@ -387,7 +389,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect(yield* count("true", `${notes}_claims`)).toBe(1)
 
       const answer = stranger(value(`ghostdb.ghostdb_claim('{"held": {}}')`))
-      const tables = `relname in ('${Names.claimTables.join("', '")}')`
+      const tables = `relname in ('${Names.ownershipTables.join("', '")}')`
       const privileges = "has_table_privilege('stranger', oid, 'select, insert, update, delete, truncate')"
       expect([yield* answer, yield* count(`${tables} and ${privileges}`, "pg_class")]).toEqual([null, 0])
       expect(yield* count("schemaname = 'ghostdb'", "pg_publication_tables")).toBe(1)

@@ -5,8 +5,8 @@ import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-gho
 import * as FailOpen from "../../src/core/backend/FailOpen.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../src/core/backend/Service.ts"
+import * as Reconciler from "../../src/outbox/check/fingerprints/Reconciler.ts"
 import * as Health from "../../src/outbox/check/Health.ts"
-import * as Reconciler from "../../src/outbox/check/marks/Reconciler.ts"
 import { all, settle } from "../support/cache.ts"
 import * as TestClock from "../support/TestClock.ts"
 import { until } from "../support/until.ts"
@@ -15,7 +15,7 @@ import { until } from "../support/until.ts"
 const findingsOf = (values: string, isReliable = true): ReadonlyArray<Reconciler.TableState> =>
   Object.entries({ first: values, second: "aa" }).map(([table, values]) => ({
     tags: [ReservedKeys.tag(table)],
-    marks: [...values].map((value, at) => ({ key: ReservedKeys.ofOutbox(`${table} ${at}`), value })),
+    fingerprints: [...values].map((value, at) => ({ key: ReservedKeys.ofOutbox(`${table} ${at}`), value })),
     isReliable: isReliable || table === "second"
   }))
 
@@ -70,17 +70,18 @@ const layerOf = (tableStates: ReadonlyArray<Reconciler.TableState>, client = rea
         Effect.andThen(request),
         Effect.tap(Effect.sync(() => done.push(step)))
       )
-    const isMark = (key = "") => !ReservedKeys.isTagVersion(key)
+    const isFingerprint = (key = "") => !ReservedKeys.isTagVersion(key)
     const watched: typeof backend = {
       ...backend,
       getMany: (keys, options) =>
-        isMark(keys[0]) ? as("compare", backend.getMany(keys, options)) : backend.getMany(keys, options),
-      put: (entries, options) => as(isMark(entries[0]?.key) ? "record" : "invalidate", backend.put(entries, options))
+        isFingerprint(keys[0]) ? as("compare", backend.getMany(keys, options)) : backend.getMany(keys, options),
+      put: (entries, options) =>
+        as(isFingerprint(entries[0]?.key) ? "record" : "invalidate", backend.put(entries, options))
     }
     const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
     const health = yield* Health.make([], 200)
-    const marks = yield* Scope.provide(Reconciler.make({ backend: watched, health, tableStates }), scope)
-    return { ...marks, ahead, done, hits, close: Scope.close(scope, Exit.void) }
+    const fingerprints = yield* Scope.provide(Reconciler.make({ backend: watched, health, tableStates }), scope)
+    return { ...fingerprints, ahead, done, hits, close: Scope.close(scope, Exit.void) }
   })
 
 /** Starts a process, and stores the entries. */
@@ -104,7 +105,7 @@ const inCluster = <A, E>(test: Effect.Effect<A, E, TestCluster | Scope.Scope>) =
 const whateverFails = (test: (refused: Step | "none") => Effect.Effect<void, never, TestCluster | Scope.Scope>) =>
   Effect.forEach(["none", ...steps] as const, (refused) => inCluster(test(refused)), all)
 
-const markKeys = before.flatMap(({ marks }) => marks.map(({ key }) => key))
+const fingerprintKeys = before.flatMap(({ fingerprints }) => fingerprints.map(({ key }) => key))
 
 const minute = Effect.all([settle, TestClock.adjust("1 minute"), settle])
 
@@ -225,7 +226,7 @@ it.effect(
   () =>
     Effect.gen(function* () {
       const { first, other } = yield* running
-      const lose = other.backend.delete(markKeys)
+      const lose = other.backend.delete(fingerprintKeys)
       first.ahead.set("compare", refusal)
       yield* Effect.all([lose, minute, Effect.sync(() => first.ahead.clear()), minute])
       expect(yield* leftBy(before)).toBe("first,second")
@@ -243,7 +244,7 @@ it.effect("a process does not put a lost mark back while the invalidation for it
     const { first, other } = yield* running
     const changed = findingsOf("ba")
     first.ahead.set("invalidate", refusal)
-    yield* Effect.all([first.update(changed), other.backend.delete(markKeys), minute])
+    yield* Effect.all([first.update(changed), other.backend.delete(fingerprintKeys), minute])
     yield* until(Effect.sync(() => first.done.includes("record")))
     expect(yield* Effect.andThen(first.close, leftBy(changed))).toBe("second")
   }).pipe(inCluster)
@@ -266,7 +267,7 @@ it.effect("it also stays due after a change that keeps the entries, as a new col
     const { first, other } = yield* running
     const harmless = findingsOf("bb").map((one) => ({
       ...one,
-      marks: one.marks.map((mark) => ({ ...mark, accepts: () => true }))
+      fingerprints: one.fingerprints.map((fingerprint) => ({ ...fingerprint, accepts: () => true }))
     }))
     first.ahead.set("invalidate", refusal)
     yield* first.update(findingsOf("ba"))

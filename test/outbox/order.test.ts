@@ -3,7 +3,7 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Latch, Layer, Schema } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { batchSize } from "../../src/outbox/apply/Leases.ts"
+import { batchSize } from "../../src/outbox/apply/RecordLeases.ts"
 import * as Postgres from "../support/postgres.ts"
 import { poll } from "../support/until.ts"
 import {

@@ -5,7 +5,7 @@ import { Clock, Effect, Fiber, Layer, Option } from "effect"
 import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Cursor from "../../src/outbox/apply/Cursor.ts"
-import * as Notes from "../../src/outbox/apply/Notes.ts"
+import * as Records from "../../src/outbox/apply/Records.ts"
 import * as Installation from "../../src/outbox/check/Installation.ts"
 import * as Pool from "../../src/tables/connection/Pool.ts"
 import * as Session from "../../src/tables/connection/Session.ts"
@@ -88,7 +88,7 @@ const keepsWaiting = <A, E>(writer: Fiber.Fiber<A, E>, sent: ReadonlyArray<strin
   })
 
 /** The states in which other processes may have left a note, each with the assignments that lead to it. */
-const noteStates = Object.entries({
+const recordStates = Object.entries({
   free: "due = due",
   leased: "due = 'infinity'",
   postponed: "postponed = txid_current()",
@@ -148,7 +148,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         const sent = yield* observed([ofUsers()])
         yield* Effect.andThen(run("insert into users values (1), (2)"), Outbox.awaitApplied)
-        for (const pair of noteStates.flatMap((first) => noteStates.map((second) => [first, second]))) {
+        for (const pair of recordStates.flatMap((first) => recordStates.map((second) => [first, second]))) {
           const states = pair.map(([name]) => name).join(", then ")
           yield* fill(users, [1, 2])
           for (const [at, [, assignments]] of pair.entries()) {
@@ -172,7 +172,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const pool = Pool.ofClient(yield* SqlClient.SqlClient)
         const installation = yield* Installation.reader(undefined, rules)(Session.withoutTimeout(pool))
         // The query evaluates the stamp after it has taken its snapshot, and before it locks a note.
-        const { peek } = Notes.make(
+        const { peek } = Records.make(
           Session.make(pool),
           installation,
           "pg_advisory_xact_lock_shared(1)::text",

@@ -6,8 +6,8 @@ import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../src/core/backend/Service.ts"
 import { SnapshotRestarts } from "../../src/core/backend/SnapshotRestarts.ts"
+import * as Reconciler from "../../src/outbox/check/fingerprints/Reconciler.ts"
 import * as Health from "../../src/outbox/check/Health.ts"
-import * as Reconciler from "../../src/outbox/check/marks/Reconciler.ts"
 import { recorder } from "../support/recorder.ts"
 import { until } from "../support/until.ts"
 
@@ -17,7 +17,7 @@ const tags = tables.flatMap(tagsOf)
 
 const stateOf = (table: string, value = "unchanged"): Reconciler.TableState => ({
   tags: tagsOf(table).map(ReservedKeys.tag),
-  marks: [{ key: ReservedKeys.ofOutbox(table), value }],
+  fingerprints: [{ key: ReservedKeys.ofOutbox(table), value }],
   isReliable: true
 })
 
@@ -36,13 +36,13 @@ const processWith = Effect.fnUntraced(function* (...layers: ReadonlyArray<Readon
     put: (...parts) => Effect.tap(client.put(...parts), () => afterPuts.shift() ?? Effect.void)
   }
   const health = yield* Health.make([], 200)
-  const marks = yield* Effect.forEach(layers, (some) =>
+  const fingerprints = yield* Effect.forEach(layers, (some) =>
     Reconciler.make({ backend, health, tableStates: some.map((table) => stateOf(table)) })
   )
-  for (const { start } of marks) yield* start(Effect.void)
+  for (const { start } of fingerprints) yield* start(Effect.void)
   yield* fill
   const hidden = () => tags.filter((tag) => PendingRemovals.of(backend.context).has(ReservedKeys.tag(tag)))
-  return { afterPuts, hidden, restarts, update: marks[0]!.update, settled: until(() => hidden().length === 0) }
+  return { afterPuts, hidden, restarts, update: fingerprints[0]!.update, settled: until(() => hidden().length === 0) }
 })
 
 const inCluster = Effect.provide([TestCluster.layer({ nodes: 1 }), recorder().layer])

@@ -18,7 +18,7 @@ it("the time limits keep their values, on which programs and alarms rely", () =>
     replica: 100,
     lag: 5000,
     check: 30_000,
-    claim: 15_000,
+    ownership: 15_000,
     audit: 15_000
   })
 })

@@ -9,8 +9,8 @@ import * as Redis from "effect-ghostdb/Redis"
 import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../src/core/backend/Service.ts"
+import * as Reconciler from "../../src/outbox/check/fingerprints/Reconciler.ts"
 import * as Health from "../../src/outbox/check/Health.ts"
-import * as Reconciler from "../../src/outbox/check/marks/Reconciler.ts"
 import { poll, until } from "../support/until.ts"
 import { isInstalled } from "./programs.ts"
 import * as Servers from "./servers.ts"
@@ -39,7 +39,7 @@ const serviceOn = (options: Redis.RedisOptions, declared = tables) =>
     const client = yield* Redis.make({ ...options, ...patient })
     const backend = Service.backendOf(client)
     const mayCompare = yield* Latch.make(true)
-    const marks = yield* Reconciler.make({
+    const fingerprints = yield* Reconciler.make({
       backend: {
         ...backend,
         getMany: (...parts) => mayCompare.whenOpen(Effect.suspend(() => backend.getMany(...parts)))
@@ -47,11 +47,11 @@ const serviceOn = (options: Redis.RedisOptions, declared = tables) =>
       health: yield* Health.make([], 200),
       tableStates: declared.map((table) => ({
         tags: [ReservedKeys.tag(tagOf(table))],
-        marks: [{ key: ReservedKeys.ofOutbox(table), value: "unchanged" }],
+        fingerprints: [{ key: ReservedKeys.ofOutbox(table), value: "unchanged" }],
         isReliable: true
       }))
     })
-    yield* marks.start(Effect.void)
+    yield* fingerprints.start(Effect.void)
     const hits = Effect.provideService(cachedTables, GhostDB, client)
     const isSettled = until(() => PendingRemovals.of(backend.context).size === 0)
     const restarts = () => backend.context.snapshotRestarts?.ids.length
@@ -70,7 +70,7 @@ const single = (...settings: ReadonlyArray<string>) =>
 
 const crash = (server: Servers.Server) => Effect.andThen(Servers.kill(server), Servers.restart(server))
 
-const hasRestartMarks = ({ client }: Servers.Server) =>
+const hasRestartFingerprints = ({ client }: Servers.Server) =>
   Effect.promise(async () => (await client.keys("*outbox:restart/*")).length === tables.length)
 
 const test = <E>(name: string, body: Effect.Effect<void, E, Scope.Scope>) =>
@@ -167,7 +167,7 @@ describe.skipIf(!isInstalled)("the entries of declared tables outlast", () => {
       const { options, server } = yield* single()
       yield* Effect.all([Effect.scoped(serviceOn(options)), briefly(options, fill), Servers.save(server)])
       const restarted = yield* crash(server)
-      yield* Effect.scoped(Effect.andThen(serviceOn(options), until(hasRestartMarks(restarted))))
+      yield* Effect.scoped(Effect.andThen(serviceOn(options), until(hasRestartFingerprints(restarted))))
       yield* briefly(options, fill)
       const service = yield* serviceOn(options)
       yield* Effect.andThen(Servers.call(restarted, "client", "KILL", "TYPE", "normal"), service.settled)

@@ -1,7 +1,7 @@
 /**
- * Bounds how long ago a transaction can have committed. A note has the time of its write, which may be long before its
- * commit, and nobody could apply the note in between. PostgreSQL keeps no commit times by default, but recent snapshots
- * bound them.
+ * Bounds how long ago a transaction can have committed, for the metric of the outbox's lag. A change record has the
+ * time of its write, which may be long before its commit, and nobody could apply the record in between. PostgreSQL
+ * keeps no commit times by default, but a transaction that was open in a recent snapshot has committed later.
  */
 import type { Snapshot } from "./Cursor.ts"
 
@@ -25,8 +25,8 @@ export class CommitTimes {
   }
 
   /**
-   * Returns the last time at which transaction `xid`, whose note was seen in `snapshot`, was still open, or minus
-   * infinity if that is not known. A note whose transaction seems to be open even in `snapshot` comes from another
+   * Returns the last time at which transaction `xid`, whose record was seen in `snapshot`, was still open, or minus
+   * infinity if that is not known. A record whose transaction seems to be open even in `snapshot` comes from another
    * server's dump.
    */
   notBefore(snapshot: Snapshot, xid: number): number {

@@ -1,7 +1,8 @@
 /**
- * The loop that empties the outbox. One query polls all lanes, which are the rules' queues. If they have only a few
- * notes, one query takes them all, as for a waiting writer. Otherwise each lane that has notes gets a fiber of its
- * own, so that one rule's hanging cache does not hold up the others.
+ * The loop that empties the outbox: it polls for change records, and invalidates their cache entries. One query polls
+ * all lanes, which are the rules' queues. If they have only a few records, one query takes them all, as for a waiting
+ * writer. Otherwise each lane that has records gets a fiber of its own, so that one rule's hanging cache does not hold
+ * up the others.
  */
 import type * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -18,7 +19,7 @@ import * as Cursor from "./Cursor.ts"
 import type { Lane, Lanes, PendingLane, PollResult } from "./Lanes.ts"
 
 /**
- * The pause after a failure or a batch without progress, in milliseconds. It is also the longest pause while notes
+ * The pause after a failure or a batch without progress, in milliseconds. It is also the longest pause while records
  * wait.
  */
 const retryDelay = 200
@@ -29,18 +30,18 @@ const retryDelay = 200
 const shortestPause = 20
 
 /**
- * A sweep is a poll from the start of the queues. It finds notes that no cursor expects, such as those of a restored
+ * A sweep is a poll from the start of the queues. It finds records that no cursor expects, such as those of a restored
  * dump. These are the pause after a sweep, and the longest one after another poll has failed, in milliseconds.
  */
 const [sweepInterval, sweepRetry] = [60_000, 5000]
 
 /**
- * Once notes have waited so many milliseconds for the cache, even a few are taken lane by lane. The cache of only one
- * rule may hang, and the fibers of the others then take their notes when the leases have ended.
+ * Once records have waited so many milliseconds for the cache, even a few are taken lane by lane. The cache of only one
+ * rule may hang, and the fibers of the others then take their records when the leases have ended.
  */
 const slowCache = 100
 
-/** For how many milliseconds at most a poll leaves the notes that it has found to their writers. */
+/** For how many milliseconds at most a poll leaves the records that it has found to their writers. */
 const longestGrace = 400
 
 export interface Settings {
@@ -53,9 +54,9 @@ export interface Settings {
 export interface Drain {
   /** Runs until it is interrupted. */
   readonly run: Effect.Effect<never, never, Scope.Scope>
-  /** Wakes the loop, because there may be new notes. */
+  /** Wakes the loop, because there may be new records. */
   readonly wake: Effect.Effect<unknown>
-  /** Tells the loop that it has notes to retry, so that it does not wait for a long `pollInterval`. */
+  /** Tells the loop that it has records to retry, so that it does not wait for a long `pollInterval`. */
   readonly requestRetry: Effect.Effect<unknown>
 }
 
@@ -89,7 +90,7 @@ export const make = Effect.fnUntraced(function* ({
   }
 
   /**
-   * Takes and applies one batch of a lane, and a second batch if notes had to wait for earlier rules. After a full
+   * Takes and applies one batch of a lane, and a second batch if records had to wait for earlier rules. After a full
    * batch, the next poll comes at once.
    */
   const work = (found: PendingLane) =>
@@ -111,25 +112,25 @@ export const make = Effect.fnUntraced(function* ({
     )
 
   /**
-   * Takes the notes of all lanes at once, when they are few, and applies them in the background. It gives the lanes
-   * that still have notes. The loop waits for the query, so that it sends no more of them than the database answers.
+   * Takes the records of all lanes at once, when they are few, and applies them in the background. It gives the lanes
+   * that still have records. The loop waits for the query, so that it sends no more of them than the database answers.
    */
   const take = Effect.fnUntraced(function* (since: number, before: number, isLeased: boolean) {
     const { rest, taken } = yield* lanes.take({ since, before, isLeased, awaitsReplicas: true })
-    // Leased notes are deleted at once, since their writers wait for that.
+    // Leased records are deleted at once, since their writers wait for that.
     if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchCause(batches.ofPeek(taken, !isLeased), onFailure))
     return rest?.found ?? []
   })
 
   /**
-   * Takes the notes that a poll has found in `took` milliseconds. A writer needs two round trips to apply and delete
+   * Takes the records that a poll has found in `took` milliseconds. A writer needs two round trips to apply and delete
    * its own, so it gets that time first. Applying them again would end the entries that it has just loaded.
    *
-   * A lease keeps the polls of other processes from applying a note too, but writers then wait for its delete. On a
-   * slow database that would happen to most of them, so it leases only if a note needs that, as a large one does.
+   * A lease keeps the polls of other processes from applying a record too, but writers then wait for its delete. On a
+   * slow database that would happen to most of them, so it leases only if a record needs that, as a large one does.
    */
   const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, took: number) {
-    // A note from another server's dump may name a later transaction.
+    // A record from another server's dump may name a later transaction.
     const before = found.some(({ position }) => position >= next) ? Cursor.maxXid : next
     yield* RealTime.sleep(Math.min(2 * took, longestGrace))
     if (took < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, true))
@@ -152,7 +153,7 @@ export const make = Effect.fnUntraced(function* ({
     }
     const ages = new Map<string, number>()
     for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
-    // Older notes may be waiting, so a partial poll does not make the layer healthy.
+    // Older records may be waiting, so a partial poll does not make the layer healthy.
     if (!isPartial) yield* health.polled(ages)
     if (found.length > 0 || isPartial) yield* isWaiting.open
   })

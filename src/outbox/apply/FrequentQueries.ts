@@ -1,12 +1,13 @@
 /**
- * The texts of the queries that each poll and each waiting writer sends: the peeks, and the delete. `QueryFunction.ts`
- * installs the same texts in the database. All parameters are texts.
+ * The SQL of the queries that each poll and each waiting writer sends: the peeks, which read a few change records of
+ * all rules, and the delete. `QueryFunction.ts` installs the same texts in the database, so their aliases are a stored
+ * format. All parameters are texts.
  */
 import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../../tables/connection/Session.ts"
 import { literal } from "../../tables/declare/Quote.ts"
 import * as Names from "../declare/Names.ts"
-import { batchSize, leased } from "./Leases.ts"
 import * as Peek from "./Peek.ts"
+import { batchSize, leased } from "./RecordLeases.ts"
 
 /** What a query's text depends on. */
 export interface QueryVariant extends Peek.Extent {
@@ -18,42 +19,42 @@ export interface QueryVariant extends Peek.Extent {
   readonly fence?: Fence | undefined
 }
 
-/** The parts of a query that `Fence.ts` relies on. */
+/** The parts of a query that `EpochFence.ts` relies on. */
 export interface Fence {
-  /** The column `epoch`, with a comma before it. It comes last, so that it is read after the notes. */
+  /** The column `epoch`, with a comma before it. It comes last, so that it is read after the records. */
   readonly column: string
-  /** The JSON array of notes in `$1`, which is empty if the epoch has changed. */
-  readonly notes: string
+  /** The JSON array of records in `$1`, which is empty if the epoch has changed. */
+  readonly records: string
 }
 
 export const fenceOf = (schema: string, epoch: string | undefined): Fence =>
   epoch === undefined
-    ? { column: "", notes: "$1::text" }
+    ? { column: "", records: "$1::text" }
     : {
         column: `, ${Names.epoch(schema)} as epoch`,
-        notes: `(case ${Names.epoch(schema)} when ${literal(epoch)} then $1::text else '[]' end)`
+        records: `(case ${Names.epoch(schema)} when ${literal(epoch)} then $1::text else '[]' end)`
       }
 
-/** A query that takes notes without a lease fetches a note's rows only if the note has at most this many. */
+/** A query that takes records without a lease fetches a record's rows only if the record has at most this many. */
 const maxRowsUnleased = 100
 
 /**
- * The condition that no transaction has locked, changed or deleted a note since the query's snapshot. `xmax` names the
- * last one that did, by the lower half of its id. The shifts give its distance from the snapshot's end.
+ * The condition that no transaction has locked, changed or deleted a record since the query's snapshot. `xmax` names
+ * the last one that did, by the lower half of its id. The shifts give its distance from the snapshot's end.
  */
 const isUntouched = `(note.xmax = '0' or (
   select txid_visible_in_snapshot(horizon + ((note.xmax::text::bigint - horizon) << 32 >> 32), snapshot)
   from txid_current_snapshot() as snapshot, txid_snapshot_xmax(snapshot) as horizon))`
 
 /**
- * Adds to the condition under which a note is locked. Under `REPEATABLE READ`, `skip locked` fails on a note that
+ * Adds to the condition under which a record is locked. Under `REPEATABLE READ`, `skip locked` fails on a record that
  * another process has just leased or deleted. The query would be repeated, but PostgreSQL would log an error for many
- * writes. So such a note is skipped before the lock.
+ * writes. So such a record is skipped before the lock.
  */
 const lockable = ({ isRepeatableRead }: QueryVariant, condition: string) =>
   isRepeatableRead ? `${condition} and ${isUntouched}` : condition
 
-const notesOf = ({ schema }: QueryVariant) => `${Names.notes(schema)} as note`
+const recordsOf = ({ schema }: QueryVariant) => `${Names.records(schema)} as note`
 
 /** The columns that tell which transactions had ended, and whether the outbox is still the same. */
 export const snapshotColumns = (coarseVersion: string): string =>
@@ -65,52 +66,52 @@ const peekSelect = ({ coarseVersion, fence }: QueryVariant, columns: string) =>
 const reading = (variant: QueryVariant, fields: string) =>
   peekSelect(
     variant,
-    `array_to_json(array(${Peek.query(notesOf(variant), variant, fields, isNotSerializable)}))::text as seen`
+    `array_to_json(array(${Peek.query(recordsOf(variant), variant, fields, isNotSerializable)}))::text as seen`
   )
 
-/** Reads the notes of all rules, with their ages. */
+/** Reads the records of all rules, with their ages. */
 const poll = (variant: QueryVariant): string => reading(variant, Peek.json({ age: Peek.age }))
 
-/** Reads the notes of all rules, with the content of those that a waiting writer may take without a lease. */
+/** Reads the records of all rules, with the content of those that a waiting writer may take without a lease. */
 const wait = (variant: QueryVariant): string => {
   const isFree = `postponed is null and due <= now() and size <= ${maxRowsUnleased}`
   return reading(variant, Peek.json({ content: `case when ${isFree} then ${Peek.content} end` }))
 }
 
 /**
- * Reads the notes of all rules, and leases those of the transactions from the id `$3` to before `$4`. Here and in
- * `remove`, a comparison that is always true (`x = x + 0`) makes the planner expect one note, which it then finds by
- * its `ctid`. For a list of `ctid`s, it would scan a table of up to forty pages. If another process has changed a note
- * since the snapshot, the note has a new `ctid`, and no note of its transaction is taken.
+ * Reads the records of all rules, and leases those of the transactions from the id `$3` to before `$4`. Here and in
+ * `remove`, a comparison that is always true (`x = x + 0`) makes the planner expect one record, which it then finds by
+ * its `ctid`. For a list of `ctid`s, it would scan a table of up to forty pages. If another process has changed a
+ * record since the snapshot, the record has a new `ctid`, and no record of its transaction is taken.
  */
 const lease = (variant: QueryVariant): string => {
-  const notes = notesOf(variant)
+  const records = recordsOf(variant)
   const columns = `${Peek.json({})} as fields, note.ctid as address, xid as writer, size as weight,
     postponed is null as is_new, xid >= $3::text::bigint and xid < $4::text::bigint and ${Peek.isOwn} as is_wanted`
   return `with seen as materialized (
       select *, case when is_wanted and is_new then
-        (select ctid from ${notes} where ${lockable(variant, "ctid = address and due <= now()")} for update skip locked) end as locked
-      from (${Peek.query(notes, variant, columns, `(select ${isNotSerializableWithSettings})`)}) as glance
+        (select ctid from ${records} where ${lockable(variant, "ctid = address and due <= now()")} for update skip locked) end as locked
+      from (${Peek.query(records, variant, columns, `(select ${isNotSerializableWithSettings})`)}) as glance
     ), taken as (
-      update ${notes} set ${leased} from seen where ${isNotSerializable} and ctid = locked and weight = weight + 0
+      update ${records} set ${leased} from seen where ${isNotSerializable} and ctid = locked and weight = weight + 0
         and writer <> all (array(select writer from seen where is_wanted and locked is distinct from address))
         and (select count(*) <= ${variant.limit} and sum(weight) filter (where is_wanted) <= ${batchSize} from seen)
       returning ${Peek.json({ content: Peek.content })} as fields
     ) ${peekSelect(variant, "array_to_json(array(select fields from seen))::text as seen, array_to_json(array(select fields from taken))::text as taken")}`
 }
 
-/** Deletes the notes in the JSON array `$1`, and counts them. */
+/** Deletes the records in the JSON array `$1`, and counts them. */
 const remove = (variant: QueryVariant): string => {
-  const notes = notesOf(variant)
+  const records = recordsOf(variant)
   const matchesGiven = `coalesce(note.noted = given.noted, note.rule = given.rule and note.data = given.data)
     and (is_unleased is null or due <= now())`
   return `with found as materialized (
-      select address from jsonb_to_recordset(${variant.fence?.notes ?? "$1::text"}::jsonb)
+      select address from jsonb_to_recordset(${variant.fence?.records ?? "$1::text"}::jsonb)
           as given (id bigint, noted timestamptz, rule text, data jsonb, is_unleased boolean),
-        lateral (select note.ctid as address ${Peek.byId(notes, "given.id", "given.id", lockable(variant, matchesGiven))}
+        lateral (select note.ctid as address ${Peek.byId(records, "given.id", "given.id", lockable(variant, matchesGiven))}
           limit 1 for update of note skip locked) as one
       where given.id = given.id + 0
-    ), gone as (delete from ${notes} using found where ${isNotSerializable} and ctid = address returning true)
+    ), gone as (delete from ${records} using found where ${isNotSerializable} and ctid = address returning true)
     select ${levelColumn}, ${isNotSerializableWithSettings}::text as is_fit, count(*)::text as gone${variant.fence?.column ?? ""} from gone`
 }
 

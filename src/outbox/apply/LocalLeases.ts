@@ -1,12 +1,12 @@
 /**
- * The notes of peeks that this process is applying. Writers take notes without a lease in the database, so this keeps
- * two of one process from applying the same note. Like that lease it only saves work, and ends after a short time,
- * since its holder may be waiting for a server of the cache that the note does not need.
+ * In-memory leases on the change records that this process is applying. Writers take records without a lease in the
+ * database, so this keeps two of one process from applying the same record. Like that lease it only saves work, and
+ * ends after a short time, since its holder may be waiting for a server of the cache that the record does not need.
  */
 import * as Effect from "effect/Effect"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
-import * as Notes from "./Notes.ts"
+import * as Records from "./Records.ts"
 
 /** A lease is the set of those who wait for its end. */
 type Lease = Set<() => void>
@@ -15,14 +15,14 @@ export class LocalLeases {
   readonly #leases = new Map<string, Lease>()
 
   /**
-   * Waits until nobody else holds one of these notes, for `timeLimits.localLease` at most. It then holds them until
+   * Waits until nobody else holds one of these records, for `timeLimits.localLease` at most. It then holds them until
    * `apply` ends or calls `release`.
    */
   hold<A, E>(
-    notes: ReadonlyArray<Notes.PrimaryKey>,
+    records: ReadonlyArray<Records.PrimaryKey>,
     apply: (release: () => void) => Effect.Effect<A, E>
   ): Effect.Effect<A, E> {
-    const [names, deadline] = [notes.map(Notes.nameOf), RealTime.now() + timeLimits.localLease]
+    const [names, deadline] = [records.map(Records.nameOf), RealTime.now() + timeLimits.localLease]
     const own: Lease = new Set()
     const release = () => {
       for (const name of names) if (this.#leases.get(name) === own) this.#leases.delete(name)

@@ -1,5 +1,5 @@
 /**
- * A peek is one query that reads the notes of all rules by the primary key. A note's id follows from its
+ * A peek is one query that reads the change records of all rules by the primary key. A record's id follows from its
  * transaction's id, so the transactions that a cursor covers are a few ranges of ids, whatever the number of rules.
  */
 
@@ -7,47 +7,50 @@ import * as Names from "../declare/Names.ts"
 import type * as Cursor from "./Cursor.ts"
 
 /**
- * The most notes that a usual peek reports. If it finds more, the caller discards the list and searches queue by queue.
+ * The most records that a usual peek reports. If it finds more, the caller discards the list and searches queue by
+ * queue.
  */
-export const maxNotes = 200
+export const maxRecords = 200
 
 export interface Extent {
   /** Whether the peek's cursor may have single transactions. */
   readonly hasOpen: boolean
-  /** The most notes that it reports. */
+  /** The most records that it reports. */
   readonly limit: number
 }
 
-/** A note that a peek has seen. `NotesTable.ts` explains the columns. */
-export interface PeekedNote {
+/** A record that a peek has seen. `RecordsTable.ts` explains the columns. */
+export interface PeekedRecord {
   readonly rule: string
   readonly xid: number
   readonly size: number
   readonly postponed: number | null
   readonly replicas: string | null
-  /** The seconds since the note was written. Only polls fetch this member. */
+  /** The seconds since the record was written. Only polls fetch this member. */
   readonly age?: number
-  /** What is needed to apply and delete the note. Only writers fetch this member, for the notes that they may take. */
+  /**
+   * What is needed to apply and delete the record. Only writers fetch this member, for the records that they may take.
+   */
   readonly content?: Readonly<Record<"id" | "noted" | "data", string>> | null
 }
 
 /**
- * The `from` and `where` of a query for the notes with some ids, in the order of the primary key. It needs a `limit`.
+ * The `from` and `where` of a query for the records with some ids, in the order of the primary key. It needs a `limit`.
  *
  * The `generate_series` makes the planner use the index, since this query may run without the settings that forbid a
- * scan. If `ANALYZE` meets two notes in a table that a backlog has enlarged, the planner expects each to fill half of
+ * scan. If `ANALYZE` meets two records in a table that a backlog has enlarged, the planner expects each to fill half of
  * the index, and prefers to scan the table and sort. The series has one row, but the planner expects a thousand, of
  * which the limit takes few. So it chooses the plan whose first row comes soonest.
  */
-export const byId = (notes: string, low: string, high: string, condition: string): string =>
-  `from ${notes}, generate_series(note.id, note.id) where note.id between ${low} and ${high} and ${condition} order by note.id`
+export const byId = (records: string, low: string, high: string, condition: string): string =>
+  `from ${records}, generate_series(note.id, note.id) where note.id between ${low} and ${high} and ${condition} order by note.id`
 
 const [lowestId, highestId] = [-(2n ** 63n), 2n ** 63n - 1n]
 
 /**
- * The ranges of note ids that a cursor covers, as the parameter `$1` of {@link query}. The second range has the
- * positive ids, which come from the table's sequence and belong to notes that a migration has written. Such ids say
- * nothing about a note's transaction.
+ * The ranges of record ids that a cursor covers, as the parameter `$1` of {@link query}. The second range has the
+ * positive ids, which come from the table's sequence and belong to records that a migration has written. Such ids say
+ * nothing about a record's transaction.
  */
 export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   JSON.stringify([
@@ -57,36 +60,38 @@ export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   ])
 
 /**
- * Whether a peek from this cursor reaches the latest notes. It does not if the ids of notes have wrapped around since
- * the cursor's `from`.
+ * Whether a peek from this cursor reaches the latest records. It does not if the ids of records have wrapped around
+ * since the cursor's `from`.
  */
 export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boolean =>
   Math.floor(from / Names.xidSpan) === Math.floor(next / Names.xidSpan)
 
-/** The condition that a note belongs to one of the rules in the parameter `$2`, which is a JSON array. */
+/** The condition that a record belongs to one of the rules in the parameter `$2`, which is a JSON array. */
 export const isOwn = "jsonb_exists((select $2::text::jsonb), rule)"
 
-/** An expression for a note's `content`. */
+/** An expression for a record's `content`. */
 export const content = "json_build_object('id', note.id::text, 'noted', noted, 'data', data::text)"
 
-/** An expression for a note's `age`. */
+/** An expression for a record's `age`. */
 export const age = "date_part('epoch', clock_timestamp() - noted)"
 
-/** An expression for the JSON of a {@link PeekedNote}, with expressions for the optional members that it is to have. */
+/**
+ * An expression for the JSON of a {@link PeekedRecord}, with expressions for the optional members that it is to have.
+ */
 export const json = (more: { readonly age?: string; readonly content?: string }): string => {
   const members = { rule: "rule", xid: "xid", size: "size", postponed: "postponed", replicas: "replicas", ...more }
   return `json_build_object(${Object.entries(members).map(([name, value]) => `'${name}', ${value}`)})`
 }
 
-export const parseNotes = (list: string | null | undefined): ReadonlyArray<PeekedNote> => JSON.parse(list ?? "[]")
+export const parseRecords = (list: string | null | undefined): ReadonlyArray<PeekedRecord> => JSON.parse(list ?? "[]")
 
 /**
- * A query for some `columns` of the notes that a cursor covers. It returns one extra row if there are more than
- * `limit`. A transaction that is still open costs no lookup. Notes of other programs' rules are left out,
- * unless their ids come from the table's sequence. No cursor moves past such ids, so those notes count towards the
+ * A query for some `columns` of the records that a cursor covers. It returns one extra row if there are more than
+ * `limit`. A transaction that is still open costs no lookup. Records of other programs' rules are left out,
+ * unless their ids come from the table's sequence. No cursor moves past such ids, so those records count towards the
  * limit; otherwise each peek would scan them all.
  */
-export const query = (notes: string, { hasOpen, limit }: Extent, columns: string, condition: string): string => {
+export const query = (records: string, { hasOpen, limit }: Extent, columns: string, condition: string): string => {
   const first = Names.firstId("place")
   // A writer's cursor often has no single transactions in `open`. Without them the query is simpler, which matters
   // because planning is most of the cost of a text.
@@ -98,7 +103,7 @@ export const query = (notes: string, { hasOpen, limit }: Extent, columns: string
       ]
     : ["low", "high", "true"]
   return `select found.* from jsonb_to_recordset($1::text::jsonb) as ranges (low bigint, high bigint, place bigint), lateral (
-      select ${columns} ${byId(notes, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${limit + 1}
+      select ${columns} ${byId(records, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${limit + 1}
     ) as found
     where ${condition} and ${hasEnded} limit ${limit + 1}`
 }

@@ -25,7 +25,7 @@ const definitionIn = (schema: string) => {
     schema,
     coarseVersion: CatalogVersions.coarseWithStartTime(schema, true),
     hasOpen: true,
-    limit: Peek.maxNotes
+    limit: Peek.maxRecords
   }
   const branches = Object.entries(FrequentQueries.texts).map(([name, textOf]) => {
     const [usual, repeatable] = [false, true].map((isRepeatableRead) => textOf({ ...form, isRepeatableRead }))
@@ -77,23 +77,23 @@ const rowOf = ({ answer, epoch }: Answer) => Object.assign(JSON.parse(answer), {
 
 export const make = (session: Session, installation: () => Installation): Run => {
   const names = new Map<string, string>()
-  /** The catalog's fingerprint when a call was refused and its text worked. The next call waits for another one. */
+  /** The catalog's hash when a call was refused and its text worked. The next call waits for another one. */
   let refusedAt: string | undefined
   return (query, [first = "", second = "", third = "", fourth = ""], fence, sendText) => {
-    const { fingerprint, queryFunctions, schema, serverInfo } = installation()
+    const { catalogHash, queryFunctions, schema, serverInfo } = installation()
     const name = names.get(schema) ?? nameIn(schema)
     names.set(schema, name)
     // The function asks for the server's start time, which the server may refuse.
-    if (!queryFunctions.includes(name) || serverInfo.startedAt === undefined || fingerprint === refusedAt)
+    if (!queryFunctions.includes(name) || serverInfo.startedAt === undefined || catalogHash === refusedAt)
       return sendText()
-    const call = `${qualified(schema, name)}(${query === "remove" ? fence.notes : "$1::text"}, $2::text, $3::text, $4::text, '${query}'::text)`
+    const call = `${qualified(schema, name)}(${query === "remove" ? fence.records : "$1::text"}, $2::text, $3::text, $4::text, '${query}'::text)`
     const text = `select ${levelColumn}, ${call} as answer${fence.column}`
     return Effect.matchEffect(session.autocommit<Answer>(text, first, second, third, fourth), {
       onSuccess: (rows) => Effect.succeed(rows.map(rowOf)),
       onFailure: (error) => {
         if (!isRefusal(error)) return Effect.fail(error)
         return Effect.map(sendText(), (rows) => {
-          refusedAt = fingerprint
+          refusedAt = catalogHash
           return rows
         })
       }

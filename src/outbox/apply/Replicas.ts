@@ -1,6 +1,6 @@
 /**
- * Asks the replicas which notes they have, and with them the changed rows. Until a replica has a note, a load from it
- * could store the old row again.
+ * Asks the database's replicas which change records they have, and with them the changed rows. Until a replica has a
+ * record, a load from it could store the old row again.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -10,11 +10,11 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import type { Health } from "../check/Health.ts"
-import { type Notes, nameOf, type PrimaryKey } from "./Notes.ts"
+import { nameOf, type PrimaryKey, type Records } from "./Records.ts"
 
 /**
- * Asks the replicas which of these notes they have. The resulting function gives a note one digit for each replica: 1
- * if the replica has it. With `isUrgent`, a replica that does not answer in time counts as lacking them all.
+ * Asks the replicas which of these records they have. The resulting function gives a record one digit for each replica:
+ * 1 if the replica has it. With `isUrgent`, a replica that does not answer in time counts as lacking them all.
  */
 export type CheckReplicas = (
   keys: ReadonlyArray<PrimaryKey>,
@@ -27,7 +27,7 @@ const nothing: ReadonlySet<string> = new Set()
  * Makes the function that asks one replica. A replica whose last answer is overdue or has failed is suspect: it gets
  * one query at a time, and callers wait for it no longer than `timeLimits.replica`.
  */
-const checkerOf = (replica: () => Notes, index: number, health: Health, scope: Scope.Scope) => {
+const checkerOf = (replica: () => Records, index: number, health: Health, scope: Scope.Scope) => {
   let isSuspect = false
   let running = 0
   return Effect.fnUntraced(function* (
@@ -57,7 +57,7 @@ const checkerOf = (replica: () => Notes, index: number, health: Health, scope: S
   })
 }
 
-export const make = (replicas: ReadonlyArray<() => Notes>, health: Health, scope: Scope.Scope): CheckReplicas => {
+export const make = (replicas: ReadonlyArray<() => Records>, health: Health, scope: Scope.Scope): CheckReplicas => {
   if (replicas.length === 0) return () => Effect.succeed(() => "")
   const checkers = replicas.map((replica, index) => checkerOf(replica, index, health, scope))
   return (keys, isUrgent) =>

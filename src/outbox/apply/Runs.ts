@@ -1,7 +1,8 @@
 /**
- * Decides when the runs of waiting writers start. A few start at once. Further writers share the next run, so that the
- * layer sends no more queries than the database answers, however many write. A writer never joins a run that has begun,
- * whose query may not have seen its commit.
+ * Schedules the runs of waiting writers. A run applies the change records that were committed before it began
+ * (`CatchUp.ts`). A few start at once. Further writers share the next run, so that the layer sends no more queries than
+ * the database answers, however many write. A writer never joins a run that has begun, whose query may not have seen
+ * its commit.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -16,8 +17,8 @@ import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import type { Run } from "./CatchUp.ts"
 
 /**
- * After how many milliseconds a run may be overtaken. It may have a large change to apply, or wait for a server of the
- * cache that the next writer does not need.
+ * After how many milliseconds a further run may start beside a slow one. That may have a large change to apply, or wait
+ * for a server of the cache that the next writer does not need.
  */
 const headStart = 100
 

@@ -1,10 +1,11 @@
 /**
- * Lets waiting writers give way if the cache is unresponsive, or the layer's queries are stalled. A library keeps its
- * connection until its commit has returned, so these writers would leave the application's other callers without a
- * connection. A transaction that awaits such a writer could also reach `idle_in_transaction_session_timeout`.
+ * Lets writers stop waiting for their invalidations ("give way") if the cache is unresponsive, or the layer's queries
+ * are stalled. A library keeps its connection until its commit has returned, so these writers would leave the
+ * application's other callers without a connection. A transaction that awaits such a writer could also reach
+ * `idle_in_transaction_session_timeout`.
  *
  * The outbox's own commands cannot tell that the cache is unresponsive: they may be queued behind large replies of a
- * healthy server, or another process may have leased the writer's notes. So a writer's long wait starts probes, which
+ * healthy server, or another process may have leased the writer's records. So a writer's long wait starts probes, which
  * are reads with a `readTimeout`. On Redis they also remove their keys, because a server that prepares a failover
  * answers only reads.
  */

@@ -8,8 +8,8 @@ import { type GhostDB, tag } from "../../GhostDB.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 
 /**
- * Tells the audits of the outbox's rules. This is a separate layer so that it closes before the outbox, whose scope takes
- * no more work once it is closing.
+ * Tells the audits of the outbox's rules. This is a separate layer so that it closes before the outbox, whose scope
+ * takes no more work once it is closing.
  */
 export const layer = (rules: ReadonlyArray<Rule>): Layer.Layer<never, never, GhostDB> =>
   Layer.effectDiscard(
@@ -20,7 +20,7 @@ export const layer = (rules: ReadonlyArray<Rule>): Layer.Layer<never, never, Gho
         context,
         rules.flatMap(({ store }) => store ?? [])
       )
-      // Once the outbox has closed, nothing applies the notes of a test's last writes, and its pool may close too.
+      // Once the outbox has closed, nothing applies the records of a test's last writes, and its pool may close too.
       yield* AuditAll.checkAtClose(context)
     })
   )

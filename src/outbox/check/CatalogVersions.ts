@@ -8,29 +8,29 @@ import * as Names from "../declare/Names.ts"
 import { startTime } from "./LostCommits.ts"
 
 /**
- * An expression whose text changes when the table of notes, the claims, or the function of one of these rules, is made,
- * dropped or renamed.
+ * An expression whose text changes when the table of change records, the ownership table, or the function of one of
+ * these rules, is made, dropped or renamed.
  */
 export const exact = (option: string | undefined, rules: ReadonlyArray<string>): string => {
   const candidateSchemas = array(Names.candidateSchemas(option), "name")
   const inCandidateSchema = `in (select oid from pg_namespace where nspname = any (${candidateSchemas}))`
   return `array(
-    select oid from pg_class where relname in ('ghostdb_outbox', 'ghostdb_outbox_new', ${literal(Names.claimTables[0])}) and relnamespace ${inCandidateSchema}
-    union all select oid from pg_proc where proname = any (${array([...rules.flatMap(Names.functions), ...Names.claimFunctions], "name")}) and pronamespace ${inCandidateSchema}
+    select oid from pg_class where relname in ('ghostdb_outbox', 'ghostdb_outbox_new', ${literal(Names.ownershipTables[0])}) and relnamespace ${inCandidateSchema}
+    union all select oid from pg_proc where proname = any (${array([...rules.flatMap(Names.functions), ...Names.ownershipFunctions], "name")}) and pronamespace ${inCandidateSchema}
     order by 1)::text`
 }
 
 /**
- * An expression whose text changes with the table of notes, and with the function of any program's rule.
- * It names no rule and has one subquery, so it is cheap enough for each search for notes. That subquery reads one range
- * of the index on `pg_proc`, which holds the names of the rules' functions and of the outbox's own.
+ * An expression whose text changes with the table of records, and with the function of any program's rule. It names no
+ * rule and has one subquery, so it is cheap enough for each search for records. That subquery reads one range of the
+ * index on `pg_proc`, which holds the names of the rules' functions and of the outbox's own.
  */
 export const coarse = (option: string | undefined): string => {
   const namespace = (candidateSchema: string) => `to_regnamespace(${literal(identifier(candidateSchema))})`
   const tables = (
     candidateSchema: string
   ) => `case when has_schema_privilege(${namespace(candidateSchema)}, 'usage') then
-    concat(to_regclass(${literal(Names.notes(candidateSchema))})::oid, '/', to_regclass(${literal(Names.newNotesIndex(candidateSchema))})::oid) end`
+    concat(to_regclass(${literal(Names.records(candidateSchema))})::oid, '/', to_regclass(${literal(Names.newRecordsIndex(candidateSchema))})::oid) end`
   // Layers that name a default schema and layers that name none share one function for their queries, and so one
   // version.
   const candidateSchemas = Names.candidateSchemas(option !== undefined && Names.isDefault(option) ? undefined : option)

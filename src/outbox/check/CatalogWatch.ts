@@ -1,5 +1,6 @@
 /**
- * Keeps what the layer knows of its installation up to date. It sends no queries to an idle database, so that the
+ * Keeps the layer's view of its installation up to date: the outbox's table, its triggers, and which cache owns each
+ * queue of change records. One reading of these is called a check. It sends no queries to an idle database, so that the
  * database can sleep.
  */
 import * as Effect from "effect/Effect"
@@ -9,10 +10,10 @@ import type { Query, Session } from "../../tables/connection/Session.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as Names from "../declare/Names.ts"
 import * as CatalogVersions from "./CatalogVersions.ts"
-import type { Negotiator } from "./claims/Negotiator.ts"
 import { checkInterval, type Health } from "./Health.ts"
 import type * as Installation from "./Installation.ts"
 import { startTime } from "./LostCommits.ts"
+import type { Negotiator } from "./ownership/Negotiator.ts"
 
 export interface Settings {
   readonly query: Session
@@ -20,7 +21,7 @@ export interface Settings {
   readonly option: string | undefined
   readonly rules: ReadonlyArray<Rule>
   readonly read: Installation.Reader
-  readonly claims: Negotiator
+  readonly negotiator: Negotiator
   readonly health: Health
   /** Runs after each check. */
   readonly onChecked: (installation: Installation.Installation) => Effect.Effect<void>
@@ -33,13 +34,13 @@ export interface CatalogWatch {
   /** The schemas that the outbox may be in. */
   readonly candidateSchemas: ReadonlyArray<string>
   /**
-   * The expression of `CatalogVersions.coarseWithStartTime`, by which a query on the notes notices a migration or
+   * The expression of `CatalogVersions.coarseWithStartTime`, by which a query on the records notices a migration or
    * another server.
    */
   readonly coarseVersion: () => string
   /** Reads the installation at once. */
   readonly check: Query<void>
-  /** The same, and records that this layer takes notes of these queues, if it holds them. */
+  /** The same, and announces that this layer deletes records of these queues, if its cache owns them. */
   readonly checkAndTake: (queues: ReadonlyArray<string>) => Query<void>
   /** Reads the installation at once, unless it is of the epoch that a query has reported. */
   readonly checkEpoch: (epoch: string | undefined) => Query<void>
@@ -49,7 +50,10 @@ export interface CatalogWatch {
    * Reports that the layer has used the database, which is therefore awake. Periodic checks run only after such a use.
    */
   readonly used: Effect.Effect<unknown>
-  /** Reports a load of a declared table. A guest's loads keep the database awake, so they count as a use. */
+  /**
+   * Reports a load of a declared table. A non-owner's loads go to the database, and keep it awake, so they count as a
+   * use.
+   */
   readonly onLoad: () => void
   /** Runs the periodic checks until it is interrupted. */
   readonly run: Effect.Effect<never>
@@ -72,7 +76,7 @@ export const derived = <A>(
 }
 
 export const make = Effect.fnUntraced(function* ({
-  claims,
+  negotiator,
   health,
   installation,
   onChecked,
@@ -94,8 +98,8 @@ export const make = Effect.fnUntraced(function* ({
   const coarseVersion = () => (current.serverInfo.startedAt === undefined ? withoutStart : withStart)
   const checkAndTake = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
     const found = yield* read(query)
-    // What the catalog says counts even if the claims cannot be written, as on a full disk.
-    const { exit, standing } = yield* claims.update(found, queues)
+    // What the catalog says counts even if the ownership cannot be written, as on a full disk.
+    const { exit, standing } = yield* negotiator.update(found, queues)
     current = { ...found, standing }
     yield* health.checked(current)
     yield* onChecked(current)
@@ -123,7 +127,7 @@ export const make = Effect.fnUntraced(function* ({
     checkIfChanged,
     used: isUsed.open,
     onLoad: () => {
-      if (current.standing.guests.length > 0) Later.open(isUsed)
+      if (current.standing.unowned.length > 0) Later.open(isUsed)
     },
     run
   }

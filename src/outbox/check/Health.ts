@@ -17,17 +17,17 @@ import type { Installation } from "./Installation.ts"
 /** The shortest pause between two checks of the installation, in milliseconds. */
 export const checkInterval = 5000
 
-/** For how many milliseconds a note that is lost or set aside keeps the alarm on, so that a scrape sees it. */
+/** For how many milliseconds a change record that is lost or set aside keeps the alarm on, so that a scrape sees it. */
 const alarmTime = 60_000
 
 /**
- * A process still reports a lost note from up to this many milliseconds ago, since no process may have been running
- * when the note was lost.
+ * A process still reports a lost record from up to this many milliseconds ago, since no process may have been running
+ * when the record was lost.
  */
 const lossReportWindow = 86_400_000
 
 export interface Health {
-  /** Records that a poll has ended. `ages` has the age of each rule's oldest note, in seconds. */
+  /** Reports that a poll has ended. `ages` has the age of each rule's oldest record, in seconds. */
   readonly polled: (ages: ReadonlyMap<string, number>) => Effect.Effect<void>
   readonly checked: (installation: Installation) => Effect.Effect<void>
   readonly count: (rule: string, outcome: "applied" | "postponed" | "rejected", rows: number) => Effect.Effect<void>
@@ -45,17 +45,21 @@ export interface Health {
 
 const metricsOf = (rule: string) => {
   const labels = { "ghostdb.outbox.rule": rule }
-  const notes = (outcome: string) =>
-    Instrument.counter("ghostdb.outbox.notes", "Noted rows that this process has taken, by outcome", {
+  const records = (outcome: string) =>
+    Instrument.counter("ghostdb.outbox.notes", "Recorded rows that this process has taken, by outcome", {
       ...labels,
       outcome
     })
   return {
-    healthy: Instrument.gauge("ghostdb.outbox.healthy", "1 while all changes are noted and applied in time", labels),
-    lag: Instrument.gauge("ghostdb.outbox.lag", "The age of the oldest note that is not applied, in seconds", labels),
-    applied: notes("applied"),
-    postponed: notes("postponed"),
-    rejected: notes("rejected")
+    healthy: Instrument.gauge("ghostdb.outbox.healthy", "1 while all changes are recorded and applied in time", labels),
+    lag: Instrument.gauge(
+      "ghostdb.outbox.lag",
+      "The age of the oldest change record that is not applied, in seconds",
+      labels
+    ),
+    applied: records("applied"),
+    postponed: records("postponed"),
+    rejected: records("rejected")
   }
 }
 
@@ -87,7 +91,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     const raise = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
 
     /**
-     * Updates the gauges. The time by which a poll is overdue counts as lag, since a note may have waited that long.
+     * Updates the gauges. The time by which a poll is overdue counts as lag, since a record may have waited that long.
      */
     const publish = Effect.fnUntraced(function* (at: number) {
       const mayBeHealthy = !isUnhealthy()
@@ -99,7 +103,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
         const isHealthy = mayBeHealthy && !isLate && isServed && at >= (alarmEnds.get(rule) ?? -Infinity)
         yield* Metric.update(lag, millis / 1000)
         yield* Metric.update(healthy, isHealthy ? 1 : 0)
-        // Notes from before the start, such as those of a migration, had nobody to apply them.
+        // Records from before the start, such as those of a migration, had nobody to apply them.
         if (isLate && at - startedAt > timeLimits.lag)
           yield* warn(`invalidation for ${subject} is late`, `${Math.round(millis / 1000)} seconds`)
       }
@@ -119,7 +123,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
           return publish(poll.at)
         }),
       checked: Effect.fnUntraced(function* ({ broken, lastLoss, outdated, standing }) {
-        check = { at: now(), unserved: [...broken.map(Names.queue), ...standing.guests] }
+        check = { at: now(), unserved: [...broken.map(Names.queue), ...standing.unowned] }
         if (broken.length > 0) {
           const some = named(rules, broken)
           yield* alarm(

@@ -1,6 +1,6 @@
 /**
  * Tells when the database may have lost commits, or is a different database. The rows that the cache was made of may
- * then be gone without a note.
+ * then be gone without a change record.
  *
  * By default a clean restart counts too, because nothing tells it from the start of an old copy of the data directory:
  * the copy has the same system identifier and timeline, and later writes take its log position past any that was seen
@@ -39,7 +39,7 @@ export type ServerInfo = { readonly [Field in Name]?: string }
 /** Reads the text of a {@link WithServerInfo}'s expression. */
 export const parseServerInfo = (text: string): ServerInfo => JSON.parse(text)
 
-/** A text that tells a database from all others, for as long as its server runs. Marks are made of it. */
+/** A text that tells a database from all others, for as long as its server runs. Tables' fingerprints include it. */
 export const identityOf = ({ database, recovery, startedAt }: ServerInfo): string =>
   ["", startedAt, recovery, database].filter((field) => field !== undefined).join(" ")
 

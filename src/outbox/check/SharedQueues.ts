@@ -1,7 +1,7 @@
 /**
- * Finds the other tables whose notes go to the same queue as a rule's. This happens when tables of the same name are in
- * different schemas, because a queue's name does not say which one the `search_path` has found. Each note is applied
- * only once, so a program with the other table and another cache would discard this program's notes.
+ * Finds the other tables whose change records go to the same queue as a rule's. This happens when tables of the same
+ * name are in different schemas, because a queue's name does not say which one the `search_path` has found. Each record
+ * is applied only once, so a program with the other table and another cache would discard this program's records.
  */
 import { quoted } from "../../core/model/shown.ts"
 import { array, identifier, literal } from "../../tables/declare/Quote.ts"
@@ -34,9 +34,9 @@ export const installed = (schemaOid: string, rules: ReadonlyArray<string>): stri
 }
 
 /**
- * Whether a program that uses this other table may take the notes in `rule`'s queue. For a plain rule that is always
+ * Whether a program that uses this other table may take the records in `rule`'s queue. For a plain rule that is always
  * so. A declared table's queue is named after the table, and after its schema unless that is `public`. So no program
- * takes notes on behalf of a table that was renamed, whose triggers only cause needless invalidations.
+ * takes records on behalf of a table that was renamed, whose triggers only cause needless invalidations.
  */
 export const mayBeTaken = (rule: Rule, { table }: Installed): boolean =>
   rule.kinds === undefined ||
@@ -57,7 +57,7 @@ export const warning = (rule: Rule, others: ReadonlyArray<Installed>): string =>
 
 /**
  * The queues to leave alone. If a declared table's triggers are broken and another table writes to the same queue, the
- * notes there belong to another program.
+ * records there belong to another program.
  */
 export const foreign = (found: {
   readonly broken: ReadonlyArray<string>

@@ -1,8 +1,8 @@
 /**
  * Keeps the cached values of declared tables from going stale when the catalog shows a problem. A load may depend on a
- * table only if its triggers work and no other program takes its notes, and on a column only if its type is of the
- * declared kind. A table's entries are invalidated whenever a change may have left no note, and `marks/RuleMarks.ts` does the
- * like for rules.
+ * table only if its triggers work and no other program takes its change records, and on a column only if its type is of
+ * the declared kind. A table's entries are invalidated whenever a change may have left no record, and
+ * `fingerprints/RuleFingerprints.ts` does the like for rules.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -12,12 +12,12 @@ import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as Secrets from "../../tables/declare/Secrets.ts"
 import * as Names from "../declare/Names.ts"
+import { changeOf, isNonOwner, isReliable, tableStatesOf } from "./fingerprints/DatabaseFingerprints.ts"
+import * as Reconciler from "./fingerprints/Reconciler.ts"
+import * as RuleFingerprints from "./fingerprints/RuleFingerprints.ts"
+import * as SettledLoss from "./fingerprints/SettledLoss.ts"
 import type { Health } from "./Health.ts"
 import type { Installation } from "./Installation.ts"
-import { changeOf, isGuest, isReliable, tableStatesOf } from "./marks/DatabaseMarks.ts"
-import * as Reconciler from "./marks/Reconciler.ts"
-import * as RuleMarks from "./marks/RuleMarks.ts"
-import * as SettledLoss from "./marks/SettledLoss.ts"
 import * as OwnDatabase from "./OwnDatabase.ts"
 import * as SharedQueues from "./SharedQueues.ts"
 
@@ -51,7 +51,7 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
 
 const cachedOf = (rules: ReadonlyArray<Rule>, installation: Installation) =>
   tablesOf(
-    rules.filter((rule) => isReliable(rule, installation) && !isGuest(rule, installation)),
+    rules.filter((rule) => isReliable(rule, installation) && !isNonOwner(rule, installation)),
     installation
   )
 
@@ -98,7 +98,7 @@ const missingColumnWarning = (rule: Rule, column: string) =>
   `GhostDB outbox: ${Names.table(rule)} has no column ${quoted(column)}. Remove or rename it in ignoredColumns, or the next Outbox.migration fails`
 
 /**
- * Warns of each rule whose queue of notes another table also writes to, and of each ignored column that is missing,
+ * Warns of each rule whose queue of records another table also writes to, and of each ignored column that is missing,
  * unless that was so at the check `before`.
  */
 const warnOfChanges = (rules: ReadonlyArray<Rule>, { declared, shared }: Installation, before?: Installation) => {
@@ -137,7 +137,7 @@ export const make = Effect.fnUntraced(function* ({
   const ofRules =
     others.length === 0
       ? undefined
-      : yield* RuleMarks.make({ backend, health, installation, rules: others, trustsRestarts })
+      : yield* RuleFingerprints.make({ backend, health, installation, rules: others, trustsRestarts })
   const onChecked = (found: Installation) =>
     Effect.suspend(() => {
       const checked = unlessSettled(found)

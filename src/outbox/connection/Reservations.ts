@@ -1,10 +1,11 @@
 /**
- * Gets a layer's queries through the queue of a pool that it shares with the application. The misses of stuck notes can
- * fill that queue. The layer's queries would time out behind them, so each write would leave further stuck notes, and
- * the misses would never end.
+ * Gets a layer's queries through the queue of a pool that it shares with the application. While change records are
+ * stuck (not yet applied), all reads of their tables miss, and those loads can fill that queue. The layer's queries
+ * would time out behind them, so each write would leave further stuck records, and the misses would never end.
  *
  * So the layer reserves connections ahead of need, at a steady pace, and a query takes whichever reservation is served
- * next. A connection that no query waits for goes back at once. Keeping one would shrink a pool that is too small already.
+ * next. A connection that no query waits for goes back at once. Keeping one would shrink a pool that is too small
+ * already.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

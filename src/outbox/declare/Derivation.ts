@@ -1,7 +1,8 @@
 /**
- * Adds the rows of a load's statements to those that it declares, so that a forgotten table or a wrong `where` leaves no
- * old value. A load that cannot be observed or planned is stored by its declarations, and one that declares no table is
- * left to its other invalidations. Only the answer of a foreign batch keeps a load from being stored.
+ * Derives from the plans of a load's SQL statements which rows it has read, and adds them to those that it declares, so
+ * that a forgotten table or a wrong `where` leaves no old value. A load that cannot be observed or planned is stored by
+ * its declarations, and one that declares no table is left to its other invalidations. A load is not stored if it got
+ * an answer from a resolver's batch whose statements it could not observe.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -79,7 +80,7 @@ export interface Options {
   readonly query: Session.Session
   /** The layer's client, which the application may share. */
   readonly sql: SqlClient.SqlClient | undefined
-  /** The columns that the triggers note, by the quoted names of the tables. */
+  /** The columns that the triggers record, by the quoted names of the tables. */
   readonly columns: () => ReadonlyMap<string, ReadonlySet<string>>
 }
 
@@ -89,10 +90,10 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   if (tables.length === 0) return
   if (sql !== undefined) yield* EffectSql.follow(sql)
   const run = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
-  let [noted, spelled, refreshedAt] = [columns(), "", -Infinity]
+  let [recorded, spelled, refreshedAt] = [columns(), "", -Infinity]
   const deriver = Derive.make({
     tables,
-    columnsOf: (table) => noted.get(table),
+    columnsOf: (table) => recorded.get(table),
     ask: (text, ...parameters) =>
       Effect.map(query<{ answer: string }>(text, ...parameters), ([row]) => row?.answer ?? ""),
     planFunction: Names.planFunction(schema),
@@ -104,8 +105,8 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   let hasCatalog = false
   const refresh = () => {
     refreshedAt = RealTime.now()
-    noted = columns()
-    const now = JSON.stringify(Array.from(noted, ([table, names]) => [table, ...names]))
+    recorded = columns()
+    const now = JSON.stringify(Array.from(recorded, ([table, names]) => [table, ...names]))
     if (now !== spelled) deriver.checkPlans()
     spelled = now
     const done = Effect.map(deriver.refresh, () => {

@@ -1,4 +1,7 @@
-/** The rules of `Outbox.rule`, which derive keys and tags from a row. This module checks them, and reads their notes. */
+/**
+ * The rules of `Outbox.rule`, which derive keys and tags from a row. This module checks them, and decodes the rows in
+ * their change records.
+ */
 
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
@@ -57,8 +60,8 @@ export type Key<K> = Types.NoInfer<K | Readonly<K>> | readonly [never]
  */
 export interface RuleOptions<C extends Columns, K> {
   /**
-   * Names the rule's triggers and notes, in at most 40 bytes. All processes that know a name must derive the same keys
-   * and tags from a row, so a rule gets a new name when they change.
+   * Names the rule's triggers and change records, in at most 40 bytes. All processes that know a name must derive the
+   * same keys and tags from a row, so a rule gets a new name when they change.
    */
   readonly name: string
   /** The name of the table, without quotes and in its exact case. */
@@ -119,8 +122,8 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
   const { columns = {}, keys, name, namespace, schema, store, table, tags } = options
   // Each column has been checked to be a schema, and the struct of them decodes to a row.
   const Row = Schema.Struct(columns)
-  const decode = (note: unknown) =>
-    Result.getOrThrowWith(Schema.decodeUnknownResult(Row)(note), (error) =>
+  const decode = (json: unknown) =>
+    Result.getOrThrowWith(Schema.decodeUnknownResult(Row)(json), (error) =>
       Redaction.withoutValue(error, Row.ast)
     ) as Row<C>
   const internals = Internals.of<unknown, unknown, unknown>(Object(store))
@@ -133,8 +136,8 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
   if (unnamed?.rule === "required") throw illegal("its store demands a namespace, so it needs namespace: (row) => ...")
   // A rule gives the arguments of every cached function as a list.
   const idOf = (key: unknown) => (internals?.isKeyedByArgument === true && Array.isArray(key) ? key[0] : key)
-  const entriesOf = (note: string): Entries => {
-    const row = decode(JSON.parse(note))
+  const entriesOf = (json: string): Entries => {
+    const row = decode(JSON.parse(json))
     const tenant = namespace === undefined ? null : namespace(row)
     const owner = tenant === null ? Owners.nobody : Owners.named(tenant)
     return {
@@ -150,7 +153,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     columns: Object.keys(columns),
     client: internals?.client,
     store: keys && internals?.entries.name.text,
-    entriesOf: (note) => Result.try({ try: () => entriesOf(note), catch: String }),
+    entriesOf: (json) => Result.try({ try: () => entriesOf(json), catch: String }),
     lacksNamespace: (context) => unnamed?.expectsNamespace(context) === true,
     crossing: internals && namespace && ((backend) => Border.ofRule(internals, backend)),
     warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)

@@ -6,7 +6,7 @@
 import { literal, qualified } from "../../tables/declare/Quote.ts"
 import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
 import * as Names from "../declare/Names.ts"
-import * as TriggerFunction from "./TriggerFunction.ts"
+import * as RuleFunction from "./RuleFunction.ts"
 
 /** A rule's trigger function of 0.2.0. */
 export const triggerFunction = (schema: string, rule: string): string =>
@@ -34,7 +34,7 @@ type Inspected = Readonly<Record<"table" | "source" | "formerName" | "ofUpdate" 
 export const outdatedReleaseSql = ({ formerName, ofMerge, ofUpdate, source, table }: Inspected): string => `case
       when exists (select from pg_trigger where tgrelid = ${table}
         and (select proname from pg_proc where oid = tgfoid) = ${formerName}) then '0.2.0'
-      when strpos(${source}, ${literal(TriggerFunction.releaseMarker)}) = 0 then '0.3.0'
+      when strpos(${source}, ${literal(RuleFunction.releaseMarker)}) = 0 then '0.3.0'
       when (select relkind from pg_class where oid = ${table}) = 'p' and ${PartitionMoves.arePossible}
         and ${has(table, ofUpdate)} and not ${has(table, ofMerge)}
         then '0.5.0 or an earlier release'

@@ -8,11 +8,11 @@ import { dataOf } from "../../tables/triggers/ChangedRows.ts"
 import * as LockRetries from "../../tables/triggers/LockRetries.ts"
 import * as Mistakes from "../../tables/triggers/Mistakes.ts"
 import * as Names from "../declare/Names.ts"
-import * as ClaimTables from "./ClaimTables.ts"
 import * as Compat from "./Compat.ts"
-import * as NotesTable from "./NotesTable.ts"
+import * as OwnershipTables from "./OwnershipTables.ts"
+import * as RecordsTable from "./RecordsTable.ts"
+import * as RuleFunction from "./RuleFunction.ts"
 import * as RuleTriggers from "./RuleTriggers.ts"
-import * as TriggerFunction from "./TriggerFunction.ts"
 
 const block = (code: string) =>
   `do ${dollarQuoted(`declare
@@ -73,9 +73,9 @@ const createSchema = (schema: string) => `
  * an unused `WITH` query, which PostgreSQL checks without planning it. Planning would run a row security policy, which
  * may need a setting that only writers have.
  */
-const probe = (schema: string, rule: Rule) =>
+const dryRun = (schema: string, rule: Rule) =>
   `with unused as (select ${dataOf("r", rule)} from ${Names.table(rule)} as r)
-  insert into ${Names.notes(schema)} (data) select null where false`
+  insert into ${Names.records(schema)} (data) select null where false`
 
 const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regclass;`
 
@@ -97,35 +97,35 @@ const check = (schema: string, rule: Rule) => {
     `\n  root := to_regclass(${subject.table});`,
     Mistakes.checkTable(subject, remedyForDot(rule)),
     Mistakes.checkColumns(subject, array(rule.columns, "name"), array(rule.ignoredColumns ?? [], "name")),
-    `\n  execute ${literal(probe(schema, rule))};`,
+    `\n  execute ${literal(dryRun(schema, rule))};`,
     RuleTriggers.check(schema, rule)
   ].join("")
 }
 
-/** Writes a note that invalidates all readers of a declared table. */
-const noteAllRows = (schema: string, name: string) =>
-  `insert into ${Names.notes(schema)} (rule, data) values (${literal(Names.queue(name))}, '${TableTags.unknownRows}');`
+/** Writes a change record that invalidates all readers of a declared table. */
+const recordAllRows = (schema: string, name: string) =>
+  `insert into ${Names.records(schema)} (rule, data) values (${literal(Names.queue(name))}, '${TableTags.unknownRows}');`
 
 /**
  * The SQL that invalidates a whole declared table if its triggers are missing or wrong, since the table may have had
- * changes that left no note. This holds for a first installation too: the cache may have old entries, as when the
+ * changes that left no record. This holds for a first installation too: the cache may have old entries, as when the
  * database was recreated and the cache was not.
  */
 const invalidateIfTriggersDiffer = (schema: string, rule: Rule) => `
   if exists (${RuleTriggers.changes(schema, rule)}) then
-    ${noteAllRows(schema, rule.name)}
+    ${recordAllRows(schema, rule.name)}
   end if;`
 
 const install = (schema: string, rule: Rule, notifies: boolean) =>
   setRoot(rule) +
   (rule.kinds ? invalidateIfTriggersDiffer(schema, rule) : "") +
-  TriggerFunction.create(schema, rule, notifies) +
+  RuleFunction.create(schema, rule, notifies) +
   RuleTriggers.replaceOthers(schema, rule) +
   RuleTriggers.create(schema, rule)
 
 /**
- * Creates what is missing of the table of notes, the claims and the function for the layer's queries, and then of each
- * rule's triggers. Without a rule, no layer would call that function.
+ * Creates what is missing of the table of records, the ownership tables and the function for the layer's queries, and
+ * then of each rule's triggers. Without a rule, no layer would call that function.
  */
 export const up = (
   schema: string | undefined,
@@ -138,14 +138,14 @@ export const up = (
     rules.map(({ name }) => name),
     (outboxSchema) => [
       {
-        locks: NotesTable.locks(outboxSchema),
+        locks: RecordsTable.locks(outboxSchema),
         code: [
           createSchema(outboxSchema),
-          NotesTable.create(outboxSchema),
+          RecordsTable.create(outboxSchema),
           ...rules.map((rule) => check(outboxSchema, rule)),
-          NotesTable.upgrade(outboxSchema),
+          RecordsTable.upgrade(outboxSchema),
           rules.some(({ kinds }) => kinds)
-            ? ClaimTables.create(outboxSchema) + PlanFunction.install(Names.planFunction(outboxSchema))
+            ? OwnershipTables.create(outboxSchema) + PlanFunction.install(Names.planFunction(outboxSchema))
             : "",
           rules.length > 0 ? createQueryFunction(outboxSchema) : ""
         ].join("")
@@ -158,32 +158,32 @@ export const up = (
   )
 
 /**
- * The SQL that deletes a removed rule's notes. A declared table keeps its notes while another declaration of it is
- * installed. It also gets a note that invalidates all its entries, since an entry may depend on a column that only the
- * dropped triggers recorded.
+ * The SQL that deletes a removed rule's records. A declared table keeps its records while another declaration of it is
+ * installed. It also gets a record that invalidates all its entries, since an entry may depend on a column that only
+ * the dropped triggers recorded.
  */
-const dropNotes = (schema: string, name: string) => {
+const dropRecords = (schema: string, name: string) => {
   const queue = Names.queue(name)
-  const remove = `delete from ${Names.notes(schema)} where rule = ${literal(queue)}`
+  const remove = `delete from ${Names.records(schema)} where rule = ${literal(queue)}`
   if (queue === name) return `${remove};`
-  return `${remove} and not exists (${Names.rulesOfQueue(queue)});\n    ${noteAllRows(schema, name)}`
+  return `${remove} and not exists (${Names.rulesOfQueue(queue)});\n    ${recordAllRows(schema, name)}`
 }
 
 const drop = (schema: string, name: string) => `
   drop function if exists ${Names.triggerFunction(schema, name)}, ${Compat.triggerFunction(schema, name)} cascade;
-  if to_regclass(${literal(Names.notes(schema))}) is not null then
-    ${dropNotes(schema, name)}
+  if to_regclass(${literal(Names.records(schema))}) is not null then
+    ${dropRecords(schema, name)}
   end if;`
 
 /**
- * Drops the claims and the functions for the layers' queries if no rule is left, since they would keep the schema from
- * being dropped.
+ * Drops the ownership tables and the functions for the layers' queries if no rule is left, since they would keep the
+ * schema from being dropped.
  */
 const dropUnused = (schema: string) => {
   const inSchema = `from pg_proc where pronamespace = to_regnamespace(${literal(identifier(schema))})`
   const hasNoRule = `not exists (select ${inSchema} and proname ^@ ${literal(Names.functions("")[0])})`
   const plan = literal(PlanFunction.signatureOf(Names.planFunction(schema)))
-  return `${ClaimTables.drop(schema, hasNoRule)}
+  return `${OwnershipTables.drop(schema, hasNoRule)}
   for step in select oid::regprocedure as name ${inSchema} and (${Names.isQueryFunction} or oid = to_regprocedure(${plan})) and pg_has_role(proowner, 'usage')
     and ${hasNoRule}
   loop
@@ -191,7 +191,7 @@ const dropUnused = (schema: string) => {
   end loop;`
 }
 
-/** Drops the triggers and the notes of a rule. */
+/** Drops the triggers and the records of a rule. */
 export const down = (schema: string | undefined, name: string): string =>
   statement(schema, [name], (outboxSchema) => {
     const second = Compat.leftoverTriggerFunctions(schema, name)

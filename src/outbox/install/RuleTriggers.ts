@@ -51,8 +51,8 @@ export const create = (schema: string, rule: Rule): string => {
 }
 
 /**
- * Drops the rule's triggers that write to an outbox in another schema, and takes their notes over. A function stays
- * while other tables use it.
+ * Drops the rule's triggers that write to an outbox in another schema, and takes their change records over. A function
+ * stays while other tables use it.
  *
  * COMPAT(0.2.0, data): It also drops the triggers of 0.2.0, whose function has another name.
  */
@@ -71,9 +71,9 @@ export const replaceOthers = (schema: string, rule: Rule): string => {
       and step.noter::text <> step.noter::oid::text then
       execute format('drop function %s', step.noter);
     end if;
-    if to_regclass(step.notes) <> ${literal(Names.notes(schema))}::regclass then
+    if to_regclass(step.notes) <> ${literal(Names.records(schema))}::regclass then
       execute format(${literal(move)},
-        step.notes, ${literal(Names.notes(schema))}) using ${literal(Names.queue(rule.name))};
+        step.notes, ${literal(Names.records(schema))}) using ${literal(Names.queue(rule.name))};
     end if;
   end loop;`
 }

@@ -67,7 +67,7 @@ const makeNote = () => {
       -- Nothing would catch a timeout here.
       ${waitFor("0")}
       exit first_note;
-    elsif cardinality(changes) <= ${ChangedRows.maxRowsPerNote} and ${isReadable} then
+    elsif cardinality(changes) <= ${ChangedRows.maxRowsPerRecord} and ${isReadable} then
       if jsonb_typeof(changes[1]) = 'array' then
         select jsonb_agg(jsonb_object(
           (select array(select ${notedName("unnest(columns)")}) || case when kept is not null then array[${literal(keptKey)}] end),

@@ -6,11 +6,16 @@
 export const timeLimits = {
   /** How long a query may wait for its connection and its answer. `QueryQueue.ts` says which time counts. */
   query: 5000,
-  /** The server's timeout for a query. It comes first, so that no backend is left waiting for a client that has gone. */
+  /**
+   * The server's timeout for a query. It comes first, so that no backend is left waiting for a client that has gone.
+   */
   statement: 4500,
   /** The server's timeout between two statements of a query's transaction. */
   idleTransaction: 5000,
-  /** How long the start of a layer with declared tables waits for the cache and a backlog, and its stop for its claims. */
+  /**
+   * How long the start of a layer with declared tables waits for the cache and a backlog, and its stop to give up its
+   * ownership.
+   */
   startup: 1000,
   /** How long a writer waits while invalidation makes no progress. */
   progress: 5000,
@@ -18,18 +23,18 @@ export const timeLimits = {
   stall: 500,
   /** How long a server of the cache may send nothing while a writer waits, before it counts as unresponsive. */
   cache: 500,
-  /** How long a writer waits for a note that its own process is applying, before it applies the note too. */
+  /** How long a writer waits for a change record that its own process is applying, before it applies the record too. */
   localLease: 500,
-  /** How long a poll may take and still lease the notes that it has found. */
+  /** How long a poll may take and still lease the records that it has found. */
   leasingPoll: 50,
-  /** How long a new note waits for a replica's answer. Readers of the primary need the invalidation at once. */
+  /** How long a new record waits for a replica's answer. Readers of the primary need the invalidation at once. */
   replica: 100,
   /** The longest lag of a healthy rule. */
   lag: 5000,
   /** How long a rule stays healthy without a check of the installation, beyond the `pollInterval`. */
   check: 30_000,
-  /** How long a claim outlives its layer's last check, beyond the `pollInterval`. */
-  claim: 15_000,
+  /** How long the ownership of a table outlives its layer's last check, beyond the `pollInterval`. */
+  ownership: 15_000,
   /** How long an audit waits for the catalog. */
   audit: 15_000
 }

@@ -1,6 +1,6 @@
 /**
- * A table that is given by its name alone. Its migration finds the keys and indexed columns, and the trigger notes only
- * digests of their values, since any of them may be a token. The names and the digests are a stored format.
+ * A table that is given by its name alone. Its migration finds the keys and indexed columns, and the trigger records
+ * only digests of their values, since any of them may be a token. The names and the digests are a stored format.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
@@ -20,7 +20,7 @@ export const make = (name: string): DeclaredTable.Table => {
   return { ...declared, name: own, isNamed: true, all: { ...declared.all, declaration: own } }
 }
 
-/** A column's name in notes and tags, and among the columns that `Rows.tagsFor` takes. */
+/** A column's name in change records and tags, and among the columns that `Rows.tagsFor` takes. */
 export const nameOf = (column: string): string => `digest(${column})`
 
 /** A digest has so many hexadecimal digits. Two values with the same one only share their invalidations. */

@@ -1,14 +1,14 @@
 /**
- * The columns of the kind `"secret"`, whose spelling is a stored format. The trigger hashes their values, so a note
- * holds no secret, and a process that does not know the kind applies the note as if it came from a text column with
- * another name.
+ * The columns of the kind `"secret"`, whose spelling is a stored format. The trigger hashes their values, so a change
+ * record holds no secret, and a process that does not know the kind applies the record as if it came from a text column
+ * with another name.
  */
 
 /**
- * A column's name in notes and tags. A secret column is named `sha256(column)`, since the triggers of another
- * declaration may note its plain values under the plain name.
+ * A column's name in records and tags. A secret column is named `sha256(column)`, since the triggers of another
+ * declaration may record its plain values under the plain name.
  */
-export const notedName = (column: string, kind: string | undefined): string =>
+export const recordedName = (column: string, kind: string | undefined): string =>
   kind === "secret" ? `sha256(${column})` : column
 
 /** An expression for the hash of a text, which is the same in every encoding of the database. */

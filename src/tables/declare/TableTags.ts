@@ -1,8 +1,8 @@
 /**
- * The tags of a declared table, which are a stored format. A note names its own columns, so any process can apply it,
- * whichever columns that process has declared.
+ * The tags of a declared table, which are a stored format. A change record names its own columns, so any process can
+ * apply it, whichever columns that process has declared.
  *
- * | tag                           | recorded by           | expired by                                   |
+ * | tag                           | carried by readers of | expired by                                   |
  * | ----------------------------- | --------------------- | -------------------------------------------- |
  * | `outbox-table:todos`          | `all`                 | each change                                  |
  * | `outbox-table:todos/org_id=7` | `where` of that value | a change of a row that had or has the value  |
@@ -21,10 +21,10 @@ import type { Rule } from "./Rule.ts"
 /** If a change has more values in a column than this, it expires the column's tag instead of the values' tags. */
 export const maxValues = 200
 
-/** The JSON of a note for a change of unknown rows. In a row, `true` stands for unknown values of one column. */
+/** The JSON of a record for a change of unknown rows. In a row, `true` stands for unknown values of one column. */
 export const unknownRows = "null"
 
-/** The key under which a row of a note says which columns an update has kept. No column's name is empty. */
+/** The key under which a row of a record says which columns an update has kept. No column's name is empty. */
 export const keptKey = ""
 
 /** Longer values are cut, so that a tag stays short. Values that begin alike then share a tag. */
@@ -62,9 +62,9 @@ export const recorder = (table: string, name: string) => {
 }
 
 /**
- * The tags that one row of a note expires. `secrets` names the table's secret columns, whose plain values the triggers
- * of another deploy may have noted. Such a value expires the tag of its whole column, which invalidates that deploy's
- * readers and keeps the value out of the cache.
+ * The tags that one row of a record expires. `secrets` names the table's secret columns, whose plain values the
+ * triggers of another deploy may have recorded. Such a value expires the tag of its whole column, which invalidates
+ * that deploy's readers and keeps the value out of the cache.
  */
 export const expired = (table: string, row: Json, secrets: ReadonlyArray<string>): ReadonlyArray<string> => {
   if (!isRecord(row)) return ofAllReaders(table)

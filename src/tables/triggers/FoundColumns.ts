@@ -1,6 +1,6 @@
 /**
- * The SQL for a table that is given by its name alone. Its migration finds the columns, and writes them into the trigger
- * function. A comment in the function lists them, which is how a layer learns them.
+ * The SQL for a table that is given by its name alone. Its migration finds the columns, and writes them into the
+ * trigger function. A comment in the function lists them, which is how a layer learns them.
  */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import { literal } from "../declare/Quote.ts"
@@ -10,8 +10,8 @@ import { membersOf } from "./Triggers.ts"
 const maxColumns = 32
 
 /**
- * An expression for the names of a table's columns that are in a key or an index, and can narrow it. A name with a quote
- * or a backslash is left out, since it would need escapes in the function. `root` is an expression for the table.
+ * An expression for the names of a table's columns that are in a key or an index, and can narrow it. A name with a
+ * quote or a backslash is left out, since it would need escapes in the function. `root` is an expression for the table.
  */
 export const of = (root: string) => `array(select attname::text from (
         select name, bool_or(is_primary) as is_primary from (${membersOf(root)}) as members, lateral (

@@ -7,7 +7,7 @@ import { dollarQuoted } from "../declare/Quote.ts"
 
 /**
  * One step of a migration. Both members are expressions for texts of SQL, and may use the SQL variable `home`, which is
- * the schema of the table of notes.
+ * the schema of the table of records.
  */
 export interface Step {
   /**
@@ -21,7 +21,7 @@ export interface Step {
 export interface Plan {
   /** What is migrated, for messages. */
   readonly product: "outbox" | "PgCache"
-  /** An expression for the schema of the table of notes. */
+  /** An expression for the schema of the table of change records. */
   readonly schema: string
   /** A condition under which all steps must commit together. */
   readonly isAtomic: string
@@ -63,7 +63,7 @@ const findMayCommit = `
 
 /**
  * The SQL that lists the tables to lock, in order. The table that the last attempt did not get comes first. The table
- * of notes comes last, as it does in a write.
+ * of records comes last, as it does in a write.
  */
 const findTables = `
       tables := '{}';

@@ -1,10 +1,11 @@
 /**
- * The conditions of the triggers that note a row which `MERGE` moves to another partition. PostgreSQL leaves that row
+ * The conditions of the triggers that record a row which `MERGE` moves to another partition. PostgreSQL leaves that row
  * out of the transition tables of the `UPDATE` trigger, and fires only the row triggers of `DELETE` and `INSERT`.
  *
- * A note for each deleted or inserted row would make bulk writes slow. So these triggers fire only for a deletion in a
- * client's statement that also updates the table, and for the insertions after such a deletion. The conditions pass
- * this state on in settings. A setting's value is the statement's start time, so that nothing has to reset it.
+ * A change record for each deleted or inserted row would make bulk writes slow. So these triggers fire only for a
+ * deletion in a client's statement that also updates the table, and for the insertions after such a deletion. The
+ * conditions pass this state on in settings. A setting's value is the statement's start time, so that nothing has to
+ * reset it.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { literal } from "../declare/Quote.ts"
@@ -45,8 +46,8 @@ export type Conditions = Readonly<Record<"merge" | "leave" | "enter", string>>
 
 /**
  * The `WHEN` conditions of the three triggers: `merge` at the start of an update, `leave` for a deleted row and `enter`
- * for an inserted row. `merge` is never true: it only records in a setting that the update has begun. The arguments come
- * from {@link idOf} and {@link wordOf}.
+ * for an inserted row. `merge` is never true: it only records in a setting that the update has begun. The arguments
+ * come from {@link idOf} and {@link wordOf}.
  */
 export const conditionsOf = (id: string, word: string | undefined): Conditions => {
   const [updating, moving] = [`'ghostdb.updating_${id}'`, `'ghostdb.moving_${id}'`]

@@ -36,9 +36,9 @@ export const membersWith = (table: string, columns: string): string =>
   `(${membersOf(table)}) as members, lateral (select ${columns} from pg_class where oid = member offset 0) as class`
 
 /**
- * The SQL condition that statement triggers, which pack many rows into one note, can record a table's writes. They miss
- * what is written through a parent, and would make writes to a foreign child fail. A partitioned table needs PostgreSQL
- * 15, before which only a superuser can switch a partition's row trigger.
+ * The SQL condition that statement triggers, which pack many rows into one change record, can record a table's writes.
+ * They miss what is written through a parent, and would make writes to a foreign child fail. A partitioned table needs
+ * PostgreSQL 15, before which only a superuser can switch a partition's row trigger.
  */
 export const canUseStatementTriggers = (table: string): string => `(
       not exists (select from pg_inherits where inhrelid = ${table})

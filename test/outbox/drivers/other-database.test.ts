@@ -44,7 +44,7 @@ const start = (url: string) =>
     own.on("connect", (client) => {
       const { query } = client
       client.query = (text, ...rest) => {
-        if (/as fingerprint/.test(text)) counts.checks++
+        if (/as catalog_hash/.test(text)) counts.checks++
         if (/pg_stat_activity/.test(text)) searching.add(client)
         return query.call(client, text, ...rest)
       }

@@ -1,7 +1,8 @@
 /**
- * Tells whether the id in a claim is that of this layer's cache. Each layer makes up an id, and stores it in its cache
- * before it names it to anybody. So a cache can have several ids, and no two layers race for one. A layer keeps the ids
- * that it has found, and puts them back after a flush or an eviction, for the layers that start later.
+ * Tells whether the owner that the database names for a table's change records is this layer's cache. A cache is known
+ * by random ids: each layer makes one up, and stores it in its cache before it names it to anybody. So a cache can have
+ * several ids, and no two layers race for one. A layer keeps the ids that it has found, and puts them back after a
+ * flush or an eviction, for the layers that start later.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -20,7 +21,7 @@ const lifetime = 30 * 86_400_000
 /** An id has several keys, so that one is likely to outlive a node. */
 const keysOf = (id: string) => [0, 1, 2, 3].map((copy) => ReservedKeys.ofOutbox(`cache/${copy}/${id}`))
 
-export interface CacheIds extends Election.Claimant {
+export interface CacheIds extends Election.LayerCache {
   /** Looks for these ids in the cache, and stores those of its own that are missing there. */
   readonly exchange: (ids: ReadonlyArray<string>) => Effect.Effect<void>
   /** Stores those of these ids that are its own, which renews their lifetimes. */

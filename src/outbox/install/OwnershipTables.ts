@@ -1,14 +1,15 @@
 /**
- * The SQL that makes the tables of claims, which say which cache takes each declared table's notes. They are unlogged,
- * so that no publication includes them. Layers use them only through two functions, and so need no grant. Row-level
- * security would do that too, but it fails the `pg_dump` of a role that only reads.
+ * The SQL that makes the ownership tables, which say which cache takes each declared table's change records. The SQL
+ * calls an ownership a claim. They are unlogged, so that no publication includes them. Layers use them only through two
+ * functions, and so need no grant. Row-level security would do that too, but it fails the `pg_dump` of a role that only
+ * reads.
  *
  * | column         | meaning                                                                                 |
  * | -------------- | --------------------------------------------------------------------------------------- |
- * | `claims.state` | a `Claim` of `check/claims/Election.ts`                                                 |
- * | `claims.heir`  | the id of the cache to which an administrator hands the claim                           |
+ * | `claims.state` | an `Ownership` of `check/ownership/Election.ts`                                         |
+ * | `claims.heir`  | the id of the cache to which an administrator hands the queue                           |
  * | `claims.epoch` | a number that grows with each change of a `state`. The highest is the outbox's epoch    |
- * | `layers.held`  | for each queue that a running layer holds, the id of its cache, or its `memory`         |
+ * | `layers.held`  | for each queue that a running layer owns, the id of its cache, or its `memory`          |
  * | `layers.place` | the oids of the database and the table, since no layer runs on a copy that has its rows |
  * | `layers.seen`  | when the layer has last reported                                                        |
  * | `layers.until` | when the layer counts as ended, unless it reports again                                 |
@@ -17,24 +18,24 @@
 import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.ts"
 import * as Names from "../declare/Names.ts"
 
-const tablesIn = (schema: string) => Names.claimTables.map((name) => qualified(schema, name))
+const tablesIn = (schema: string) => Names.ownershipTables.map((name) => qualified(schema, name))
 
-const signaturesIn = (schema: string) => [`${Names.claimFunction(schema)}(jsonb)`, Names.epoch(schema)]
+const signaturesIn = (schema: string) => [`${Names.ownershipFunction(schema)}(jsonb)`, Names.epoch(schema)]
 
 const asOwner = "returns text language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off"
 
 /**
- * Records that a layer runs, stores its `changes` if the epoch is still the one that it has seen, and gives the claims
- * of its `queues`. A caller who may not delete notes gets null.
+ * Registers that a layer runs, stores its `changes` if the epoch is still the one that it has seen, and gives the
+ * ownerships of its `queues`. A caller who may not delete records gets null.
  */
-const claimBody = (schema: string) => {
-  const [claims, layers = ""] = tablesIn(schema)
+const ownershipBody = (schema: string) => {
+  const [ownershipTable, layers = ""] = tablesIn(schema)
   return `declare
   caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
   here text := (select concat(oid, '/', to_regclass(${literal(layers)})::oid) from pg_database where datname = current_database());
 begin
   if not exists (
-    select from pg_class as notes, pg_roles where notes.oid = to_regclass(${literal(Names.notes(schema))}) and rolname = caller
+    select from pg_class as notes, pg_roles where notes.oid = to_regclass(${literal(Names.records(schema))}) and rolname = caller
       and has_table_privilege(caller, notes.oid, 'delete')
       and (not relrowsecurity or rolbypassrls or pg_has_role(caller, relowner, 'usage') or exists (
         select from pg_policy, unnest(polroles) as member
@@ -44,9 +45,9 @@ begin
     return null;
   end if;
   if $1 -> 'changes' <> '{}' then
-    lock table ${claims} in exclusive mode;
+    lock table ${ownershipTable} in exclusive mode;
     if ${Names.epoch(schema)} = $1 ->> 'epoch' then
-      insert into ${claims} as claim (queue, state, epoch)
+      insert into ${ownershipTable} as claim (queue, state, epoch)
       select key, value, greatest(($1 ->> 'epoch')::bigint + 1, (extract(epoch from now()) * 1000000)::bigint) from jsonb_each($1 -> 'changes')
       on conflict (queue) do update
       set state = excluded.state, epoch = excluded.epoch, heir = nullif(claim.heir, excluded.state #>> '{holders,0,cache}');
@@ -67,11 +68,11 @@ begin
       json_object_agg(queue, json_build_object('claim', state, 'heir', heir,
         'running', array(select json_build_object('cache', held ->> queue, 'seen', seen) from running where jsonb_exists(held, queue))))
         filter (where jsonb_exists($1 -> 'queues', queue)))
-    from ${claims});
+    from ${ownershipTable});
 end`
 }
 
-/** Replaces a new table's default privileges: those who may read the notes may read it, as a backup needs. */
+/** Replaces a new table's default privileges: those who may read the records may read it, as a backup needs. */
 const restrict = (schema: string, table: string) => {
   const grantees = (name: string) =>
     `select distinct case grantee when 0 then 'public' else grantee::regrole::text end as name
@@ -80,13 +81,13 @@ const restrict = (schema: string, table: string) => {
       for step in ${grantees(table)} and grantee <> relowner loop
         execute ${literal(`revoke all on ${table} from `)} || step.name;
       end loop;
-      for step in ${grantees(Names.notes(schema))} and privilege_type = 'SELECT'
+      for step in ${grantees(Names.records(schema))} and privilege_type = 'SELECT'
           and (not relrowsecurity or grantee = relowner or grantee in (select oid from pg_roles where rolbypassrls)) loop
         execute ${literal(`grant select on ${table} to `)} || step.name;
       end loop;`
 }
 
-/** The PL/pgSQL that creates what is missing. If its role may not, the layers go on without claims. */
+/** The PL/pgSQL that creates what is missing. If its role may not, the layers go on without owners. */
 export const create = (schema: string): string => {
   const [tables, signatures] = [tablesIn(schema), signaturesIn(schema)]
   const found = [
@@ -96,7 +97,7 @@ export const create = (schema: string): string => {
   const epochBody = `begin return (select coalesce(max(epoch), 0) from ${tables[0]}); end`
   return `
   if num_nulls(${found.join(", ")}) > 0
-    and (select pg_has_role(relowner, 'member') from pg_class where oid = ${literal(Names.notes(schema))}::regclass)
+    and (select pg_has_role(relowner, 'member') from pg_class where oid = ${literal(Names.records(schema))}::regclass)
   then
     begin
       create unlogged table if not exists ${tables[0]} (
@@ -104,7 +105,7 @@ export const create = (schema: string): string => {
       create unlogged table if not exists ${tables[1]} (
         id text primary key, held jsonb not null, place text not null, seen timestamptz not null, until timestamptz not null
       ) with (vacuum_truncate = false);${tables.map((table) => restrict(schema, table)).join("")}
-      create or replace function ${signatures[0]} ${asOwner} as ${dollarQuoted(claimBody(schema))};
+      create or replace function ${signatures[0]} ${asOwner} as ${dollarQuoted(ownershipBody(schema))};
       create or replace function ${signatures[1]} ${asOwner} as ${dollarQuoted(epochBody)};
       grant execute on function ${signatures.join(", ")} to public;
     exception when insufficient_privilege then null;
@@ -114,7 +115,7 @@ export const create = (schema: string): string => {
 
 /** The PL/pgSQL that drops the tables and the functions, if `condition` holds and its role owns them. */
 export const drop = (schema: string, condition: string): string => `
-  if to_regclass(${literal(Names.claims(schema))}) is not null and ${condition} then
+  if to_regclass(${literal(Names.ownershipTable(schema))}) is not null and ${condition} then
     begin
       drop function if exists ${signaturesIn(schema).join(", ")};
       drop table if exists ${tablesIn(schema).join(", ")};
@@ -123,11 +124,11 @@ export const drop = (schema: string, condition: string): string => `
   end if;`
 
 /**
- * The condition that the claims are installed beside the table of notes with this oid, by a role that has its owner's
- * rights. Anybody else's functions could keep the layers from their notes.
+ * The condition that the ownership tables are installed beside the table of records with this oid, by a role that has
+ * its owner's rights. Anybody else's functions could keep the layers from their records.
  */
-export const areInstalled = (notes: string): string => `exists (
-  select from pg_class as notes where oid = ${notes}
-    and 2 = (select count(*) from pg_class where relname in (${Names.claimTables.map(literal)}) and relnamespace = notes.relnamespace)
-    and 2 = (select count(*) from pg_proc where proname in (${Names.claimFunctions.map(literal)}) and pronamespace = notes.relnamespace
+export const areInstalled = (records: string): string => `exists (
+  select from pg_class as notes where oid = ${records}
+    and 2 = (select count(*) from pg_class where relname in (${Names.ownershipTables.map(literal)}) and relnamespace = notes.relnamespace)
+    and 2 = (select count(*) from pg_proc where proname in (${Names.ownershipFunctions.map(literal)}) and pronamespace = notes.relnamespace
       and has_function_privilege(oid, 'execute') and pg_has_role(proowner, notes.relowner, 'member')))`

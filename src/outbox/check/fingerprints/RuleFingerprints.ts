@@ -1,9 +1,10 @@
 /**
- * Mends the changes that rules have missed. A rule may name any key or tag, so it has nothing to invalidate them by. The
- * layer therefore begins an era of `FaultEpochs` for all keys.
+ * Makes up for the changes that the rules of `Outbox.rule` have missed, as by a restore or a failed trigger. A rule may
+ * name any key or tag, so there is nothing to invalidate its entries by. The layer therefore begins a fault epoch
+ * (`FaultEpochs`) for all keys, after which every value that was loaded earlier is loaded again.
  *
- * Each rule has a mark in the cache, since no process may have seen the loss. The mark names the state of the database
- * and the era that accounts for it, so the other processes take that era and begin none.
+ * Each rule has a fingerprint in the cache, since no process may have seen the loss. It names the state of the database
+ * and the fault epoch that accounts for it, so the other processes adopt that epoch and begin none.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -25,21 +26,24 @@ import * as RealTime from "../../../tables/connection/RealTime.ts"
 import type { Rule } from "../../../tables/declare/Rule.ts"
 import type { Health } from "../Health.ts"
 import type { Installation } from "../Installation.ts"
-import { changeOf, hash, historyOf, recoveryOf } from "./DatabaseMarks.ts"
+import { changeOf, hash, historyOf, recoveryOf } from "./DatabaseFingerprints.ts"
 
 /** The pause after the cache has failed, in milliseconds. */
 const retryDelay = 200
 
 /**
- * Marks are read this often, so that a full server keeps them. And a rule that fails again and again begins only one
- * era in this time.
+ * Fingerprints are read this often, so that a full server keeps them. And a rule that fails again and again begins only
+ * one fault epoch in this time.
  */
 const interval = 60_000
 
 const message =
   "the rules may have missed changes, so all values that were loaded before are loaded again. With declared tables, only their own values are"
 
-/** A mark's JSON, which is a stored format. `recovery` is that of `DatabaseMarks.ts`. */
+/**
+ * A fingerprint's JSON, which is a stored format. `recovery` is that of `DatabaseFingerprints.ts`, and `era` the fault
+ * epoch.
+ */
 interface Stored {
   readonly state: string
   readonly recovery?: string | undefined
@@ -59,24 +63,27 @@ export interface Settings {
   readonly trustsRestarts: boolean
 }
 
-/** Follows the layer's checks until the scope closes. `start` makes the first attempt to compare the marks. */
+/** Follows the layer's checks until the scope closes. `start` makes the first attempt to compare the fingerprints. */
 export const make = Effect.fnUntraced(function* ({ backend, health, installation, rules, trustsRestarts }: Settings) {
   const clock = yield* Clock.Clock
   const contexts = rules.map(({ client }) => (client === undefined ? backend : Service.backendOf(client)).context)
   const clients = [...new Set(contexts)].flatMap((context) => NodeKeeper.use(context) ?? [])
   const keys = rules.map(({ name }) => ReservedKeys.ofOutbox(`rule/${name}`))
-  /** The loss that the marks showed to be settled at the start. Whichever transactions are open then are no suspects. */
+  /**
+   * The loss that the fingerprints showed to be settled at the start. Whichever transactions are open then are not in
+   * doubt.
+   */
   let settledLoss: number | undefined
   const statesOf = (found: Installation) => {
-    const { below, open } = (found.lastLoss?.at === settledLoss ? undefined : found.suspects) ?? {}
+    const { below, open } = (found.lastLoss?.at === settledLoss ? undefined : found.inDoubt) ?? {}
     const history = historyOf(found, trustsRestarts)
     return rules.map(({ name }) => hash([history, found.lastLoss?.at, below, open, found.broken.includes(name)]))
   }
 
   let latest = installation
   /**
-   * What is to be done: to `"compare"` the marks and accept missing ones, to `"expect"` that they show a change which
-   * this process has seen, or to `"begin"` an era in any case.
+   * What is to be done: to `"compare"` the fingerprints and accept missing ones, to `"expect"` that they show a change
+   * which this process has seen, or to `"begin"` a fault epoch in any case.
    */
   let due: { readonly step: "compare" | "expect" | "begin" } | undefined
   let unhiders: ReadonlyArray<() => void> = []
@@ -97,8 +104,12 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
     const stored = reads.map((read) => (read._tag === "Hit" && isStored(read.value) ? read.value : undefined))
     const [recovery] = recoveryOf(found, trustsRestarts)
     const outdatedIn = (states: ReadonlyArray<string>) =>
-      stored.map((mark, at) => mark && (mark.state !== states[at] || mark.recovery !== (recovery ?? mark.recovery)))
-    if (isStarting && !outdatedIn(statesOf({ ...found, suspects: undefined })).includes(true))
+      stored.map(
+        (fingerprint, at) =>
+          fingerprint &&
+          (fingerprint.state !== states[at] || fingerprint.recovery !== (recovery ?? fingerprint.recovery))
+      )
+    if (isStarting && !outdatedIn(statesOf({ ...found, inDoubt: undefined })).includes(true))
       settledLoss = found.lastLoss?.at
     isStarting = false
     const states = statesOf(found)
@@ -108,7 +119,7 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
       (task.step === "begin" || outdated.some((is) => is === true || (is === undefined && task.step === "expect")))
     if (isMissed)
       for (const faultEpochs of clients) yield* faultEpochs.catchUp(clock.currentTimeMillisUnsafe()) ?? Effect.void
-    const known = Math.max(0, ...stored.map((mark) => mark?.era ?? 0))
+    const known = Math.max(0, ...stored.map((fingerprint) => fingerprint?.era ?? 0))
     const after = Math.max(known, ...clients.map(({ latest }) => latest))
     const era = isMissed ? Ledger.epochAfter(after, clock.currentTimeMillisUnsafe()) : known
     for (const faultEpochs of clients) faultEpochs.adopt(new Map([[Ledger.everything, era]]))
@@ -117,7 +128,7 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
       isMissed || stored[at] === undefined ? { key, value: { state, recovery, era }, ttl: Ttl.forever } : []
     )
     if (due === task) unhide()
-    // A mark that is not stored costs the next process another era.
+    // A fingerprint that is not stored costs the next process another fault epoch.
     if (entries.length > 0) yield* backend.put(entries)
   })
 
@@ -126,7 +137,10 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
     Effect.catchCause(reconcile, (cause) =>
       due === undefined || Cause.hasInterruptsOnly(cause)
         ? Effect.void
-        : Effect.andThen(health.warn("the rules' marks cannot be compared", Cause.pretty(cause)), isUnfinished.open)
+        : Effect.andThen(
+            health.warn("the rules' fingerprints cannot be compared", Cause.pretty(cause)),
+            isUnfinished.open
+          )
     )
   )
   health.onRejected(() => Later.open(hasRejected))

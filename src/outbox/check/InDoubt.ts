@@ -1,16 +1,17 @@
 /**
- * Follows the transactions that may have lost a note. A trigger records a loss at once, but the change becomes visible
- * only at its commit, so a load in between caches the old row again. The loss does not say whose it is. So every
- * transaction that is open when a check finds it is a suspect, and the tables are invalidated whenever one ends.
+ * Follows the in-doubt transactions: those whose trigger may have failed to write a change record. A trigger reports
+ * such a loss at once, but the change becomes visible only at its commit, so a load in between caches the old row
+ * again. The loss does not say whose it is. So every transaction that is open when a check finds it is in doubt, and
+ * the tables are invalidated whenever one ends.
  *
- * Say a snapshot lists 90 as open and ends at 100, while the ids up to 101 are assigned. The suspects are 90, 100 and
- * 101: a snapshot lists no id beyond the last that has ended. They are just the open ids below 102, so that number
+ * Say a snapshot lists 90 as open and ends at 100, while the ids up to 101 are assigned. Then 90, 100 and 101 are in
+ * doubt: a snapshot lists no id beyond the last that has ended. They are just the open ids below 102, so that number
  * stands for them, and their count falls whenever one ends. A long transaction only keeps the count above 0.
  */
 import * as Effect from "effect/Effect"
 import type { Query } from "./LostCommits.ts"
 
-export interface Suspects {
+export interface InDoubt {
   /** The first transaction id that was not assigned when the loss was found. */
   readonly below: number
   /** How many lower ids have not ended. It is at least 1. */
@@ -23,14 +24,14 @@ const openTransactions = `select next::text, (next + age((next % 4294967296)::te
   from txid_current_snapshot() as snapshot, txid_snapshot_xmax(snapshot) as next`
 
 /**
- * Gives the suspects of the `loss` that a check has just read from a `server`; undefined if all have ended. The tables
- * must be invalidated after this call, since it omits the transactions that have ended before it.
+ * Gives the in-doubt transactions of the `loss` that a check has just read from a `server`; undefined if all have
+ * ended. The tables must be invalidated after this call, since it omits the transactions that have ended before it.
  */
-export type Follow = <E>(query: Query<E>, loss: string, server: string) => Effect.Effect<Suspects | undefined, E>
+export type Follow = <E>(query: Query<E>, loss: string, server: string) => Effect.Effect<InDoubt | undefined, E>
 
-/** Makes a {@link Follow}, which sends no more queries once the suspects of a loss have ended. */
+/** Makes a {@link Follow}, which sends no more queries once the in-doubt transactions of a loss have ended. */
 export const follow = (): Follow => {
-  let last: (Suspects & { readonly loss: string; readonly server: string }) | undefined
+  let last: (InDoubt & { readonly loss: string; readonly server: string }) | undefined
   return Effect.fnUntraced(function* (query, loss, server) {
     const known = last?.loss === loss ? last : undefined
     if (known?.open === 0) return undefined

@@ -1,4 +1,4 @@
-/** A cached function that declares its rows itself, so that no load can forget to. */
+/** `Outbox.query`: a cached function whose option `reads` declares its rows, so that no load can forget to. */
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
 import * as Defaults from "../../cache/options/Defaults.ts"

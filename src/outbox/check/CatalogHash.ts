@@ -1,4 +1,4 @@
-/** Tells cheaply whether the catalog has changed since `Inspection.ts` has read it. */
+/** A cheap hash of PostgreSQL's catalog, which tells whether that has changed since `Inspection.ts` has read it. */
 
 import { literal } from "../../tables/declare/Quote.ts"
 import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"

@@ -1,4 +1,8 @@
-/** The marks that follow from a check of the database. */
+/**
+ * Computes the declared tables' fingerprints from a check of the database. A fingerprint is a text that changes when
+ * rows may have changed without a change record, as by a restore or while a trigger was disabled. `Reconciler.ts` then
+ * invalidates the table.
+ */
 
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
 import * as Sha256 from "../../../core/model/Sha256.ts"
@@ -7,19 +11,19 @@ import * as TableTags from "../../../tables/declare/TableTags.ts"
 import * as Names from "../../declare/Names.ts"
 import type { Installation } from "../Installation.ts"
 import * as LostCommits from "../LostCommits.ts"
-import * as ColumnMarks from "./ColumnMarks.ts"
+import * as ColumnFingerprints from "./ColumnFingerprints.ts"
 import type * as Reconciler from "./Reconciler.ts"
 
 /** Whether the table's triggers work, and no other table shares its queue. */
 export const isReliable = ({ name }: Rule, { broken, shared }: Installation): boolean =>
   !broken.includes(name) && !shared.has(name)
 
-export const isGuest = ({ name }: Rule, { standing }: Installation): boolean =>
-  standing.guests.includes(Names.queue(name))
+export const isNonOwner = ({ name }: Rule, { standing }: Installation): boolean =>
+  standing.unowned.includes(Names.queue(name))
 
 export const hash = (parts: unknown): string => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
 
-/** A text that changes when the database may have lost commits or notes. */
+/** A text that changes when the database may have lost commits or records. */
 export const historyOf = ({ file, serverInfo }: Installation, trustsRestarts: boolean): string =>
   `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
 
@@ -28,23 +32,25 @@ export const recoveryOf = ({ serverInfo }: Installation, trustsRestarts: boolean
   trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
 
 /**
- * Computes each declared table's tags and three marks, which are texts whose change invalidates the table. The first
- * mark covers the database's history, the last lost note with its open suspects, and the partitions, and all
- * declarations of the table share it. The second covers one declaration's triggers and columns, so a deploy with other
- * columns does not change it. The third is that of `ColumnMarks.ts`.
+ * Computes each declared table's tags and three fingerprints. The first covers the database's history, the last lost
+ * record with its in-doubt transactions, and the partitions, and all declarations of the table share it. The second
+ * covers one declaration's triggers and columns, so a deploy with other columns does not change it. The third is that
+ * of `ColumnFingerprints.ts`.
  *
- * If restarts are trusted, the last recovery is a fourth mark. The server forgets it at a clean restart, which must
- * change nothing, so the mark is then left out. A cache that has missed notes also has the mark of its claim.
+ * If restarts are trusted, the last recovery is a fourth fingerprint. The server forgets it at a clean restart, which
+ * must change nothing, so the fingerprint is then left out. A cache that has missed records while another was the owner
+ * also has the fingerprint from `Election.ts`.
  */
 export const tableStatesOf = (
   rules: ReadonlyArray<Rule>,
   installation: Installation,
   trustsRestarts: boolean
 ): ReadonlyArray<Reconciler.TableState> => {
-  const { declared, lastLoss, suspects } = installation
+  const { declared, lastLoss, inDoubt } = installation
   const [history, recovery] = [historyOf(installation, trustsRestarts), recoveryOf(installation, trustsRestarts)]
-  // While there are suspects, the cache never has the mark without them, so a process that starts invalidates too.
-  const unsettled = suspects === undefined ? [] : [suspects.below, suspects.open]
+  // While transactions are in doubt, the cache never has the fingerprint without them, so a process that starts
+  // invalidates too.
+  const unsettled = inDoubt === undefined ? [] : [inDoubt.below, inDoubt.open]
   const members = new Map<string, ReadonlyArray<string>>()
   const columns = new Map<string, ReadonlyArray<string>>()
   for (const { name } of rules) {
@@ -56,30 +62,30 @@ export const tableStatesOf = (
   return rules.map((rule) => {
     const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
     const kinds = rule.columns.map((column) => rule.kinds?.get(column))
-    const claim = installation.standing.held.get(queue)?.mark
+    const ownership = installation.standing.held.get(queue)?.mark
     return {
       tags: TableTags.keysOfAllReaders(rule),
-      marks: [
+      fingerprints: [
         { key: ReservedKeys.ofOutbox(queue), value: hash([history, lastLoss?.at, members.get(queue), ...unsettled]) },
         {
           key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
           value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
         },
-        ColumnMarks.of(queue, columns.get(queue) ?? []),
+        ColumnFingerprints.of(queue, columns.get(queue) ?? []),
         ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value })),
-        ...(claim === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/claim`), value: claim }])
+        ...(ownership === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/claim`), value: ownership }])
       ],
       isReliable: isReliable(rule, installation),
-      isGuest: isGuest(rule, installation)
+      isNonOwner: isNonOwner(rule, installation)
     }
   })
 }
 
 export const changeOf = (earlier: Installation, later: Installation, trustsRestarts: boolean): Reconciler.Change => {
-  // An old copy has the marks of a trusted restart, but has lower transaction ids until writes have caught up.
+  // An old copy has the fingerprints of a trusted restart, but has lower transaction ids until writes have caught up.
   if (trustsRestarts && earlier.serverInfo.startedAt !== later.serverInfo.startedAt && later.horizon < earlier.horizon)
     return "rewound"
-  // After a lost note, each process invalidates for itself, and relies on no mark that another has stored.
-  if (earlier.suspects !== undefined) return "moved"
+  // After a lost record, each process invalidates for itself, and relies on no fingerprint that another has stored.
+  if (earlier.inDoubt !== undefined) return "moved"
   return LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
 }

@@ -1,9 +1,10 @@
 /**
- * Invalidates a declared table when its marks change. A mark is a text that changes when a change of the table may have
- * left no note. The cache keeps the marks under which its entries were made, since no process may have seen the change.
+ * Invalidates a declared table when its fingerprints change. A fingerprint is a text that changes when a change of the
+ * table may have left no change record, as after a restore or while a trigger was disabled. The cache keeps the
+ * fingerprints under which its entries were made, since no process may have seen the change.
  *
- * A process compares with the cache only at its start, and when it has seen a mark change itself. So processes that
- * disagree, as those of two databases do, cannot keep invalidating each other.
+ * A process compares with the cache only at its start, and when it has seen a fingerprint change itself. So processes
+ * that disagree, as those of two databases do, cannot keep invalidating each other.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -20,13 +21,13 @@ import * as Fibers from "../../../core/runtime/Fibers.ts"
 import * as Later from "../../../core/runtime/Later.ts"
 import * as RealTime from "../../../tables/connection/RealTime.ts"
 import type { Health } from "../Health.ts"
-import * as CacheMarks from "./CacheMarks.ts"
-import { type Mark, matches } from "./Mark.ts"
+import * as CacheFingerprints from "./CacheFingerprints.ts"
+import { type Fingerprint, matches } from "./Fingerprint.ts"
 
-/** A mark stays in the cache for this many milliseconds after the last process has renewed it. */
+/** A fingerprint stays in the cache for this many milliseconds after the last process has renewed it. */
 const lifetime = 30 * 86_400_000
 
-/** The pause between renewals, in milliseconds. It is short because a server may also evict or lose a mark. */
+/** The pause between renewals, in milliseconds. It is short because a server may also evict or lose a fingerprint. */
 const renewalPause = 60_000
 
 /**
@@ -48,20 +49,23 @@ const ringMessage =
 export interface TableState {
   /** The keys of the table's tags. Each reader of the table has one of these tags. */
   readonly tags: ReadonlyArray<string>
-  readonly marks: ReadonlyArray<Mark>
+  readonly fingerprints: ReadonlyArray<Fingerprint>
   /** False while the table's changes may not reach this cache. */
   readonly isReliable: boolean
-  /** A guest only hides the table. If it is mistaken, an invalidation would cost the holder its entries. */
-  readonly isGuest?: boolean
+  /**
+   * A layer whose cache does not own the table's records only makes its own reads miss. If it is mistaken, an
+   * invalidation would cost the owner its entries.
+   */
+  readonly isNonOwner?: boolean
 }
 
 /**
  * How the database of a check relates to that of the check before.
  *
- * - `"in place"`: the earlier one was gone when this one came. If the cache has the new marks, another process has
- *   invalidated the table, and nobody has stored an old value since.
+ * - `"in place"`: the earlier one was gone when this one came. If the cache has the new fingerprints, another process
+ *   has invalidated the table, and nobody has stored an old value since.
  * - `"moved"`: both may have run at once, so this process may have stored old values after such an invalidation.
- * - `"rewound"`: commits are lost, whether or not the marks show it.
+ * - `"rewound"`: commits are lost, whether or not the fingerprints show it.
  */
 export type Change = "in place" | "moved" | "rewound"
 
@@ -75,13 +79,14 @@ export interface Settings {
 
 export interface Reconciler {
   /**
-   * Waits until the stored marks have been compared, and the tables whose marks differ are invalidated. It then runs
-   * `backlog`, which applies the waiting notes. Until that ends, this process's reads of the tables' entries miss.
+   * Waits until the stored fingerprints have been compared, and the tables whose fingerprints differ are invalidated.
+   * It then runs `backlog`, which applies the waiting records. Until that ends, this process's reads of the tables'
+   * entries miss.
    */
   readonly start: (backlog: Effect.Effect<unknown>) => Effect.Effect<void>
   /**
    * Takes the table states of a later check, in the same order. It makes one attempt to invalidate the tables that are
-   * unreliable or whose marks have changed; a failure is retried in the background.
+   * unreliable or whose fingerprints have changed; a failure is retried in the background.
    */
   readonly update: (tableStates: ReadonlyArray<TableState>, change?: Change) => Effect.Effect<void>
 }
@@ -92,33 +97,39 @@ export interface Reconciler {
  */
 interface Table extends PendingRemovals.Sender {
   tableState: TableState
-  isGuest: boolean
-  /** The next step: compare the marks with those in the cache, expire the table's tags, or store the marks. */
-  step: "compare" | "invalidate" | "record" | "done"
+  isNonOwner: boolean
+  /**
+   * The next step: compare the fingerprints with those in the cache, expire the table's tags, or store the
+   * fingerprints.
+   */
+  step: "compare" | "invalidate" | "store" | "done"
 }
 
-const isSettled = ({ step }: Table) => step === "record" || step === "done"
+const isSettled = ({ step }: Table) => step === "store" || step === "done"
 
-const valueIn = ({ marks }: TableState, { key }: Mark) => marks.find((mark) => mark.key === key)?.value
+const valueIn = ({ fingerprints }: TableState, { key }: Fingerprint) =>
+  fingerprints.find((fingerprint) => fingerprint.key === key)?.value
 
 const isSame = (earlier: TableState, later: TableState) =>
-  later.marks.every((mark) => mark.value === valueIn(earlier, mark))
+  later.fingerprints.every((fingerprint) => fingerprint.value === valueIn(earlier, fingerprint))
 
 const keepsEntries = (earlier: TableState, later: TableState) =>
-  later.isReliable && later.marks.every((mark) => matches(mark, valueIn(earlier, mark)))
+  later.isReliable && later.fingerprints.every((fingerprint) => matches(fingerprint, valueIn(earlier, fingerprint)))
 
 /**
- * Lets the marks that this process has seen change accept no other value. Only their own values in the cache show that
- * another process has dealt with that change.
+ * Lets the fingerprints that this process has seen change accept no other value. Only their own values in the cache
+ * show that another process has dealt with that change.
  */
 const withExactChanges = (earlier: TableState, later: TableState): TableState => ({
   ...later,
-  marks: later.marks.map((mark) =>
-    matches(mark, valueIn(earlier, mark)) ? mark : { key: mark.key, value: mark.value }
+  fingerprints: later.fingerprints.map((fingerprint) =>
+    matches(fingerprint, valueIn(earlier, fingerprint))
+      ? fingerprint
+      : { key: fingerprint.key, value: fingerprint.value }
   )
 })
 
-/** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
+/** Makes the service that compares, stores and renews the fingerprints. It works until the scope closes. */
 export const make = Effect.fnUntraced(function* ({
   backend,
   tableStates,
@@ -128,7 +139,7 @@ export const make = Effect.fnUntraced(function* ({
   const tables = tableStates.map(
     (tableState): Table => ({
       tableState,
-      isGuest: tableState.isGuest === true,
+      isNonOwner: tableState.isNonOwner === true,
       step: tableState.isReliable ? "compare" : "invalidate",
       ...PendingRemovals.withoutRetries()
     })
@@ -138,7 +149,7 @@ export const make = Effect.fnUntraced(function* ({
   const publish = () => {
     if (tables.every(isSettled)) Later.open(isCompared)
     for (const table of tables) {
-      const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable || table.isGuest
+      const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable || table.isNonOwner
       for (const key of table.tableState.tags) unsent[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
     }
   }
@@ -149,9 +160,9 @@ export const make = Effect.fnUntraced(function* ({
     })
   )
 
-  /** The values that the cache has under the keys of these marks. */
-  const read = Effect.fnUntraced(function* (marks: ReadonlyArray<Mark>) {
-    const keys = [...new Set(marks.map(({ key }) => key))]
+  /** The values that the cache has under the keys of these fingerprints. */
+  const read = Effect.fnUntraced(function* (fingerprints: ReadonlyArray<Fingerprint>) {
+    const keys = [...new Set(fingerprints.map(({ key }) => key))]
     const reads = yield* Effect.fromResult(Result.all(yield* backend.getMany(keys, { fresh: true })))
     return Batch.zip(
       keys,
@@ -159,20 +170,22 @@ export const make = Effect.fnUntraced(function* ({
     )
   })
 
-  const write = (marks: ReadonlyArray<Mark>) => {
-    const entries = new Map(marks.map((mark) => [mark.key, { ...mark, ttl: ttlForServer(lifetime) }]))
+  const write = (fingerprints: ReadonlyArray<Fingerprint>) => {
+    const entries = new Map(
+      fingerprints.map((fingerprint) => [fingerprint.key, { ...fingerprint, ttl: ttlForServer(lifetime) }])
+    )
     return Effect.flatMap(backend.put([...entries.values()]), (answers) => Effect.fromResult(Result.all(answers)))
   }
 
-  const restartMarksOf = ({ tags: [tag = ""] }: TableState) => CacheMarks.ofRestarts(backend.context, tag)
-  const ringMarksOf = ({ tags: [tag = ""] }: TableState) => CacheMarks.ofRing(backend.context, tag)
-  const marksOf = (some: ReadonlyArray<TableState>) =>
-    some.flatMap((one) => [...one.marks, ...restartMarksOf(one), ...ringMarksOf(one)])
+  const restartFingerprintsOf = ({ tags: [tag = ""] }: TableState) => CacheFingerprints.ofRestarts(backend.context, tag)
+  const ringFingerprintsOf = ({ tags: [tag = ""] }: TableState) => CacheFingerprints.ofRing(backend.context, tag)
+  const fingerprintsOf = (some: ReadonlyArray<TableState>) =>
+    some.flatMap((one) => [...one.fingerprints, ...restartFingerprintsOf(one), ...ringFingerprintsOf(one)])
   const tagsOf = (some: ReadonlyArray<TableState>) => [...new Set(some.flatMap(({ tags }) => tags))]
 
   const isUnfinished = yield* Latch.make(false)
   let hasUnloggedMove = false
-  yield* CacheMarks.onChange(backend.context, (haveKeysMoved) => {
+  yield* CacheFingerprints.onChange(backend.context, (haveKeysMoved) => {
     hasUnloggedMove ||= haveKeysMoved
     for (const table of tables) {
       // The state is replaced by a copy, so that a step which began before the change does not count.
@@ -204,21 +217,25 @@ export const make = Effect.fnUntraced(function* ({
     // With a near cache, the tags are also read from the server: another process may just have invalidated the table,
     // and the near cache would hear of that too late.
     (some) =>
-      read(marksOf(some)).pipe(
+      read(fingerprintsOf(some)).pipe(
         Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
         Effect.tap((stored) => {
           const differs = some
-            .flatMap(({ marks }) => marks)
-            .some((mark) => !matches(mark, stored.get(mark.key) ?? mark.value))
+            .flatMap(({ fingerprints }) => fingerprints)
+            .some((fingerprint) => !matches(fingerprint, stored.get(fingerprint.key) ?? fingerprint.value))
           if (differs) return Effect.logInfo(stateChangedMessage)
-          const hasMoved = some.flatMap(ringMarksOf).some((mark) => !matches(mark, stored.get(mark.key)))
+          const hasMoved = some
+            .flatMap(ringFingerprintsOf)
+            .some((fingerprint) => !matches(fingerprint, stored.get(fingerprint.key)))
           if (hasMoved) return Effect.logInfo(ringMessage)
-          const isFirst = some.flatMap(restartMarksOf).some(({ key }) => stored.get(key) === undefined)
+          const isFirst = some.flatMap(restartFingerprintsOf).some(({ key }) => stored.get(key) === undefined)
           return isFirst ? Effect.logInfo(restartMessage) : Effect.void
         })
       ),
     (tableState, stored) =>
-      marksOf([tableState]).every((mark) => matches(mark, stored.get(mark.key))) ? "record" : "invalidate"
+      fingerprintsOf([tableState]).every((fingerprint) => matches(fingerprint, stored.get(fingerprint.key)))
+        ? "store"
+        : "invalidate"
   )
   const invalidate = runStep(
     "invalidate",
@@ -227,11 +244,11 @@ export const make = Effect.fnUntraced(function* ({
       hasUnloggedMove = false
       return Effect.andThen(logged, TagVersions.expire(backend, tagsOf(some)))
     },
-    () => "record"
+    () => "store"
   )
-  const record = runStep(
-    "record",
-    (some) => write(marksOf(some)),
+  const store = runStep(
+    "store",
+    (some) => write(fingerprintsOf(some)),
     () => "done"
   )
 
@@ -242,20 +259,22 @@ export const make = Effect.fnUntraced(function* ({
       Cause.pretty(cause)
     )
   const settle = mutex.withPermits(1)(
-    Effect.catchCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
+    Effect.catchCause(Effect.asVoid(Effect.all([compare, invalidate, store])), (cause) =>
       Effect.andThen(warn(cause), isUnfinished.open)
     )
   )
 
   /**
-   * Renews the marks in the cache. A mark that another process has replaced is left alone, since that process may
-   * know better.
+   * Renews the fingerprints in the cache. A fingerprint that another process has replaced is left alone, since that
+   * process may know better.
    */
   const renew = Effect.gen(function* () {
-    const marks = marksOf(tables.filter(({ step }) => step === "done").map(({ tableState }) => tableState))
-    if (marks.length === 0) return
-    const stored = yield* read(marks)
-    const own = marks.filter(({ key, value }) => (stored.get(key) ?? value) === value)
+    const fingerprints = fingerprintsOf(
+      tables.filter(({ step }) => step === "done").map(({ tableState }) => tableState)
+    )
+    if (fingerprints.length === 0) return
+    const stored = yield* read(fingerprints)
+    const own = fingerprints.filter(({ key, value }) => (stored.get(key) ?? value) === value)
     if (own.length > 0) yield* write(own)
   })
 
@@ -276,7 +295,7 @@ export const make = Effect.fnUntraced(function* ({
     }),
     update: (later, change = "moved") =>
       Effect.suspend(() => {
-        for (const [table, { isGuest }] of Batch.zip(tables, later)) table.isGuest = isGuest === true
+        for (const [table, { isNonOwner }] of Batch.zip(tables, later)) table.isNonOwner = isNonOwner === true
         // An unreliable table is invalidated at each check, since other processes may store its values until their
         // next check.
         const changed = [...Batch.zip(tables, later)].filter(
@@ -284,8 +303,8 @@ export const make = Effect.fnUntraced(function* ({
         )
         for (const [table, next] of changed) {
           if (change !== "rewound" && keepsEntries(table.tableState, next)) {
-            // A table with a pending step keeps its marks until a later check.
-            if (isSettled(table)) Object.assign(table, { tableState: next, step: "record" })
+            // A table with a pending step keeps its fingerprints until a later check.
+            if (isSettled(table)) Object.assign(table, { tableState: next, step: "store" })
             continue
           }
           const tableState = withExactChanges(table.tableState, next)

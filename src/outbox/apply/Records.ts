@@ -1,34 +1,39 @@
-/** The queries on the table of notes, whose columns `NotesTable.ts` explains. */
+/**
+ * The queries on `ghostdb_outbox`, the table of change records, whose columns `RecordsTable.ts` explains. A trigger
+ * writes a record for some changed rows, and to apply it is to invalidate their cache entries. A peek is one query that
+ * reads a few records of all rules.
+ */
 import * as Effect from "effect/Effect"
 import type { Query, Session } from "../../tables/connection/Session.ts"
 import type { Installation } from "../check/Installation.ts"
 import * as Names from "../declare/Names.ts"
 import * as Cursor from "./Cursor.ts"
 import * as FrequentQueries from "./FrequentQueries.ts"
-import { batchSize, leased } from "./Leases.ts"
 import * as Peek from "./Peek.ts"
 import type * as QueryFunction from "./QueryFunction.ts"
+import { batchSize, leased } from "./RecordLeases.ts"
 
 export interface PrimaryKey {
   readonly id: string
+  /** When the record was written. */
   readonly noted: string
 }
 
-/** A note by its key, with its queue. */
+/** A record by its key, with its queue. */
 export interface Listed extends PrimaryKey {
   readonly rule: string
 }
 
-export interface Note extends PrimaryKey {
+export interface ChangeRecord extends PrimaryKey {
   /** The JSON text of the rule's columns, for each changed row. */
   readonly rows: ReadonlyArray<string>
-  /** The column `replicas`, which `NotesTable.ts` explains. */
+  /** The column `replicas`, which `RecordsTable.ts` explains. */
   readonly replicas: string | null
 }
 
 /**
- * A note of this process's own transaction, as read from the setting in which the triggers list them. `rule` and `data`
- * are needed to identify it, since `RESET ALL` empties that list, and the ids then repeat.
+ * A record of this process's own transaction, as read from the setting in which the triggers list them. `rule` and
+ * `data` are needed to identify it, since `RESET ALL` empties that list, and the ids then repeat.
  */
 export interface Own {
   readonly id: string
@@ -37,15 +42,16 @@ export interface Own {
 }
 
 /**
- * A rule's queue of new notes, or its queue of postponed notes. They are separate so that neither starves the other.
+ * A rule's queue of new records, or its queue of postponed records. They are separate so that neither starves the
+ * other.
  */
 export interface Queue {
   readonly rule: string
   readonly isPostponed: boolean
 }
 
-/** The new state of a note that stays in the table. With an error it is set aside, and otherwise it is postponed. */
-export interface NoteUpdate extends Listed {
+/** The new state of a record that stays in the table. With an error it is set aside, and otherwise it is postponed. */
+export interface RecordUpdate extends Listed {
   /** The rows that are left, if they are fewer than before. */
   readonly rows: ReadonlyArray<string> | undefined
   readonly replicas: string | null
@@ -53,21 +59,24 @@ export interface NoteUpdate extends Listed {
 }
 
 /**
- * The first note in one of a cursor's ranges: its position in the queue, its transaction's id, and its age in seconds.
+ * The first record in one of a cursor's ranges: its position in the queue, its transaction's id, and its age in
+ * seconds.
  */
 export interface Head {
   readonly position: number
   readonly xid: number
   readonly age: number
-  /** Whether the note has been applied once. Only a peek says so, whose heads are all notes. */
+  /** Whether the record has been applied once. Only a peek says so, whose heads are all records. */
   readonly isApplied?: boolean
 }
 
-/** The part of a queue that a cursor covers. With `before`, only the notes of transactions with a lower id count. */
+/** The part of a queue that a cursor covers. With `before`, only the records of transactions with a lower id count. */
 export interface QueueRange extends Queue {
   readonly cursor: Cursor.Cursor
   readonly before?: number | undefined
-  /** If this is given, a postponed note counts only if its transaction has at least this id and no replica lacks it. */
+  /**
+   * If this is given, a postponed record counts only if its transaction has at least this id and no replica lacks it.
+   */
   readonly since?: number | undefined
 }
 
@@ -78,14 +87,14 @@ export interface XidRange {
 }
 
 /**
- * The transactions whose notes a writer wants to take, and whether it leases them. A lease adds about half to the time
- * that the database needs for the query.
+ * The transactions whose records a writer wants to take, and whether it leases them. A lease adds about half to the
+ * time that the database needs for the query.
  */
 export interface TakeRequest extends XidRange {
   readonly isLeased: boolean
 }
 
-/** The rules that may have notes which nobody has applied once, from transactions with an id below `next`. */
+/** The rules that may have records which nobody has applied once, from transactions with an id below `next`. */
 export interface Unapplied {
   readonly rules: ReadonlyArray<string>
   readonly next: number
@@ -98,50 +107,54 @@ export interface VersionedSnapshot {
    * outbox.
    */
   readonly coarseVersion: string
-  /** The claims' epoch, unless the outbox has none. */
+  /** The ownership epoch, which grows with each change of a queue's owner, unless the outbox has none. */
   readonly epoch?: string | undefined
 }
 
-/** How many notes a query has written. It may have left all alone if its `epoch` is not the one that it was made for. */
+/**
+ * How many records a query has written. It may have left all alone if its `epoch` is not the one that it was made for.
+ */
 export interface Fenced {
   readonly count: number
   readonly epoch: string | undefined
 }
 
 export interface PeekResult extends VersionedSnapshot {
-  /** The notes that the query has found, or undefined if they were too many or it may have missed some. */
-  readonly seen: ReadonlyArray<Peek.PeekedNote> | undefined
-  /** The notes that the peek has taken. It takes all notes of a transaction or none, which keeps the rules' order. */
+  /** The records that the query has found, or undefined if they were too many or it may have missed some. */
+  readonly seen: ReadonlyArray<Peek.PeekedRecord> | undefined
+  /**
+   * The records that the peek has taken. It takes all records of a transaction or none, which keeps the rules' order.
+   */
   readonly taken: ReadonlyArray<Taken>
 }
 
 export interface Heads extends VersionedSnapshot {
-  /** For each given part of a queue, the first note in each of its cursor's ranges. */
+  /** For each given part of a queue, the first record in each of its cursor's ranges. */
   readonly heads: ReadonlyArray<ReadonlyArray<Head>>
 }
 
-export interface Taken extends Note, Listed {
-  /** The id of the note's transaction. */
+export interface Taken extends ChangeRecord, Listed {
+  /** The id of the record's transaction. */
   readonly xid: string
   /**
-   * Whether the note's transaction has a postponed note of an earlier rule, after which this note must be applied
+   * Whether the record's transaction has a postponed record of an earlier rule, after which this record must be applied
    * again.
    */
   readonly isOutOfOrder: boolean
-  /** Whether the note was taken without a lease, so that another process may take it too. */
+  /** Whether the record was taken without a lease, so that another process may take it too. */
   readonly isUnleased?: boolean
 }
 
 export interface Batch {
   readonly taken: ReadonlyArray<Taken>
-  /** Some notes were left alone, because their transactions still have new notes of earlier rules. */
+  /** Some records were left alone, because their transactions still have new records of earlier rules. */
   readonly isBlocked: boolean
 }
 
-export interface Notes {
+export interface Records {
   /**
-   * Reads these rules' notes from the transactions that `cursor` covers, if there are at most `limit`. The same
-   * query takes the `wanted` notes that are neither postponed nor leased, unless together they exceed `batchSize` rows.
+   * Reads these rules' records from the transactions that `cursor` covers, if there are at most `limit`. The same query
+   * takes the `wanted` records that are neither postponed nor leased, unless together they exceed `batchSize` rows.
    */
   readonly peek: (
     rules: ReadonlyArray<string>,
@@ -149,10 +162,10 @@ export interface Notes {
     wanted: TakeRequest | undefined,
     limit: number
   ) => Query<PeekResult>
-  /** Finds the first notes of each part, however many notes there are. It can skip those that were applied once. */
+  /** Finds the first records of each part, however many records there are. It can skip those that were applied once. */
   readonly heads: (parts: ReadonlyArray<QueueRange>, skipsApplied?: boolean) => Query<Heads>
   /**
-   * Leases the next batch of a queue's notes, from the position `from` on. With `before`, only the notes of
+   * Leases the next batch of a queue's records, from the position `from` on. With `before`, only the records of
    * transactions with a lower id count. `earlier` names the rules that come before the queue's rule.
    */
   readonly take: (
@@ -160,30 +173,31 @@ export interface Notes {
     from: number,
     before: number | undefined
   ) => Query<Batch>
-  /** Reads these rules' notes from the transaction id `since` on, leased or not. If they are many, it gives none. */
+  /** Reads these rules' records from the transaction id `since` on, leased or not. If they are many, it gives none. */
   readonly read: (
     rules: ReadonlyArray<string>,
     since: number
   ) => Query<ReadonlyArray<Pick<Taken, "rule" | "rows">> | undefined>
-  /** The keys of the given notes that exist in this database. */
+  /** The keys of the given records that exist in this database. */
   readonly present: (keys: ReadonlyArray<PrimaryKey>) => Query<ReadonlyArray<PrimaryKey>>
-  /** Deletes notes. One that was taken without a lease stays if another process has leased it. */
+  /** Deletes records. One that was taken without a lease stays if another process has leased it. */
   readonly remove: (keys: ReadonlyArray<(Listed | Own) & Pick<Taken, "isUnleased">>) => Query<Fenced>
-  readonly keep: (notes: ReadonlyArray<NoteUpdate>) => Query<Fenced>
+  /** Postpones records, or sets them aside. */
+  readonly keep: (records: ReadonlyArray<RecordUpdate>) => Query<Fenced>
 }
 
-/** A text that tells a note from all others. */
+/** A text that tells a record from all others. */
 export const nameOf = ({ id, noted }: PrimaryKey): string => `${id} ${noted}`
 
 export const rowsOf = (data: unknown): ReadonlyArray<string> =>
   (Array.isArray(data) ? data : [data]).map((row) => JSON.stringify(row))
 
 /**
- * The statement that makes the rejected notes of some rules due again. The parameter is a JSON array of the rules'
+ * The statement that makes the rejected records of some rules due again. The parameter is a JSON array of the rules'
  * names.
  */
 export const retryRejected = (schema: string): string =>
-  `update ${Names.notes(schema)} set due = now(), error = null
+  `update ${Names.records(schema)} set due = now(), error = null
    where error is not null and rule in (select jsonb_array_elements_text($1::text::jsonb))`
 
 const key = "note.id::text, to_jsonb(note.noted) #>> '{}' as noted"
@@ -193,14 +207,14 @@ const keysOf = (keys: ReadonlyArray<PrimaryKey>) => JSON.stringify(keys.map(({ i
 const given = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted timestamptz)"
 
 /**
- * The condition that a note is among the given keys. The comparison of both columns would be enough, but the test of
+ * The condition that a record is among the given keys. The comparison of both columns would be enough, but the test of
  * the id alone makes the planner look each id up in the index.
  */
 const isGiven = `note.id = any (array(select id from ${given})) and (note.id, note.noted) in (select * from ${given})`
 
 type Stored = PrimaryKey & { readonly data: string; readonly replicas: string | null }
 
-const noteOf = ({ data, id, noted, replicas }: Stored): Note => ({
+const recordOf = ({ data, id, noted, replicas }: Stored): ChangeRecord => ({
   id,
   noted,
   replicas,
@@ -208,33 +222,34 @@ const noteOf = ({ data, id, noted, replicas }: Stored): Note => ({
 })
 
 /**
- * Two `WITH` queries that keep the order of the rules. They look at the transactions of the notes in `next`, and at the
- * earlier rules in the parameter `$2`. `held` has the transactions with a new note of such a rule, and `early` those
- * with a postponed note. Each first asks whether a rule has any such note at all. No index leads from a transaction to
- * its postponed notes, so `early` finds them by the range of note ids that belongs to the transaction.
+ * Two `WITH` queries that keep the order of the rules. They look at the transactions of the records in `next`, and at
+ * the earlier rules in the parameter `$2`. `held` has the transactions with a new record of such a rule, and `early`
+ * those with a postponed record. Each first asks whether a rule has any such record at all. No index leads from a
+ * transaction to its postponed records, so `early` finds them by the range of record ids that belongs to the
+ * transaction.
  */
-const earlierNotes = (notes: string) => `
+const earlierRecords = (records: string) => `
   earlier as materialized (
     select name, low, high from jsonb_array_elements_text($2::text::jsonb) as name,
       (select min(xid) as low, max(xid) as high from next) as span
   ), with_new as materialized (
-    select name from earlier, lateral (select from ${notes} where rule = name and error is null
+    select name from earlier, lateral (select from ${records} where rule = name and error is null
       and postponed is null and xid between low and high order by xid, id limit 1) as found
   ), with_postponed as materialized (
-    select name from earlier, lateral (select from ${notes} where rule = name and error is null
+    select name from earlier, lateral (select from ${records} where rule = name and error is null
       and postponed > low order by postponed, id limit 1) as found
   ), writers as materialized (select distinct xid as writer from next),
   held as materialized (
-    select writer from with_new, writers, lateral (select from ${notes} where rule = name and error is null
+    select writer from with_new, writers, lateral (select from ${records} where rule = name and error is null
       and postponed is null and xid = writer order by id limit 1) as found
   ), early as materialized (
-    select writer from writers, lateral (select from ${notes}
+    select writer from writers, lateral (select from ${records}
       where id between ${Names.firstId("writer")} - ${Names.idSpan} and ${Names.firstId("writer")} and xid = writer
         and error is null and rule = any (array(select name from with_postponed)) order by id desc limit 1) as found
     where exists (select from with_postponed)
   )`
 
-const noEarlierNotes = `
+const noEarlierRecords = `
   held as (select 0 as writer from jsonb_array_elements($2::text::jsonb) where false), early as (table held)`
 
 /**
@@ -265,15 +280,15 @@ const fencedOf = ([row]: ReadonlyArray<Row<"gone">>): Fenced => ({
   epoch: row?.epoch ?? undefined
 })
 
-export const isIn = ({ before = Cursor.maxXid, since }: XidRange, { xid }: Peek.PeekedNote): boolean =>
+export const isIn = ({ before = Cursor.maxXid, since }: XidRange, { xid }: Peek.PeekedRecord): boolean =>
   xid >= since && xid < before
 
-export const exceedBatch = (some: ReadonlyArray<Peek.PeekedNote>): boolean =>
+export const exceedBatch = (some: ReadonlyArray<Peek.PeekedRecord>): boolean =>
   some.reduce((rows, { size }) => rows + size, 0) > batchSize
 
-/** Chooses the notes that a writer takes without a lease, by the same rules as the query `lease`. */
-const takeable = (seen: ReadonlyArray<Peek.PeekedNote>, span: XidRange) => {
-  const wanted = seen.filter((note) => isIn(span, note))
+/** Chooses the records that a writer takes without a lease, by the same rules as the query `lease`. */
+const takeable = (seen: ReadonlyArray<Peek.PeekedRecord>, span: XidRange) => {
+  const wanted = seen.filter((record) => isIn(span, record))
   const blocked = new Set(wanted.flatMap(({ content, xid }) => (content ? [] : xid)))
   return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !blocked.has(xid))
 }
@@ -286,20 +301,20 @@ export const make = (
   { schema, standing }: Pick<Installation, "schema" | "standing">,
   coarseVersion: string,
   byFunction: QueryFunction.Run
-): Notes => {
-  const notes = `${Names.notes(schema)} as note`
+): Records => {
+  const records = `${Names.records(schema)} as note`
   const whole = `${key}, data::text, replicas`
   const moment = FrequentQueries.snapshotColumns(coarseVersion)
   const fence = FrequentQueries.fenceOf(schema, standing.epoch)
-  // A note that another process has locked is left to it, so that two processes never wait for each other.
-  const unlocked = `note.ctid = any (array(select ctid from ${notes} where ${isGiven} for update skip locked))`
+  // A record that another process has locked is left to it, so that two processes never wait for each other.
+  const unlocked = `note.ctid = any (array(select ctid from ${records} where ${isGiven} for update skip locked))`
 
   const frequent = (name: FrequentQueries.Name, extent: Peek.Extent, ...parameters: ReadonlyArray<string>) => {
     const sendText = () => {
       const variant = { ...extent, schema, coarseVersion, fence, isRepeatableRead: query.isRepeatableRead() }
       return query.autocommit<Row<"seen" | "taken" | "gone">>(FrequentQueries.texts[name](variant), ...parameters)
     }
-    return extent.limit === Peek.maxNotes ? byFunction(name, parameters, fence, sendText) : sendText()
+    return extent.limit === Peek.maxRecords ? byFunction(name, parameters, fence, sendText) : sendText()
   }
 
   const sendPeek = (
@@ -317,17 +332,17 @@ export const make = (
     peek: (rules, cursor, wanted, limit) =>
       sendPeek(rules, cursor, wanted, limit).pipe(
         Effect.map(([row]) => {
-          const [moment, all] = [versionedSnapshotOf(row), Peek.parseNotes(row?.seen)]
+          const [moment, all] = [versionedSnapshotOf(row), Peek.parseRecords(row?.seen)]
           const isWhole = all.length <= limit && Peek.reaches(cursor, moment.snapshot)
           const seen = all.filter(({ rule }) => rules.includes(rule))
           const isUnleased = wanted?.isLeased === false
-          const taken = isUnleased && isWhole ? takeable(seen, wanted) : Peek.parseNotes(row?.taken)
+          const taken = isUnleased && isWhole ? takeable(seen, wanted) : Peek.parseRecords(row?.taken)
           return {
             ...moment,
             seen: isWhole ? seen : undefined,
             taken: taken.flatMap(({ content, replicas, rule, xid }) =>
               content
-                ? { ...noteOf({ ...content, replicas }), xid: `${xid}`, rule, isOutOfOrder: false, isUnleased }
+                ? { ...recordOf({ ...content, replicas }), xid: `${xid}`, rule, isOutOfOrder: false, isUnleased }
                 : []
             )
           }
@@ -340,7 +355,7 @@ export const make = (
           ? "(since is null or xid >= since and coalesce(replicas, '') not like '%0%')"
           : "true"
         const wanted = skipsApplied ? `${isAwaited} and replicas is null` : isAwaited
-        return `(select ${position} as place, xid, noted from ${notes}
+        return `(select ${position} as place, xid, noted from ${records}
           where is_postponed = ${isPostponed} and rule = name and error is null and ${filter} and ${wanted}
           order by ${position}, id limit 1)`
       }
@@ -375,17 +390,17 @@ export const make = (
     },
     take: ({ earlier, isPostponed, rule }, from, before = Cursor.maxXid) => {
       const { filter, position } = queueSql(isPostponed, `${from}`, `${Cursor.maxXid}`, `${before}`)
-      // If no note is taken, the query still returns one row, with a null `id`, to report `is_held`.
+      // If no record is taken, the query still returns one row, with a null `id`, to report `is_held`.
       return query<(Stored | { readonly id: null }) & Record<"xid" | "is_early" | "is_held", string>>(
         `with next as (
-           select ctid as address, size, xid from ${notes}
+           select ctid as address, size, xid from ${records}
            where rule = $1 and error is null and ${filter} and due <= now()
            order by ${position}, id limit ${batchSize} for update skip locked
-         ), ${earlier.length > 0 ? earlierNotes(notes) : noEarlierNotes},
+         ), ${earlier.length > 0 ? earlierRecords(records) : noEarlierRecords},
          counted as (
            select address, sum(size) over (rows unbounded preceding) - size as before from next where xid not in (table held)
          ), taken as (
-           update ${notes} set ${leased}
+           update ${records} set ${leased}
            where ctid = any (array(select address from counted where before < ${batchSize}))
            returning ${whole}, xid::text as xid, (xid in (table early))::text as is_early
          )
@@ -395,7 +410,7 @@ export const make = (
       ).pipe(
         Effect.map((rows) => ({
           taken: rows.flatMap((row) =>
-            row.id === null ? [] : [{ ...noteOf(row), rule, xid: row.xid, isOutOfOrder: row.is_early === "true" }]
+            row.id === null ? [] : [{ ...recordOf(row), rule, xid: row.xid, isOutOfOrder: row.is_early === "true" }]
           ),
           isBlocked: rows[0]?.is_held === "true"
         }))
@@ -403,12 +418,12 @@ export const make = (
     },
     read: (rules, since) =>
       query<Record<"rule" | "data", string>>(
-        Peek.query(notes, { hasOpen: false, limit: Peek.maxNotes }, "rule, data::text", "true"),
+        Peek.query(records, { hasOpen: false, limit: Peek.maxRecords }, "rule, data::text", "true"),
         Peek.rangesOf(Cursor.since(Cursor.start, since)),
         JSON.stringify(rules)
       ).pipe(
         Effect.map((all) =>
-          all.length > Peek.maxNotes
+          all.length > Peek.maxRecords
             ? undefined
             : all.map(({ data, rule }) => ({ rule, rows: rowsOf(JSON.parse(data)) }))
         )
@@ -416,7 +431,7 @@ export const make = (
     present: (keys) =>
       query<PrimaryKey>(
         `select value ->> 'id' as id, value ->> 'noted' as noted from jsonb_array_elements($1::text::jsonb), lateral (
-           select from ${notes} where id = (value ->> 'id')::bigint and noted = (value ->> 'noted')::timestamptz limit 1
+           select from ${records} where id = (value ->> 'id')::bigint and noted = (value ->> 'noted')::timestamptz limit 1
          ) as found`,
         keysOf(keys)
       ),
@@ -424,19 +439,19 @@ export const make = (
       const rows = keys.map((key) =>
         "noted" in key ? { id: key.id, noted: key.noted, is_unleased: key.isUnleased || undefined } : key
       )
-      return Effect.map(frequent("remove", { hasOpen: false, limit: Peek.maxNotes }, JSON.stringify(rows)), fencedOf)
+      return Effect.map(frequent("remove", { hasOpen: false, limit: Peek.maxRecords }, JSON.stringify(rows)), fencedOf)
     },
     keep: (kept) =>
       query<Row<"gone">>(
-        `with changed as (update ${notes} set postponed = txid_current(), replicas = kept.replicas,
+        `with changed as (update ${records} set postponed = txid_current(), replicas = kept.replicas,
            data = coalesce(kept.data::jsonb, note.data), size = coalesce(kept.size, note.size), error = kept.error,
            due = case when kept.error is null then now() else 'infinity' end
-         from jsonb_to_recordset(${fence.notes}::jsonb)
+         from jsonb_to_recordset(${fence.records}::jsonb)
            as kept (id bigint, noted timestamptz, error text, replicas text, data text, size int)
          where (note.id, note.noted) = (kept.id, kept.noted) and ${unlocked} returning true)
          select count(*)::text as gone${fence.column} from changed`,
         JSON.stringify(
-          kept.map(({ rows, ...note }) => ({ ...note, data: rows && `[${rows.join(",")}]`, size: rows?.length }))
+          kept.map(({ rows, ...record }) => ({ ...record, data: rows && `[${rows.join(",")}]`, size: rows?.length }))
         )
       ).pipe(Effect.map(fencedOf))
   }

@@ -1,6 +1,7 @@
 /**
- * The mark of a table's columns, since `ALTER TABLE` changes their values without firing a trigger. Its value is a
- * stored format: `identity:version:files` for each column, with spaces between them.
+ * The fingerprint of a table's columns: a text in the cache, whose change invalidates the table. It is needed since
+ * `ALTER TABLE` changes the columns' values without firing a trigger. The text is a stored format:
+ * `identity:version:files` for each column, with spaces between them.
  *
  * | field      | changes when                                                           |
  * | ---------- | ---------------------------------------------------------------------- |
@@ -12,11 +13,11 @@
  */
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
 import * as Triggers from "../../../tables/triggers/Triggers.ts"
-import type { Mark } from "./Mark.ts"
+import type { Fingerprint } from "./Fingerprint.ts"
 
 /**
- * An expression for the texts of a table's columns. The fingerprint leaves the files out, so they are read again only
- * with another change of the catalog. That can cost a needless invalidation, but hides no change.
+ * An expression for the texts of a table's columns. The catalog's hash leaves the files out, so they are read again
+ * only with another change of the catalog. That can cost a needless invalidation, but hides no change.
  */
 export const textsSql = (table: string): string => `array(
   select concat_ws(':', left(md5(concat_ws(' ', attrelid, attnum, atttypid, attcollation, attname)), 12), xmin,
@@ -40,13 +41,13 @@ const keepsValues = (earlier: string, later: string) => {
   })
 }
 
-/** The mark that all declarations of a queue's table share. */
-export const of = (queue: string, texts: ReadonlyArray<string>): Mark => {
+/** The fingerprint that all declarations of a queue's table share. */
+export const of = (queue: string, texts: ReadonlyArray<string>): Fingerprint => {
   const value = [...new Set(texts)].sort().join(" ")
   return {
     key: ReservedKeys.ofOutbox(`${queue}/columns`),
     value,
-    // COMPAT(0.9.0, data): That release stores no such mark, and its entries stay valid.
+    // COMPAT(0.9.0, data): That release stores no such fingerprint, and its entries stay valid.
     accepts: (earlier) => typeof earlier !== "string" || keepsValues(earlier, value)
   }
 }

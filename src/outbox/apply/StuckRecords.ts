@@ -1,9 +1,10 @@
 /**
- * Makes this process's reads of a declared table miss while it knows that some of the table's notes are stuck: their
- * writer has returned without them, or the cache has refused them. The table's tags are listed in `PendingRemovals`, as
- * after a failed invalidation by hand, but the retries are left to the polls. The entries stay in the cache.
+ * Makes this process's reads of a declared table miss while it knows that some of the table's change records are stuck:
+ * their writer has returned before they were applied, or the cache has refused them. The table's tags are listed in
+ * `PendingRemovals`, as after a failed invalidation by hand, but the retries are left to the polls. The entries stay in
+ * the cache.
  *
- * Any process may apply the notes, so only the database can tell when that has happened. It is asked about a range of
+ * Any process may apply the records, so only the database can tell when that has happened. It is asked about a range of
  * transactions, so that neither an earlier backlog nor later writes keep the misses going.
  */
 import * as Effect from "effect/Effect"
@@ -20,9 +21,9 @@ import { describe, named, type Rule } from "../../tables/declare/Rule.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
 import type { Health } from "../check/Health.ts"
 import * as Cursor from "./Cursor.ts"
-import type { Unapplied, XidRange } from "./Notes.ts"
+import type { Unapplied, XidRange } from "./Records.ts"
 
-/** The pause between two queries while notes are stuck, in milliseconds. */
+/** The pause between two queries while records are stuck, in milliseconds. */
 const pause = 200
 
 export interface Settings {
@@ -34,13 +35,13 @@ export interface Settings {
   readonly health: Health
 }
 
-export interface StuckNotes {
+export interface StuckRecords {
   /**
-   * Reports that the notes of some transactions are stuck in these queues, or in any queue. A range without `before`
+   * Reports that the records of some transactions are stuck in these queues, or in any queue. A range without `before`
    * has all that have committed so far. The queues of rules other than declared tables are ignored.
    */
   readonly add: (range: XidRange, queues?: ReadonlyArray<string>) => void
-  /** Asks at once whether the stuck notes have been applied, if there are any. */
+  /** Asks at once whether the stuck records have been applied, if there are any. */
   readonly check: Effect.Effect<void>
 }
 
@@ -57,13 +58,13 @@ const hull = (one: XidRange, other = one): XidRange => ({
   before: Math.max(endOf(one), endOf(other))
 })
 
-/** Makes the list of stuck notes, which hides their tables until the scope closes at the latest. */
+/** Makes the list of stuck records, which hides their tables until the scope closes at the latest. */
 export const make = Effect.fnUntraced(function* ({
   cache,
   health,
   rules,
   unapplied
-}: Settings): Effect.fn.Return<StuckNotes, never, Scope.Scope> {
+}: Settings): Effect.fn.Return<StuckRecords, never, Scope.Scope> {
   const unsent = PendingRemovals.of(cache)
   const tables = rules.filter(({ kinds }) => kinds !== undefined)
   /** Each report replaces a table's state, so that a query which began before the report cannot end it. */
@@ -71,7 +72,7 @@ export const make = Effect.fnUntraced(function* ({
   const hasStuck = yield* Latch.make(false)
   let isClosed = false
 
-  const add: StuckNotes["add"] = (range, queues) => {
+  const add: StuckRecords["add"] = (range, queues) => {
     if (isClosed) return
     for (const table of queues === undefined ? tables : named(tables, queues)) {
       const { range: earlier, sender = PendingRemovals.withoutRetries() } = stuck.get(table) ?? {}

@@ -1,7 +1,10 @@
 /**
- * Takes, renews and releases a layer's claims. It uses the database only with the layer's checks, so that it wakes no
- * sleeping one. No clock decides about correctness: a claim that lapses can only go to another cache, which changes the
- * epoch, and `apply/Fence.ts` deletes no note under an old epoch.
+ * Takes, renews and releases the ownership of a layer's queues in the database. Each declared table has a queue of
+ * change records, and only one cache, its owner, may delete them. `Election.ts` decides which.
+ *
+ * It queries only along with the layer's checks of the catalog, so that it wakes no sleeping database. No clock decides
+ * about correctness: an ownership that lapses can only go to another cache. That raises the epoch, a number in the
+ * database, and `apply/EpochFence.ts` deletes no record under an old epoch.
  */
 
 import * as Clock from "effect/Clock"
@@ -24,8 +27,8 @@ import { checkInterval, type Health } from "../Health.ts"
 import type { Installation } from "../Installation.ts"
 import * as SharedQueues from "../SharedQueues.ts"
 import * as CacheIds from "./CacheIds.ts"
-import * as ClaimState from "./ClaimState.ts"
 import * as Election from "./Election.ts"
+import * as OwnershipState from "./OwnershipState.ts"
 
 /** The pause before a cache that has not answered is asked again, in milliseconds. */
 const retryDelay = 200
@@ -42,16 +45,16 @@ export interface Settings {
 /** The end of an update. */
 export interface Updated {
   /** It also holds after a failure. */
-  readonly standing: ClaimState.Standing
+  readonly standing: OwnershipState.Standing
   readonly exit: Exit.Exit<void, QueryError>
   /** For how many milliseconds the update has waited for the cache. */
   readonly waited: number
 }
 
 export interface Negotiator {
-  /** Brings the standing up to date, and records that the layer takes notes of the queues in `taken`. */
+  /** Brings the standing up to date, and announces that the layer deletes records of the queues in `taken`. */
   readonly update: (installation: Installation, taken: ReadonlyArray<string>) => Effect.Effect<Updated>
-  /** Waits until the cache has said whether it is the holder. */
+  /** Waits until the cache has said whether it is the owner. */
   readonly decided: Effect.Effect<void>
   /** Keeps the cache's ids in it until it is interrupted, and runs `check` when the cache tells something new. */
   readonly run: (check: Query<void>) => Effect.Effect<never>
@@ -67,25 +70,25 @@ const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
   "If both caches are meant to stay, give each a name in the option cache of Outbox.table" +
   (id === Election.inProcess
     ? ""
-    : `. To hand the claim to this one, which stops the other cache from caching, run: update ${Names.claims(schema)} set heir = ${literal(id)} where queue in (${queues.map(literal).join(", ")})`)
+    : `. To hand the claim to this one, which stops the other cache from caching, run: update ${Names.ownershipTable(schema)} set heir = ${literal(id)} where queue in (${queues.map(literal).join(", ")})`)
 
 export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<Negotiator, never, Scope.Scope> {
   const { backend, health, pollInterval, query, rules } = settings
   const tables = rules.filter(({ kinds }) => kinds !== undefined)
   const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
   const [isDecided, isUndecided] = [yield* Latch.make(false), yield* Latch.make(false)]
-  let state = ClaimState.initial(ids)
-  /** Where and when the layer last said that it holds claims. It is undefined after a failure. */
+  let state = OwnershipState.initial(ids)
+  /** Where and when the layer last said that it owns queues. It is undefined after a failure. */
   let reported: { readonly schema: string; readonly at: number } | undefined
 
   const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
-    const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.claim} milliseconds` })
+    const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.ownership} milliseconds` })
     reported = undefined
     return query<{ answer: string | null }>(
-      `select ${Names.claimFunction(schema)}($1::text::jsonb) as answer`,
+      `select ${Names.ownershipFunction(schema)}($1::text::jsonb) as answer`,
       text
     ).pipe(
-      Effect.map(([row]): ClaimState.Answer | null => {
+      Effect.map(([row]): OwnershipState.Answer | null => {
         if (Object.keys(request.held).length > 0) reported = { schema, at: Fibers.now(clock) }
         return JSON.parse(row?.answer ?? "null")
       }),
@@ -93,46 +96,46 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     )
   }
 
-  /** Reads the claims and proposes changes, until the database has all that the layer wants. */
+  /** Reads the ownerships and proposes changes, until the database has all that the layer wants. */
   const negotiate = Effect.fnUntraced(function* (
     installation: Installation,
     taken: ReadonlyArray<string>,
     askCache: (work: Effect.Effect<void>) => Effect.Effect<void>
   ) {
-    if (!installation.hasClaims) return ClaimState.absent(state)
+    if (!installation.hasOwnership) return OwnershipState.absent(state)
     const foreign = SharedQueues.foreign(installation)
     const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
-    state = ClaimState.installed(state, queues)
-    let proposal: { held: object; epoch?: string; changes?: object } = { held: ClaimState.heldIds(state) }
+    state = OwnershipState.installed(state, queues)
+    let proposal: { held: object; epoch?: string; changes?: object } = { held: OwnershipState.heldIds(state) }
     while (true) {
       const answer = yield* send(installation.schema, { ...proposal, queues })
-      if (answer === null) return ClaimState.absent(state)
-      state = ClaimState.read(state, answer, queues)
-      const holdsAll = state.standing.guests.length === 0
-      if (!holdsAll) yield* askCache(ids.exchange(ClaimState.idsIn(state)))
-      state = ClaimState.asked(state)
+      if (answer === null) return OwnershipState.absent(state)
+      state = OwnershipState.read(state, answer, queues)
+      const holdsAll = state.standing.unowned.length === 0
+      if (!holdsAll) yield* askCache(ids.exchange(OwnershipState.idsIn(state)))
+      state = OwnershipState.asked(state)
 
-      const wanted = ClaimState.wanted(state, answer, taken)
-      const [held, changes] = [ClaimState.heldIds(wanted), ClaimState.changesOf(wanted)]
+      const wanted = OwnershipState.wanted(state, answer, taken)
+      const [held, changes] = [OwnershipState.heldIds(wanted), OwnershipState.changesOf(wanted)]
       // The id that the warning names is stored too, so that the cache's other processes know it.
-      const named = [...new Set([...Object.values(held), ...(wanted.standing.guests.length > 0 ? [ids.id] : [])])]
+      const named = [...new Set([...Object.values(held), ...(wanted.standing.unowned.length > 0 ? [ids.id] : [])])]
       if (!holdsAll) yield* askCache(ids.store(named))
       if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) return wanted
       proposal = { held, epoch: answer.epoch, changes: Object.fromEntries(changes) }
     }
   })
 
-  const conclude = (schema: string, agreed: ClaimState.ClaimState) => {
+  const conclude = (schema: string, agreed: OwnershipState.OwnershipState) => {
     state = agreed
-    const guests = ClaimState.certainGuests(state)
+    const unowned = OwnershipState.certainlyUnowned(state)
     isUndecided.closeUnsafe()
-    const latch = guests.length < state.standing.guests.length ? isUndecided : isDecided
+    const latch = unowned.length < state.standing.unowned.length ? isUndecided : isDecided
     Later.open(latch)
-    if (guests.length === 0) return Effect.void
-    const subjects = describe(...tables.filter(({ name }) => guests.includes(Names.queue(name))))
+    if (unowned.length === 0) return Effect.void
+    const subjects = describe(...tables.filter(({ name }) => unowned.includes(Names.queue(name))))
     return health.warn(
       `another cache gets the changes to ${subjects}, so this process is a guest, and reads from the database`,
-      advice(schema, ids.id, guests)
+      advice(schema, ids.id, unowned)
     )
   }
 
@@ -151,11 +154,11 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     return { standing: state.standing, exit, waited }
   }, mutex.withPermits(1))
 
-  // A database that the layer has not used for a while may be asleep, so the claims are then left to lapse.
+  // A database that the layer has not used for a while may be asleep, so the ownerships are then left to lapse.
   yield* Effect.addFinalizer(() => {
     if (reported === undefined) return Effect.void
     const isAwake = Fibers.now(clock) - reported.at < timeLimits.check
-    const steps = [ids.store(ClaimState.idsIn(state)), isAwake ? send(reported.schema, { held: {} }) : Effect.void]
+    const steps = [ids.store(OwnershipState.idsIn(state)), isAwake ? send(reported.schema, { held: {} }) : Effect.void]
     return briefly(Effect.all(steps, { concurrency: "unbounded" }), timeLimits.startup)
   })
 
@@ -163,11 +166,11 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   const run: Negotiator["run"] = (check) =>
     Effect.gen(function* () {
       yield* pause
-      const named = ClaimState.idsIn(state)
-      yield* ids.exchange(state.standing.guests.length > 0 ? named : named.filter(ids.owns))
-      if (ClaimState.isOutdated(state)) yield* check
+      const named = OwnershipState.idsIn(state)
+      yield* ids.exchange(state.standing.unowned.length > 0 ? named : named.filter(ids.owns))
+      if (OwnershipState.isOutdated(state)) yield* check
     }).pipe(
-      Effect.catchCause((cause) => health.failed("its claims cannot be checked", cause)),
+      Effect.catchCause((cause) => health.failed("the ownership of its tables cannot be checked", cause)),
       Effect.forever
     )
 

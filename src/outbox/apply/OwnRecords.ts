@@ -1,7 +1,8 @@
 /**
- * Applies the notes of a tracked transaction before it returns. The triggers list them in a setting of the transaction.
- * Reading that setting before the commit cannot wait, or conflict with another transaction, as a read of the
- * table could. A transaction whose notes are too many for that list waits like any other writer, in `CatchUp.ts`.
+ * Invalidates the cache entries for a transaction's own change records, before a `withTransaction` under
+ * `Transactions.track` returns. The triggers list the records in a setting of the transaction. Reading that setting
+ * before the commit cannot wait, or conflict with another transaction, as a read of the table could. A transaction
+ * whose records are too many for that list waits like any other writer, in `CatchUp.ts`.
  */
 
 import type * as Cause from "effect/Cause"
@@ -14,36 +15,36 @@ import { hasCode } from "../../tables/connection/Pool.ts"
 import type { CatalogWatch } from "../check/CatalogWatch.ts"
 import type { Health } from "../check/Health.ts"
 import * as Names from "../declare/Names.ts"
-import { tooMany } from "../install/TriggerFunction.ts"
-import type { AppliedNotes } from "./AppliedNotes.ts"
+import { tooMany } from "../install/RuleFunction.ts"
+import type { AppliedRecords } from "./AppliedRecords.ts"
 import { type Change, inOrder, type Outcome, prepare, type Target } from "./Apply.ts"
 import * as ClientAddress from "./ClientAddress.ts"
-import * as Notes from "./Notes.ts"
-import * as StuckNotes from "./StuckNotes.ts"
+import * as Records from "./Records.ts"
+import * as StuckRecords from "./StuckRecords.ts"
 
 export interface Settings {
   readonly sql: SqlClient.SqlClient
-  readonly applied: AppliedNotes
+  readonly applied: AppliedRecords
   readonly targets: ReadonlyArray<Target>
   readonly watch: CatalogWatch
   readonly health: Health
-  readonly stuck: StuckNotes.StuckNotes
-  /** If this is true, applied notes are not deleted, so that they are applied again when the replicas have them. */
+  readonly stuck: StuckRecords.StuckRecords
+  /** If this is true, applied records are not deleted, so that they are applied again when the replicas have them. */
   readonly hasReplicas: boolean
-  /** Tells the loop that drains the outbox that it has notes to retry. */
+  /** Tells the loop that drains the outbox that it has records to retry. */
   readonly requestRetry: Effect.Effect<unknown>
-  /** Runs after a transaction that has written, and has left no note. */
-  readonly withoutNotes: Effect.Effect<unknown>
+  /** Runs after a transaction that has written, and has left no record. */
+  readonly withoutRecords: Effect.Effect<unknown>
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
 }
 
 type Listed = readonly [rule: string, id: string, data: unknown]
 
 interface OwnChange extends Change {
-  readonly own: ReadonlyArray<{ readonly key: Notes.Own; readonly rows: ReadonlyArray<string> }>
+  readonly own: ReadonlyArray<{ readonly key: Records.Own; readonly rows: ReadonlyArray<string> }>
 }
 
-/** An outbox layer that takes part in the query which reads a transaction's list of notes before its commit. */
+/** An outbox layer that takes part in the query which reads a transaction's list of records before its commit. */
 interface CommitListener {
   /**
    * The schemas that the layer's outbox may be in. A migration may have moved the outbox since the layer last looked.
@@ -57,7 +58,7 @@ const wasAborted = (error: unknown) => hasCode(error, /^25P02$/)
 /** Reads the lists of the transaction that runs on `sql`, and gives them to the listeners after its end. */
 const readLists = (sql: SqlClient.SqlClient, listeners: ReadonlyArray<CommitListener>): BeforeCommit.Step => {
   const schemas = [...new Set(listeners.flatMap(({ candidateSchemas }) => candidateSchemas))]
-  const settings = schemas.map((schema, at) => `current_setting('${Names.notesSetting(schema)}', true) as list${at}`)
+  const settings = schemas.map((schema, at) => `current_setting('${Names.recordsSetting(schema)}', true) as list${at}`)
   const text = `select txid_current_if_assigned()::text as xid, ${settings.join(", ")}`
   return sql
     .withoutTransforms()
@@ -70,8 +71,8 @@ const readLists = (sql: SqlClient.SqlClient, listeners: ReadonlyArray<CommitList
         return (isCommitted: boolean) =>
           Effect.forEach(listeners, ({ apply }) => apply(lists, xid, isCommitted), { discard: true })
       }),
-      // A query that fails, as when it is cancelled, aborts the transaction, whose `COMMIT` would then roll back without
-      // an error. So the caller gets the failure, unless its own statement has aborted the transaction before.
+      // A query that fails, as when it is cancelled, aborts the transaction, whose `COMMIT` would then roll back
+      // without an error. So the caller gets the failure, unless its own statement has aborted the transaction before.
       Effect.catchIf(wasAborted, () => Effect.succeed(undefined))
     )
 }
@@ -100,20 +101,20 @@ const changesOf = (list: string, targets: ReadonlyArray<Target>): ReadonlyArray<
   const listed: ReadonlyArray<Listed> = JSON.parse(`[${list.slice(list.indexOf(",") + 1)}]`)
   return targets.flatMap((target) => {
     const own = listed.flatMap(([rule, id, data]) =>
-      rule === target.rule.name ? [{ key: { id, rule, data }, rows: Notes.rowsOf(data) }] : []
+      rule === target.rule.name ? [{ key: { id, rule, data }, rows: Records.rowsOf(data) }] : []
     )
     return own.length === 0 ? [] : [{ target, own, rows: own.flatMap(({ rows }) => rows) }]
   })
 }
 
 /**
- * Applies the notes of tracked transactions until the scope closes. Whatever it fails to do is left to the loop that
+ * Applies the records of tracked transactions until the scope closes. Whatever it fails to do is left to the loop that
  * drains the outbox.
  */
 export const start = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<Outboxes.Outbox["beforeCommit"], never, Scope.Scope> {
-  const { applied, hasReplicas, health, requestRetry, sql, stuck, targets, waitFrom, watch, withoutNotes } = settings
+  const { applied, hasReplicas, health, requestRetry, sql, stuck, targets, waitFrom, watch, withoutRecords } = settings
 
   const giveUp = (cause: Cause.Cause<unknown>) =>
     Effect.as(
@@ -122,8 +123,8 @@ export const start = Effect.fnUntraced(function* (
     )
 
   /**
-   * Runs the effect that applies a rule's notes, and tells whether the cache could be reached. Unless `isFinal`, the
-   * notes stay in the table, to be applied again.
+   * Runs the effect that applies a rule's records, and tells whether the cache could be reached. Unless `isFinal`, the
+   * records stay in the table, to be applied again.
    */
   const settle = Effect.fnUntraced(function* (
     { own, target }: OwnChange,
@@ -139,11 +140,11 @@ export const start = Effect.fnUntraced(function* (
   })
 
   const onUnapplied = (xid: string, isCommitted: boolean, queues?: ReadonlyArray<string>) =>
-    isCommitted ? Effect.sync(() => stuck.add(StuckNotes.rangeOf([xid]), queues)) : Effect.void
+    isCommitted ? Effect.sync(() => stuck.add(StuckRecords.rangeOf([xid]), queues)) : Effect.void
 
   /**
-   * Applies the notes of a transaction that has ended. If its commit has failed, the notes stay, since the commit may
-   * still happen.
+   * Applies the records of a transaction that has ended. If its commit has failed, the records stay, since the commit
+   * may still happen.
    */
   const applyLists = Effect.fnUntraced(function* (
     lists: ReadonlyMap<string, string>,
@@ -158,7 +159,7 @@ export const start = Effect.fnUntraced(function* (
     )
       yield* watch.checkIfChanged
     const list = lists.get(watch.current().schema)
-    if (!list) return isCommitted ? yield* withoutNotes : undefined
+    if (!list) return isCommitted ? yield* withoutRecords : undefined
     if (list.startsWith(tooMany)) return yield* Outboxes.afterWrite(waitFrom(Number(xid)), isCommitted)
     yield* inOrder(yield* prepare(changesOf(list, targets)), ([change, applying], isInOrder) =>
       settle(change, applying, isInOrder && isCommitted && !hasReplicas).pipe(

@@ -1,29 +1,31 @@
 /**
- * The SQL of a rule's trigger function, which writes the notes. It runs inside the user's write, so it catches its own
- * errors, waits only briefly for a lock, reads no shared table, and leaves `lastval()` alone.
+ * The SQL of a rule's trigger function, which writes the change records. Its source is a stored format, and calls a
+ * record a `note`. It runs inside the user's write, so it catches its own errors, waits only briefly for a lock, reads
+ * no shared table, and leaves `lastval()` alone.
  */
 
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
-import { maxRowsPerNote, objectOf, readChanges, summary, textOf } from "../../tables/triggers/ChangedRows.ts"
+import { maxRowsPerRecord, objectOf, readChanges, summary, textOf } from "../../tables/triggers/ChangedRows.ts"
 import * as IgnoredColumns from "../../tables/triggers/IgnoredColumns.ts"
 import * as Names from "../declare/Names.ts"
 
 /**
- * The most bytes in the setting that lists a transaction's notes. A longer list is replaced by `tooMany`, because
- * adding a note copies the whole list.
+ * The most bytes in the setting that lists a transaction's records. A longer list is replaced by `tooMany`, because
+ * adding a record copies the whole list.
  */
 const maxListBytes = 32_768
 
 /**
- * A transaction lists its notes in a setting, which `OwnNotes.ts` reads. The list's first character tells its state:
+ * A transaction lists its records in a setting, which `OwnRecords.ts` reads. The list's first character tells its
+ * state:
  *
- * | list                  | meaning                                                                                  |
- * | --------------------- | ---------------------------------------------------------------------------------------- |
- * | empty                 | The transaction has no note.                                                             |
- * | `,[rule, id, data]`…  | These are its notes, the latest first.                                                   |
- * | a space, and the same | The latest could not be written. A tracked transaction applies it all the same.          |
- * | `*` and a number      | Its notes are too many, and are found by its id. The number makes the next note's id.    |
+ * | list                  | meaning                                                                                   |
+ * | --------------------- | ----------------------------------------------------------------------------------------- |
+ * | empty                 | The transaction has no record.                                                            |
+ * | `,[rule, id, data]`…  | These are its records, the latest first.                                                  |
+ * | a space, and the same | The latest could not be written. A tracked transaction applies it all the same.           |
+ * | `*` and a number      | Its records are too many, and are found by its id. The number makes the next record's id. |
  */
 export const tooMany = "*"
 
@@ -34,20 +36,22 @@ export const tooMany = "*"
 const formats =
   "set timezone = 'UTC' set datestyle = 'ISO' set intervalstyle = 'postgres' set bytea_output = 'hex' set extra_float_digits = 1"
 
-/** The types whose text depends on no setting. A function that notes only such columns saves the cost of `formats`. */
+/**
+ * The types whose text depends on no setting. A function that records only such columns saves the cost of `formats`.
+ */
 const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpchar", "uuid", "bool"]
 
 const firstId = Names.firstId("txid_current()")
 
 /**
- * The PL/pgSQL that opens the cursor `packs` over all changed rows. Each row of the cursor is the data of one note,
- * with up to `maxRowsPerNote` changed rows. Its query is planned each time, for the number of changed rows.
+ * The PL/pgSQL that opens the cursor `packs` over all changed rows. Each row of the cursor is the data of one record,
+ * with up to `maxRowsPerRecord` changed rows. Its query is planned each time, for the number of changed rows.
  */
 const openPacks = (rule: Rule) => {
   const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", rule, column))].join(", ")} from `)
   const names = ["nothing", ...rule.columns.map((_, at) => `c${at}`)].join(", ")
   const before = `select jsonb_agg(${objectOf(rule, (_, at) => `c${at}`)}), count(*)::int
-              from (select *, (row_number() over () - 1) / ${maxRowsPerNote} as pack from (select distinct * from (`
+              from (select *, (row_number() over () - 1) / ${maxRowsPerRecord} as pack from (select distinct * from (`
   return `
             open packs no scroll for execute ${literal(before)} || ${texts} || case tg_op
               when 'UPDATE' then 'old_rows as r union all ' || ${texts} || 'new_rows'
@@ -55,12 +59,12 @@ const openPacks = (rule: Rule) => {
             end || ${literal(` as r) as texts (${names})) as once) as packed group by pack`)};`
 }
 
-/** The PL/pgSQL that opens the cursor `packs` for a declared table. Its one row is the data of a single note. */
+/** The PL/pgSQL that opens the cursor `packs` for a declared table. Its one row is the data of a single record. */
 const openSummary = (rule: Rule) => `
             open packs no scroll for execute ${summary(rule)};`
 
 /**
- * The PL/pgSQL that reports changes which have left no note: it logs a warning, and stores the time in the sequence
+ * The PL/pgSQL that reports changes which have left no record: it logs a warning, and stores the time in the sequence
  * that the layers check. `reason` is an SQL expression, and `depth` is the indentation in spaces.
  */
 const reportLoss = (schema: string, rule: Rule, reason: string, depth: number) => {
@@ -77,8 +81,8 @@ const reportLoss = (schema: string, rule: Rule, reason: string, depth: number) =
 }
 
 /**
- * How long a transaction's first note waits for its lock on the table of notes, and how long for any other lock. The
- * other lock is usually the one under which PostgreSQL adds a page to the table, and a stalled backend may hold it.
+ * How long a transaction's first record waits for its lock on the table of records, and how long for any other lock.
+ * The other lock is usually the one under which PostgreSQL adds a page to the table, and a stalled backend may hold it.
  */
 const [tableTimeout, stallTimeout] = ["250ms", "5s"]
 
@@ -90,28 +94,28 @@ export const releaseMarker = "packs refcursor"
 
 /**
  * Creates a rule's trigger function. It runs with its owner's rights, so that other programs need no rights on the
- * table of notes.
+ * table of records.
  *
  * A write inside an exception block is a subtransaction, and more than 64 subtransactions slow the whole server down.
- * So only a transaction's first note is written there. That proves that the table of notes works, and the lock on the
- * table keeps it from being altered. For later notes, the changed rows are read inside an exception block, since
- * reading costs no subtransaction, and the note is written outside it.
+ * So only a transaction's first record is written there. That proves that the table of records works, and the lock on
+ * the table keeps it from being altered. For later records, the changed rows are read inside an exception block, since
+ * reading costs no subtransaction, and the record is written outside it.
  *
  * PostgreSQL prepares each expression anew in each transaction, so the most common write has a path with few
  * expressions.
  */
 export const create = (schema: string, rule: Rule, notifies: boolean): string => {
-  const [triggerFunction, notes] = [Names.triggerFunction(schema, rule.name), Names.notes(schema)]
+  const [triggerFunction, records] = [Names.triggerFunction(schema, rule.name), Names.records(schema)]
   const queue = Names.queue(rule.name)
-  const setting = literal(Names.notesSetting(schema))
+  const setting = literal(Names.recordsSetting(schema))
   const hasOverflowed = `list ^@ '${tooMany}'`
-  const hasWrittenNote = "ascii(list) > ascii(' ')"
+  const hasWrittenRecord = "ascii(list) > ascii(' ')"
   const isReplicated = "tg_level = 'ROW' and current_setting('session_replication_role') = 'replica'"
-  const into = `insert into ${notes} (id, rule, data, size) overriding system value`
+  const into = `insert into ${records} (id, rule, data, size) overriding system value`
   const nextId = `${firstId} - case when ${hasOverflowed} then substr(list, 2)::int else octet_length(list) end`
   const insert = `${into} values (note_id, ${literal(queue)}, note, coalesce(added, 1));`
   const listed = (id: string) => `${literal(`,[${JSON.stringify(queue)},"`)} || ${id} || '",' || note::text || ']'`
-  const hasNote = `select case when exists (select from ${notes} where id = $1 and xid = txid_current()) then '${tooMany}1' else '' end`
+  const hasRecord = `select case when exists (select from ${records} where id = $1 and xid = txid_current()) then '${tooMany}1' else '' end`
   const notify = notifies ? ` perform pg_notify(${literal(Names.channel)}, 'changed');` : ""
   const code = `  declare
     list text := coalesce(current_setting(${setting}, true), '');
@@ -128,14 +132,14 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
         note := changes[1];
         -- The short path: one row, and the transaction's first note.
         if list = '' and not (${isReplicated}) then
-          lock table ${notes} in row exclusive mode nowait;
+          lock table ${records} in row exclusive mode nowait;
           ${into} values (${firstId}, ${literal(queue)}, note, 1);
           list := set_config(${setting}, ${listed(`${firstId}::text`)}, true);${notify}
           return null;
         end if;
       elsif cardinality(changes) = 0 then
         return null;
-      elsif cardinality(changes) <= ${maxRowsPerNote} then
+      elsif cardinality(changes) <= ${maxRowsPerRecord} then
         select jsonb_agg(distinct change), count(distinct change) into note, added from unnest(changes) as change;
       end if;
     exception when others then
@@ -146,7 +150,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
     end;
     -- Each turn writes one note. Only a large statement and TRUNCATE have several.
     loop
-      if note is null or not ${hasWrittenNote} then
+      if note is null or not ${hasWrittenRecord} then
         begin
           if note is null and packs is null then${rule.kinds ? openSummary(rule) : openPacks(rule)}
             if tg_op = 'TRUNCATE' and row_security_active(tg_relid) then${reportLoss(schema, rule, "'row-level security may hide truncated rows'", 14)}
@@ -156,21 +160,21 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
             fetch packs into note, added;
             exit when not found;
           end if;
-          if not ${hasWrittenNote} then
+          if not ${hasWrittenRecord} then
             perform set_config('lock_timeout', '${tableTimeout}', true);
             if list = '' then
-              lock table ${notes} in row exclusive mode;
+              lock table ${records} in row exclusive mode;
               perform set_config('lock_timeout', '${stallTimeout}', true);
               -- A subscriber may undo the list after each row, so there the table tells of an earlier note.
               if ${isReplicated} and current_setting('transaction_isolation') <> 'serializable' then
-                execute ${literal(hasNote)} into list using ${firstId};
+                execute ${literal(hasRecord)} into list using ${firstId};
               end if;
             else
               -- A transaction that has waited for the table in vain must not wait again for each row.
-              lock table ${notes} in row exclusive mode nowait;
+              lock table ${records} in row exclusive mode nowait;
             end if;
           end if;
-          if not ${hasWrittenNote} then
+          if not ${hasWrittenRecord} then
             note_id := ${nextId};
             ${insert}
           end if;
@@ -185,7 +189,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
           return null;
         end;
       end if;
-      if ${hasWrittenNote} then
+      if ${hasWrittenRecord} then
         -- Nothing would catch a timeout here. An assignment costs less than PERFORM.
         ignored := set_config('lock_timeout', '0', true);
         note_id := ${nextId};

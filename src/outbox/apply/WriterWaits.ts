@@ -1,4 +1,7 @@
-/** The effects by which writers wait for their notes. Each joins a run of `CatchUp.ts`. */
+/**
+ * The effects by which a writer waits until the cache entries of its changes are invalidated. Each joins a run, which
+ * applies the change records that were committed before it began (`CatchUp.ts`).
+ */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type * as Outboxes from "../../cache/transactions/Outboxes.ts"
@@ -8,7 +11,7 @@ import * as WriteDetection from "../../tables/text/WriteDetection.ts"
 import type { Health } from "../check/Health.ts"
 import * as CatchUp from "./CatchUp.ts"
 import * as Runs from "./Runs.ts"
-import type { StuckNotes } from "./StuckNotes.ts"
+import type { StuckRecords } from "./StuckRecords.ts"
 
 /** How many writers each get a run at once. Two can use the layer's connections while the third waits for the cache. */
 const concurrency = 3
@@ -18,15 +21,17 @@ const message = "a writer has not waited for its invalidations, which are left t
 export interface Settings extends CatchUp.Settings {
   readonly query: Pick<Session, "isFull">
   readonly health: Health
-  readonly stuck: StuckNotes
+  readonly stuck: StuckRecords
 }
 
-export interface Waits extends Pick<Outboxes.Outbox, "all" | "fromNow" | "forWrite" | "forStatements" | "warn"> {
+export interface WriterWaits extends Pick<Outboxes.Outbox, "all" | "fromNow" | "forWrite" | "forStatements" | "warn"> {
   /** The wait for the transactions from this id on. */
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
 }
 
-export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<Waits, never, Scope.Scope> {
+export const make = Effect.fnUntraced(function* (
+  settings: Settings
+): Effect.fn.Return<WriterWaits, never, Scope.Scope> {
   const { health, lanes, query, requestRetry, stuck, watch } = settings
 
   const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)
@@ -64,8 +69,8 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   const check = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
   const forStatements = (texts: ReadonlyArray<string>, wait?: Outboxes.Wait) => {
     if (!texts.some((text) => WriteDetection.mayWrite(text, watch.current().functions))) return undefined
-    const forNotes = wait ?? fromNow()
-    return texts.some(WriteDetection.changesCatalog) ? Effect.andThen(check, forNotes) : forNotes
+    const forRecords = wait ?? fromNow()
+    return texts.some(WriteDetection.changesCatalog) ? Effect.andThen(check, forRecords) : forRecords
   }
   return { all: forWrite(true).wait, fromNow, forWrite, forStatements, waitFrom, warn: health.warn }
 })

@@ -1,0 +1,39 @@
+/**
+ * Keeps a layer from deleting or postponing change records that belong to another cache, even if its own cache has lost
+ * the ownership of their queue while the process was paused.
+ *
+ * The epoch is a number in the database that grows with each change of an owner. Each write compares it with the epoch
+ * that the layer knows, in the same query. If they are equal, the records were committed before any other cache became
+ * the owner. This cache has also announced that it deletes records, so the next owner invalidates their table. A lease
+ * needs no fence: one that outlasts a change of the owner only delays the new owner.
+ */
+import * as Effect from "effect/Effect"
+import type { Query, QueryError } from "../../tables/connection/Session.ts"
+import { type CatalogWatch, derived } from "../check/CatalogWatch.ts"
+import type { Fenced, Records } from "./Records.ts"
+
+/** Wraps the queries that `records` makes for the watch's current installation. */
+export const around = (records: () => Records, watch: CatalogWatch): (() => Records) => {
+  const write = Effect.fnUntraced(function* <A extends { readonly rule: string }>(
+    all: ReadonlyArray<A>,
+    send: (own: ReadonlyArray<A>) => Query<Fenced>
+  ): Effect.fn.Return<Fenced, QueryError> {
+    while (true) {
+      const { epoch, unowned, unannounced } = watch.current().standing
+      const own = all.filter(({ rule }) => !unowned.includes(rule))
+      if (own.length === 0) return { count: 0, epoch }
+      const taken = unannounced.filter((queue) => own.some(({ rule }) => rule === queue))
+      if (taken.length > 0) yield* watch.checkAndTake(taken)
+      else {
+        const result = yield* send(own)
+        if (result.epoch === epoch) return result
+        yield* watch.checkEpoch(result.epoch)
+      }
+    }
+  })
+  const writes: Pick<Records, "remove" | "keep"> = {
+    remove: (keys) => write(keys, (own) => records().remove(own)),
+    keep: (updates) => write(updates, (own) => records().keep(own))
+  }
+  return derived(watch, ({ standing }) => (standing.epoch === undefined ? records() : { ...records(), ...writes }))
+}

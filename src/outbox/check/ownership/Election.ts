@@ -1,0 +1,182 @@
+/**
+ * Decides which cache owns a declared table's queue of change records. Whoever applies a record deletes it, so a queue
+ * can serve only one cache. A layer with another cache is a non-owner, and reads the table from the database.
+ *
+ * **Invariant: only the last of a queue's listed owners takes records, and before it deletes one, every earlier owner
+ * has got a new fingerprint.** So a cache that gets the queue back can tell whether it has missed a change.
+ *
+ * For example, production checks first, and the owners are [production]. A laptop then starts, and is a non-owner.
+ * Production stops for a deploy, so the laptop stands in: [production, laptop]. Before the laptop deletes a record,
+ * {@link taking} gives production a new fingerprint. Production returns, and the owners are [production] again at once.
+ * If its fingerprint is new, it invalidates the table, and otherwise it keeps its entries.
+ *
+ * An `Ownership` is a stored format, in which it is called a `claim`, the owners `holders`, and a fingerprint `mark`.
+ */
+import * as TagIds from "../../../cache/tags/TagIds.ts"
+import { timeLimits } from "../../../tables/connection/TimeLimits.ts"
+
+/** A cache that owns a queue, or has owned it. The times are the database's, in milliseconds since 1970. */
+export interface Owner {
+  readonly cache: string
+  /** A hash of the servers' addresses. It does not identify a cache, since each machine has its own `localhost`. */
+  readonly address?: string | undefined
+  /** Which `GhostDBMemory` it is, if any. Its layers count as running under this id, which other caches ignore. */
+  readonly memory?: string | undefined
+  readonly since: number
+  /** When it last had a running layer, to within {@link seenInterval}. */
+  readonly seen: number
+  /** Its fingerprint: a text that changes when another cache has taken records, and then invalidates the table. */
+  readonly mark?: string | undefined
+}
+
+export interface Ownership {
+  readonly created: number
+  /** The last one owns the queue. It stands in for those before it, who get the queue back when they return. */
+  readonly holders: ReadonlyArray<Owner>
+  /**
+   * Whether the earlier owners have got new fingerprints. Until then the owner deletes no record, so they lose no
+   * entry.
+   */
+  readonly isTaking: boolean
+}
+
+/** What the database says of a queue. */
+export interface Found {
+  readonly claim: Ownership | undefined
+  /** The cache to which an administrator hands the queue. */
+  readonly heir: string | null
+  /** The caches of the running layers that have owned the queue at their last checks, with the times of those. */
+  readonly running: ReadonlyArray<Pick<Owner, "cache" | "seen">>
+}
+
+/** What a layer knows beyond one queue's row. */
+export interface Knowledge {
+  /** Another cache that is running, and owns another of its queues. */
+  readonly otherOwner?: Owner | undefined
+  /** The ownership after its last check. */
+  readonly remembered: Ownership | undefined
+  /** The time of its first check. */
+  readonly began: number
+}
+
+/** A layer's cache. */
+export interface LayerCache {
+  /** The id under which it takes a queue that it has not owned before. */
+  readonly id: string
+  readonly address: string | undefined
+  /** Its {@link Owner.memory}. */
+  readonly memory?: string | undefined
+  /** Whether an id is one of this cache. That is undefined until the cache has answered. */
+  readonly owns: (id: string) => boolean | undefined
+}
+
+/**
+ * The id of all caches that live in a process. It is listed as a owner only to show that they take records. Nobody
+ * counts as running under it, so they give way to any cache on a server.
+ */
+export const inProcess = "in-process"
+
+const isOwn = ({ memory, owns }: LayerCache, owner: Owner) =>
+  memory === undefined ? owns(owner.cache) === true : owner.memory === memory
+
+/** The owner of a queue, if that is this cache. */
+export const asOwner = (own: LayerCache, ownership: Ownership | undefined): Owner | undefined =>
+  ownership?.holders.slice(-1).find((owner) => isOwn(own, owner))
+
+const seenInterval = 3_600_000
+
+/**
+ * Whether a former owner has been away for longer than it had been there, and for more than a restart takes. Otherwise
+ * a laptop that has once come first would take the queue from production for ever.
+ */
+const hasLeft = ({ cache, seen, since }: Owner, now: number) =>
+  cache === inProcess || now - seen > Math.max(2 * seenInterval, seen - since)
+
+/** The most earlier owners that are listed. Those in the middle go, since a burst of test runs may add many. */
+const maxEarlier = 7
+
+const withNewFingerprints = (holders: ReadonlyArray<Owner>) =>
+  holders.map((owner) => ({ ...owner, mark: TagIds.random() }))
+
+/**
+ * A crash or a failover empties the unlogged table, so a layer puts back the ownership that it remembers. Its owner
+ * also does so if another cache has made a new one meanwhile.
+ */
+const restored = (stored: Ownership | undefined, remembered: Ownership | undefined, own: LayerCache) => {
+  if (stored === undefined || remembered === undefined || stored.created <= remembered.created)
+    return stored ?? remembered
+  const wasOwner = asOwner(own, remembered) !== undefined
+  const isForeign = !stored.holders.some(({ cache }) => own.owns(cache))
+  return wasOwner && isForeign ? { ...remembered, holders: withNewFingerprints(remembered.holders) } : stored
+}
+
+/** The ownership after a layer's check. It is the same object if nothing changes. */
+export const next = (found: Found, ownCache: LayerCache, now: number, known: Knowledge): Ownership => {
+  const { address, id, memory, owns } = ownCache
+  const { heir, running } = found
+  const newcomer = { cache: id, address, memory, since: now, seen: now }
+  const ownership = restored(found.claim, known.remembered, ownCache)
+  // The first owner has no fingerprint, so the entries from before queues had owners stay valid. A preview declares a
+  // new table before production does, so a non-owner only stands in for the owner of its other queues.
+  const otherOwners = known.otherOwner === undefined ? [] : [known.otherOwner]
+  if (ownership === undefined)
+    return { created: now, holders: [...withNewFingerprints(otherOwners), newcomer], isTaking: true }
+  const { created, holders } = ownership
+  const ownedBy = (owner: Owner, earlier: ReadonlyArray<Owner>): Ownership => ({
+    created,
+    holders: [...earlier.toSpliced(maxEarlier - 1, earlier.length - maxEarlier), owner],
+    isTaking: earlier.length === 0
+  })
+
+  const at = holders.findLastIndex((owner) => isOwn(ownCache, owner))
+  const own = holders[at]
+  const self = own === undefined ? { ...newcomer, mark: TagIds.random() } : { ...own, address, seen: now }
+  if (heir !== null && owns(heir)) return ownedBy({ ...self, cache: heir }, [])
+  if (own !== undefined && at === holders.length - 1)
+    return now - own.seen < seenInterval ? ownership : { ...ownership, holders: holders.with(at, self) }
+  if (own !== undefined && !hasLeft(own, now)) return ownedBy(self, holders.slice(0, at))
+  if (holders.some(({ cache }) => owns(cache) === undefined)) return ownership
+
+  const hasRunSince = ({ cache }: Owner, time: number) => running.some((one) => one.cache === cache && one.seen > time)
+  const isFree = !holders.slice(-1).some((owner) => hasRunSince(owner, -Infinity))
+  if (id === inProcess) {
+    // Another GhostDBMemory keeps the queue only while it reports, since a successor never has its id. It is replaced,
+    // so that a row of such caches pushes none on a server from the list.
+    const isKept = running.some(
+      ({ cache, seen }) => cache === holders.at(-1)?.memory && seen > now - timeLimits.ownership
+    )
+    return isFree && !isKept
+      ? ownedBy(
+          self,
+          holders.filter(({ cache }) => cache !== inProcess)
+        )
+      : ownership
+  }
+
+  // A cache that was emptied while none of its layers ran has lost its id. It succeeds the owner at its address,
+  // and does not wait for the long `pollInterval` of a layer that may have been killed before this one began.
+  const others = holders.filter((owner) => owner !== own && (hasRunSince(owner, -Infinity) || !hasLeft(owner, now)))
+  const place = others.findLastIndex((owner) => address !== undefined && owner.address === address)
+  const former = others[place]
+  if (former !== undefined && !hasRunSince(former, Math.min(now - timeLimits.ownership, known.began)))
+    return ownedBy({ ...self, since: former.since }, others.slice(0, place + 1))
+  return isFree ? ownedBy({ ...self, since: now }, others) : ownership
+}
+
+/** The first of these queues' owners that runs, and is known to be another cache. */
+export const otherOwnerIn = (all: Iterable<Found>, { owns }: LayerCache): Owner | undefined =>
+  [...all].flatMap(({ claim: ownership, running }) =>
+    (ownership?.holders.slice(-1) ?? []).filter(
+      ({ cache }) => owns(cache) === false && running.some((one) => one.cache === cache)
+    )
+  )[0]
+
+/** The ownership once its owner is about to delete records. */
+export const taking = (ownership: Ownership): Ownership => {
+  if (ownership.isTaking) return ownership
+  return {
+    ...ownership,
+    holders: [...withNewFingerprints(ownership.holders.slice(0, -1)), ...ownership.holders.slice(-1)],
+    isTaking: true
+  }
+}
