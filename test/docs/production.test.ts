@@ -22,7 +22,7 @@ it("each near cache has a limit in bytes", () => {
   expect(caches.filter(({ text }) => !text.includes("maxBytes"))).toEqual([])
 })
 
-// `outbox/drivers/set-ups.test.ts` drops the connections of the outbox's pool, and those of Effect SQL and postgres.js.
+// `tables/driver/set-ups.test.ts` drops the connections of the outbox's pool, and those of Effect SQL and postgres.js.
 it("only the two set-ups make a pool of pg, and each listens to its errors", () => {
   // Drizzle and Prisma make a pool themselves unless they are given one.
   const pools = occurrences(

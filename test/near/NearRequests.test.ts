@@ -5,7 +5,7 @@ import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-gho
 import * as Service from "../../src/core/backend/Service.ts"
 import { Hit } from "../../src/core/model/Answer.ts"
 import { NearRequests } from "../../src/near/NearRequests.ts"
-import { start } from "../cache/tables/scenes.ts"
+import { start } from "../cache/table-driven/scenes.ts"
 import { settle } from "../support/cache.ts"
 import * as TestClock from "../support/TestClock.ts"
 

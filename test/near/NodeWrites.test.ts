@@ -3,7 +3,7 @@ import { expect, it } from "@effect/vitest"
 import { Clock, Effect, Fiber, Queue } from "effect"
 import type { Reply } from "../../src/core/model/Wire.ts"
 import * as NodeWrites from "../../src/near/NodeWrites.ts"
-import { start } from "../cache/tables/scenes.ts"
+import { start } from "../cache/table-driven/scenes.ts"
 import { settle } from "../support/cache.ts"
 import * as TestClock from "../support/TestClock.ts"
 

@@ -1,4 +1,4 @@
-/** A consistent near cache with its defaults. `test/redis/client-channel.test.ts` has the forms of Redis. */
+/** A consistent near cache with its defaults. `test/redis/tracking/client-channel.test.ts` has the forms of Redis. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import {

@@ -1,7 +1,7 @@
 /** Processes with a consistent near cache, whose long polls never return. So only confirmations tell it of writes. */
 import { Effect, Schema } from "effect"
 import { GhostDB, Invalidations } from "effect-ghostdb"
-import { start } from "../cache/tables/scenes.ts"
+import { start } from "../cache/table-driven/scenes.ts"
 import { settle } from "../support/cache.ts"
 import { inProcess } from "../support/clusters.ts"
 import { makeServer, type NearOptions, nearCacheOn, type Trouble } from "./processes.ts"

@@ -1,12 +1,12 @@
-/** A consistent near cache on a node in memory. `test/redis/consistent.test.ts` has what needs Redis. */
+/** A consistent near cache on a node in memory. `test/redis/tracking/consistent.test.ts` has what needs Redis. */
 import { createServer, get, type IncomingMessage } from "node:http"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { describe, expect, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Latch, Layer, Option, Queue, Schema, SchemaGetter, Stream } from "effect"
 import { HttpRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "effect/http"
 import { GhostDB, type GhostDBService, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
-import { start, within } from "../cache/tables/scenes.ts"
-import { table } from "../cache/tables/table.ts"
+import { start, within } from "../cache/table-driven/scenes.ts"
+import { table } from "../cache/table-driven/table.ts"
 import { all as concurrently, settle } from "../support/cache.ts"
 import { inProcess } from "../support/clusters.ts"
 import { recorder } from "../support/recorder.ts"

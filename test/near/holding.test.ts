@@ -1,11 +1,11 @@
-/** What a near cache holds and for how long, and which callers share a request. `../cache/tables/table.ts` explains a row. */
+/** What a near cache holds and for how long, and which callers share a request. `../cache/table-driven/table.ts` explains a row. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Layer, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { Miss } from "../../src/core/model/Answer.ts"
 import * as NearEntries from "../../src/near/NearEntries.ts"
-import { start } from "../cache/tables/scenes.ts"
-import { table } from "../cache/tables/table.ts"
+import { start } from "../cache/table-driven/scenes.ts"
+import { table } from "../cache/table-driven/table.ts"
 import { inProcess } from "../support/clusters.ts"
 import { recorder } from "../support/recorder.ts"
 import * as TestClock from "../support/TestClock.ts"

@@ -12,7 +12,7 @@ import {
   NearCache,
   type Transport
 } from "effect-ghostdb"
-import { start } from "../cache/tables/scenes.ts"
+import { start } from "../cache/table-driven/scenes.ts"
 import { settle } from "../support/cache.ts"
 import { inProcess } from "../support/clusters.ts"
 import * as FakeTransport from "../support/FakeTransport.ts"

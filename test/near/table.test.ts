@@ -1,13 +1,13 @@
 /**
  * Every way to write, against every state in which a near cache can have the entry, for each way in which it learns of
- * the write. `writers.ts` has the ways, and `../cache/tables/table.ts` explains a row. The rows that need Redis are in
- * `test/redis/near-table.test.ts`.
+ * the write. `writers.ts` has the ways, and `../cache/table-driven/table.ts` explains a row. The rows that need Redis are in
+ * `test/redis/tracking/near-table.test.ts`.
  */
 import { describe } from "@effect/vitest"
 import { Effect, Fiber, Layer, Option, type Scope } from "effect"
 import { type CacheNode, GhostDB, type GhostDBOptions, type GhostDBService, Invalidations } from "effect-ghostdb"
-import { start } from "../cache/tables/scenes.ts"
-import { table, without } from "../cache/tables/table.ts"
+import { start } from "../cache/table-driven/scenes.ts"
+import { table, without } from "../cache/table-driven/table.ts"
 import { settle } from "../support/cache.ts"
 import { anotherProcess, inProcess } from "../support/clusters.ts"
 import { pass } from "../support/logged.ts"

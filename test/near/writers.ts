@@ -1,8 +1,8 @@
 /** The columns of the near cache's table: every way to change what a read finds. */
 import { Effect, Option, Result, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { byTag, invalidators, storeOf } from "../cache/tables/invalidators.ts"
-import { namesOf } from "../cache/tables/table.ts"
+import { byTag, invalidators, storeOf } from "../cache/table-driven/invalidators.ts"
+import { namesOf } from "../cache/table-driven/table.ts"
 
 export type Call<A> = Effect.Effect<A, unknown, GhostDB | Scope.Scope>
 

@@ -9,7 +9,7 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import { programWith, write } from "../docs/snippets.ts"
 import * as Postgres from "../support/postgres.ts"
 import { poll } from "../support/until.ts"
-import { database, pgClient, promised } from "./drivers/support.ts"
+import { database, pgClient, promised } from "../tables/driver/support.ts"
 import { isStarted, serverLayer } from "./support.ts"
 
 const page = "examples/guide/tenants.md"

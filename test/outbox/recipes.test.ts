@@ -10,7 +10,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import { programWith, write } from "../docs/snippets.ts"
 import * as Postgres from "../support/postgres.ts"
 import { poll } from "../support/until.ts"
-import { database, promised } from "./drivers/support.ts"
+import { database, promised } from "../tables/driver/support.ts"
 import { serverLayer } from "./support.ts"
 
 interface Posts {

@@ -4,9 +4,9 @@ import { Effect, Exit, Layer, Schema, type Scope } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { defectOf } from "../support/exits.ts"
-import * as Drivers from "./drivers/support.ts"
+import * as Drivers from "../tables/driver/support.ts"
+import { type Declare, kinds, type Row, type Statement, schema, secret, tables } from "./declare/wheres.ts"
 import { isStarted, noPolls } from "./support.ts"
-import { type Declare, kinds, type Row, type Statement, schema, secret, tables } from "./wheres.ts"
 
 /** The timeout of a test that runs the whole table. */
 export const patience = 600_000

@@ -20,7 +20,7 @@ const { panels, templating }: Dashboard = JSON.parse(
 
 const allOf = (text: string, pattern: RegExp) => Array.from(text.matchAll(pattern), ([, found = ""]) => found)
 
-/** The names of a program's metrics. The others are those of the nodes, which `test/cli/metrics.test.ts` checks. */
+/** The names of a program's metrics. The others are those of the nodes, which `test/cli/commands/metrics.test.ts` checks. */
 const ofProgram = /\b(ghostdb_(?:client|pgcache)_\w+)/g
 
 /** For each metric that the exporter prints after a hit: its type, and the names of its labels. */

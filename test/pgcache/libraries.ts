@@ -9,10 +9,10 @@ import { Context, Effect, Option, Schema } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { Kysely, sql as kyselySql, PostgresDialect } from "kysely"
-import { database, exec, pglite, pgPool, postgresJs, promised } from "../outbox/drivers/support.ts"
+import { database, exec, pglite, pgPool, postgresJs, promised } from "../tables/driver/support.ts"
 import { users } from "./support.ts"
 
-export { exec, promised, secondPool } from "../outbox/drivers/support.ts"
+export { exec, promised, secondPool } from "../tables/driver/support.ts"
 
 type Run = (text: string) => Promise<ReadonlyArray<Record<string, unknown>>>
 

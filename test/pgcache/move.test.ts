@@ -6,12 +6,12 @@ import { Effect, Exit, Layer, Schema, Scope } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { pgPool, promised } from "../outbox/drivers/support.ts"
 import { noPolls, value } from "../outbox/support.ts"
 import { setLimits } from "../outbox/timeLimits.ts"
 import { host } from "../support/host.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { poll, until } from "../support/until.ts"
+import { pgPool, promised } from "../tables/driver/support.ts"
 import { isolated, run, Server, serverLayer, users } from "./support.ts"
 
 /** A process of the service. A user's `name` is a counter, and `add` gives its new value. */

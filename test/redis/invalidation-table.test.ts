@@ -1,11 +1,11 @@
-/** The rows of the table in `test/cache/tables/invalidations.test.ts` that need Redis. */
+/** The rows of the table in `test/cache/table-driven/invalidations.test.ts` that need Redis. */
 import { describe } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { invalidators, ofPersistedCache, ofStores } from "../cache/tables/invalidators.ts"
-import { heldUp } from "../cache/tables/scenes.ts"
-import { table } from "../cache/tables/table.ts"
+import { invalidators, ofPersistedCache, ofStores } from "../cache/table-driven/invalidators.ts"
+import { heldUp } from "../cache/table-driven/scenes.ts"
+import { table } from "../cache/table-driven/table.ts"
 import { inProcess } from "../support/clusters.ts"
 import { pass } from "../support/logged.ts"
 import { isInstalled } from "./programs.ts"

@@ -1,4 +1,4 @@
-/** The tag versions that loads leave on Redis. `test/cache/tables/leftovers.test.ts` has every way to read. */
+/** The tag versions that loads leave on Redis. `test/cache/table-driven/leftovers.test.ts` has every way to read. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"

@@ -1,10 +1,10 @@
-/** Every way to invalidate of `test/cache/tables`, on a Redis that has two troubles at once. */
+/** Every way to invalidate of `test/cache/table-driven`, on a Redis that has two troubles at once. */
 import { afterAll, beforeAll, describe } from "@effect/vitest"
 import { Effect, Exit, Layer, References, Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { invalidators, ofPersistedCache, ofStores, type Way } from "../cache/tables/invalidators.ts"
-import { table } from "../cache/tables/table.ts"
+import { invalidators, ofPersistedCache, ofStores, type Way } from "../cache/table-driven/invalidators.ts"
+import { table } from "../cache/table-driven/table.ts"
 import { inProcess } from "../support/clusters.ts"
 import { pass } from "../support/logged.ts"
 import { isInstalled } from "./programs.ts"

@@ -9,7 +9,7 @@ import type { Backend } from "../../../src/core/backend/Backend.ts"
 import { backendOf } from "../../../src/core/backend/Service.ts"
 import { NoMoreServers } from "../../../src/core/model/GhostDBError.ts"
 import { settle } from "../../support/cache.ts"
-import { start } from "../tables/scenes.ts"
+import { start } from "../table-driven/scenes.ts"
 
 /** A test on a node without fences, where only the fill can notice a write. */
 const test = (title: string, body: (backend: Backend) => Effect.Effect<void, unknown, GhostDB | Scope.Scope>) =>

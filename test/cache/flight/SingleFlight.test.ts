@@ -12,7 +12,7 @@ import { backendOf } from "../../../src/core/backend/Service.ts"
 import { settle } from "../../support/cache.ts"
 import { pass } from "../../support/logged.ts"
 import { passingOn } from "../../support/wrappers.ts"
-import { start, within } from "../tables/scenes.ts"
+import { start, within } from "../table-driven/scenes.ts"
 
 const key = "key"
 const untagged: Load = { expected: () => [] }

@@ -6,7 +6,7 @@ import { valueOrError } from "../../support/cache.ts"
 import { inProcess } from "../../support/clusters.ts"
 import { heal, pass, refuse, test } from "../../support/logged.ts"
 import { busy, tapped } from "../../support/tapped.ts"
-import { elsewhere, heldUp, start } from "../tables/scenes.ts"
+import { elsewhere, heldUp, start } from "../table-driven/scenes.ts"
 
 type Load = Effect.Effect<string>
 type Read = (load: Load) => Effect.Effect<string, unknown, GhostDB>

@@ -6,7 +6,7 @@ import { counter, settle, valueOrError } from "../../support/cache.ts"
 import { inProcess } from "../../support/clusters.ts"
 import { pass, test } from "../../support/logged.ts"
 import { afterGet, busy, tapped } from "../../support/tapped.ts"
-import { heldUp, start, within } from "../tables/scenes.ts"
+import { heldUp, start, within } from "../table-driven/scenes.ts"
 
 const lock = { lease: "10 seconds", wait: "1 minute", poll: Schedule.spaced("1 second") } as const
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour", staleFor: "1 hour", tags: ["tag"], lock })

@@ -5,7 +5,7 @@ import { GhostDB } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.ts"
 import { all } from "../../support/cache.ts"
 import { pass, test } from "../../support/logged.ts"
-import { elsewhere, heldUp, start, within } from "../tables/scenes.ts"
+import { elsewhere, heldUp, start, within } from "../table-driven/scenes.ts"
 
 const minute = 60_000
 const reports = GhostDB.store("report", Schema.String, { ttl: "1 day" })

@@ -8,7 +8,7 @@ import { backendOf } from "../../../src/core/backend/Service.ts"
 import { inProcess } from "../../support/clusters.ts"
 import { pass, test } from "../../support/logged.ts"
 import { busy, tapped } from "../../support/tapped.ts"
-import { elsewhere, heldUp, start } from "../tables/scenes.ts"
+import { elsewhere, heldUp, start } from "../table-driven/scenes.ts"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 day", tags: ["tag"] })
 const read = (load: Effect.Effect<string>) => names.getOrElse("key", load)

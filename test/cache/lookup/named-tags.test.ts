@@ -4,7 +4,7 @@ import { Clock, Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.ts"
 import { pass, test } from "../../support/logged.ts"
-import { elsewhere, heldUp, inject, start, within } from "../tables/scenes.ts"
+import { elsewhere, heldUp, inject, start, within } from "../table-driven/scenes.ts"
 
 const ttl = "1 hour"
 const untagged = GhostDB.store("name", Schema.String, { ttl })

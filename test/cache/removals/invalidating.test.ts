@@ -11,7 +11,7 @@ import { heal, pass, refuse, test } from "../../support/logged.ts"
 import * as Requests from "../../support/Requests.ts"
 import { standalone } from "../../support/standalone.ts"
 import { persisted } from "../../support/stored.ts"
-import { elsewhere, inA, inB, start } from "../tables/scenes.ts"
+import { elsewhere, inA, inB, start } from "../table-driven/scenes.ts"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour" })
 const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour", tags: ["pages"] })

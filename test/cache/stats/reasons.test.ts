@@ -4,7 +4,7 @@ import { Effect, Fiber, Layer, Metric, Schema } from "effect"
 import { ClientMetrics, GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 import { pass, refuse, test } from "../../support/logged.ts"
 import { recording } from "../../support/recordedSpans.ts"
-import { heldUp, inA, start } from "../tables/scenes.ts"
+import { heldUp, inA, start } from "../table-driven/scenes.ts"
 
 const storeOf = (name: string) =>
   GhostDB.store(name, Schema.String, {

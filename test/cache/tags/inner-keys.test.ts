@@ -1,4 +1,4 @@
-/** The versions of keys on nodes. `test/redis/inner-keys.test.ts` has them on Redis. */
+/** The versions of keys on nodes. `test/redis/commands/inner-keys.test.ts` has them on Redis. */
 import { createHash } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
 import { Context, Effect, Fiber, Layer, Logger, Option, Request, RequestResolver, Schema } from "effect"

@@ -1,4 +1,4 @@
-/** One name is one node, and the log says so where it is not. `cli/names.test.ts` has the same for `ghostdb ping`. */
+/** One name is one node, and the log says so where it is not. `cli/commands/names.test.ts` has the same for `ghostdb ping`. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDBMemory } from "effect-ghostdb"

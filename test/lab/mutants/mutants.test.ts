@@ -27,9 +27,9 @@ describe("the arguments", () => {
   })
 
   it.each([
-    [file, "test/cache/tables/reads.test.ts", "test/outbox/tables.test.ts"],
-    ["src/outbox/check/TrustedTables.ts", "test/outbox/tables.test.ts", "test/outbox/drain.test.ts"],
-    ["src/cache/audit/UndeclaredTables.ts", "test/outbox/audits.test.ts", "test/cache/tags/tags.test.ts"],
+    [file, "test/cache/table-driven/reads.test.ts", "test/outbox/tables.test.ts"],
+    ["src/outbox/check/TrustedTables.ts", "test/outbox/tables.test.ts", "test/outbox/apply/drain.test.ts"],
+    ["src/cache/audit/UndeclaredTables.ts", "test/outbox/audit/audits.test.ts", "test/cache/tags/tags.test.ts"],
     [`${file} --tests near/ --tests cache/tags`, "test/cache/tags/tags.test.ts", "test/cache/lookup/named-tags.test.ts"]
   ])("%s is judged by %s, and not by %s", (line, fit, unfit) => {
     expect(request(line).tests).toContain(fit)

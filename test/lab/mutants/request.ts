@@ -97,13 +97,13 @@ const overlaps = (some: ReadonlyArray<Place>, others: ReadonlyArray<Place>): Rea
 
 /** The tests of sources for which the folder of the same name in `test` is not enough. The first match counts. */
 const fitting: ReadonlyArray<readonly [source: RegExp, tests: RegExp]> = [
-  [/^src\/cache\/audit\//, /^test\/(cache\/audit|outbox\/(audits|sharing)\.)/],
+  [/^src\/cache\/audit\//, /^test\/(cache\/audit|outbox\/(audit\/audits|check\/sharing)\.)/],
   [
-    /^src\/outbox\/\w+\/(ColumnKinds|DeclaredTable|TableTags|TrustedTables)\.ts/,
-    /^test\/outbox\/(audits|history|sharing|table-costs|tables)\./
+    /^src\/(outbox|tables)\/\w+\/(ColumnKinds|DeclaredTable|TableTags|TrustedTables)\.ts/,
+    /^test\/outbox\/(\w+\/)*(audits|history|sharing|table-costs|tables)\./
   ],
-  [/^src\/outbox\/driver\//, /^test\/outbox\/drivers\//],
-  [/^src\/server\/handoff\//, /^test\/(server\/(Handoff|Written)|client\/cluster\/)/],
+  [/^src\/tables\/driver\//, /^test\/tables\/driver\//],
+  [/^src\/server\/handoff\//, /^test\/(server\/handoff|client\/cluster)\//],
   [/^src\/cache\/tags\/TableTagPrefix\.ts/, /^test\/(cache\/tags\/tags|outbox\/tables)\./]
 ]
 
@@ -185,4 +185,4 @@ export const requestOf = (root: string, args: ReadonlyArray<string>): Request =>
 
 /** Without these folders, the cases that need a server are skipped: they repeat others, and take longer. */
 export const needsServers = ({ tests }: Request): boolean =>
-  tests.some((file) => /^test\/(cache\/database|outbox|redis)\//.test(file))
+  tests.some((file) => /^test\/(cache\/database|outbox|redis|tables)\//.test(file))

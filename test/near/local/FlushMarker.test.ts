@@ -6,7 +6,7 @@ import * as TagVersions from "../../../src/cache/tags/TagVersions.ts"
 import { localMarker } from "../../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../../src/core/backend/Service.ts"
 import { FlushMarker } from "../../../src/near/local/FlushMarker.ts"
-import { start } from "../../cache/tables/scenes.ts"
+import { start } from "../../cache/table-driven/scenes.ts"
 import { makeServer, nearCacheOn, noAnswer, onWrites } from "../processes.ts"
 
 /** A process that has not seen the marker yet, which another process has made. */

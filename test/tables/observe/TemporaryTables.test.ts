@@ -6,12 +6,12 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import { Source } from "../../../src/tables/observe/Source.ts"
 import * as Settings from "../../../src/tables/text/Settings.ts"
 import * as Steps from "../../../src/tables/text/Steps.ts"
-import { pgPool, postgresJs } from "../../outbox/drivers/support.ts"
 import { bare, inWorld, isHit, withSql } from "../../pgcache/bare.ts"
 import { drivers, exec, promised, secondPool } from "../../pgcache/libraries.ts"
 import { findName, serverLayer, users } from "../../pgcache/support.ts"
 import { isInstalled } from "../../support/postgres.ts"
 import { until } from "../../support/until.ts"
+import { pgPool, postgresJs } from "../driver/support.ts"
 
 it.each([
   ["create temp table a (id int)", "a"],

@@ -1,0 +1,47 @@
+/** A layer changes a record only under the present ownership epoch. `../check/ownership/ownership.test.ts` has the fence in the SQL. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect } from "effect"
+import * as EpochFence from "../../../src/outbox/apply/EpochFence.ts"
+
+const holder = (epoch: string, more = {}) => ({ epoch, unowned: [], unannounced: [], ...more })
+
+/** Sends notes of two queues, while the layer knows the standing `known`, and the database has `present`. */
+const eventsOf = (write: "remove" | "keep", known: ReturnType<typeof holder>, present: typeof known) => {
+  const events: Array<string> = []
+  let standing = known
+  const check = (event: string) =>
+    Effect.sync(() => {
+      events.push(event)
+      standing = present
+    })
+  const send = (records: ReadonlyArray<{ rule: string }>) =>
+    Effect.sync(() => {
+      events.push(`${records.map(({ rule }) => rule)} ${standing.epoch === present.epoch ? "written" : "refused"}`)
+      return { count: 0, epoch: present.epoch }
+    })
+  const records = EpochFence.around(() => ({ remove: send, keep: send }) as never, {
+    current: () => ({ standing }),
+    checkEpoch: () => check("checked"),
+    checkAndTake: (queues: ReadonlyArray<string>) => check(`${queues} recorded`)
+  } as never)
+  return Effect.as(records()[write]([{ rule: "a" }, { rule: "b" }] as never), events)
+}
+
+describe.each(["remove", "keep"] as const)("%s", (write) => {
+  it.effect("is repeated after a change of the claims, without the queues that the layer has lost", () =>
+    Effect.gen(function* () {
+      const asGuestOf = (unowned: ReadonlyArray<string>) => eventsOf(write, holder("1"), holder("2", { unowned }))
+      expect(yield* asGuestOf([])).toEqual(["a,b refused", "checked", "a,b written"])
+      expect(yield* asGuestOf(["a"])).toEqual(["a,b refused", "checked", "b written"])
+      expect(yield* asGuestOf(["a", "b"])).toEqual(["a,b refused", "checked"])
+    })
+  )
+
+  it.effect("first records that a stand-in takes notes, which may show that it has lost the claim", () =>
+    Effect.gen(function* () {
+      const standIn = holder("1", { unannounced: ["a", "c"] })
+      expect(yield* eventsOf(write, standIn, holder("2"))).toEqual(["a recorded", "a,b written"])
+      expect(yield* eventsOf(write, standIn, holder("2", { unowned: ["a"] }))).toEqual(["a recorded", "b written"])
+    })
+  )
+})
