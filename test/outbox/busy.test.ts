@@ -81,7 +81,7 @@ const serializable = "set transaction isolation level serializable"
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox on a busy database", (it) => {
-    it.effect("fails no write and loses no note while another backend stalls for 0.6 seconds", () =>
+    it.effect("fails no write and loses no record while another backend stalls for 0.6 seconds", () =>
       Effect.gen(function* () {
         // An advisory lock stands for the one by which a backend adds a page to the table: lock_timeout applies to both.
         yield* run(
@@ -197,10 +197,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("counts a note's lag from its commit, so that a long transaction raises no alarm", () =>
+    it.effect("counts a record's lag from its commit, so that a long transaction raises no alarm", () =>
       Effect.gen(function* () {
         yield* Effect.all([start([ofUsers("long")]), Outbox.awaitApplied])
-        // The lease keeps the note in sight.
+        // The lease keeps the record in sight.
         const age = `update ${notes} set noted = noted - interval '1 day', due = 'infinity'`
         yield* Effect.flatten(leaveOpen("insert into users values (1)", age))
         yield* until(Effect.map(metric("lag", "long"), (lag) => lag > 0.5))

@@ -40,7 +40,7 @@ describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' wri
     it.live.skipIf(cache === "redis" && !Redis.isInstalled)(`no old row outlives its note, on ${cache}`, () =>
       Effect.gen(function* () {
         const verdict = yield* runUntil("troubles", cache, true, hasMetAnOutage)
-        // How late a note is applied depends on the machine's speed, so only the long runs judge that.
+        // How late a record is applied depends on the machine's speed, so only the long runs judge that.
         expect(verdict).toMatchObject({ lost: 0, uncommitted: 0 })
       })
     )
@@ -85,14 +85,14 @@ describe.skipIf(!Postgres.isInstalled)("with a declared table", () => {
         expect(verdict).toMatchObject({ wrong: 0, late: 0 })
       }))
 
-    test(`no old row outlives its note in outages, on ${cache}`, () =>
+    test(`no old row outlives its record in outages, on ${cache}`, () =>
       Effect.gen(function* () {
         expect(yield* runUntil("unawaited", cache, true, hasMetAnOutage)).toMatchObject({ lost: 0, uncommitted: 0 })
       }))
   }
 })
 
-it("the checker's judge grants no grace to a read that began after the note was gone", () => {
+it("the checker's judge grants no grace to a read that began after the record was gone", () => {
   const [first, second] = ["a", "b"].map((token, version) => ({ id: 0, version, token }))
   const reads = [150, 250].map((began) => ({ kind: "read", began, row: first! }) as const)
   const events = [{ kind: "ended", at: 100, token: "b" } as const, { kind: "drained", at: 200, token: "b" } as const]

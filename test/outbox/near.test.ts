@@ -1,4 +1,4 @@
-/** A request in `NearCache.together` reads its own SQL writes, even if another process has applied their notes. */
+/** A request in `NearCache.together` reads its own SQL writes, even if another process has applied their records. */
 
 import { assert, describe, layer } from "@effect/vitest"
 import { Clock, Effect, Option } from "effect"

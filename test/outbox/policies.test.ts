@@ -160,7 +160,7 @@ const serving = (
     const service: Service = yield* promised(() => import(written!.file))
     yield* service.migrate ?? Effect.void
     const hasOutbox = code.includes("Outbox.layer")
-    // A poll that applied the migration's notes late would cost a test its hits.
+    // A poll that applied the migration's records late would cost a test its hits.
     if (hasOutbox) yield* outside("delete from ghostdb.ghostdb_outbox")
     const readAll = Effect.forEach(users, service.listDrafts, { concurrency: "unbounded" })
     yield* Effect.provide(

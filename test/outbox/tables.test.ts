@@ -271,7 +271,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(withSingleWrites, isolated())
     )
 
-    it.effect("invalidates its readers when changes may have left no note", () =>
+    it.effect("invalidates its readers when changes may have left no record", () =>
       Effect.gen(function* () {
         yield* prepared
         const readers = { one: usual.one!, all: usual.all!, orgs: usual.orgs! }
@@ -296,7 +296,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(withSingleWrites, isolated())
     )
 
-    it.effect("stays right through a deploy that changes its columns, whichever process applies a note", () =>
+    it.effect("stays right through a deploy that changes its columns, whichever process applies a record", () =>
       Effect.gen(function* () {
         const [old, next] = [
           Outbox.table("todos", { org: "integer" }),
@@ -329,7 +329,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(withSingleWrites, isolated())
     )
 
-    it.effect("has notes of its own for each cache", () =>
+    it.effect("has records of its own for each cache", () =>
       Effect.gen(function* () {
         yield* Effect.all([
           schema,

@@ -1,4 +1,4 @@
-/** What a process does when a note meets it twice, or changes while it is applied. The test plays both servers. */
+/** What a process does when a record meets it twice, or changes while it is applied. The test plays both servers. */
 // @ts-nocheck: The fakes have only the members that a batch uses.
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Result, Scope } from "effect"
@@ -16,7 +16,7 @@ const recordOf = (id, more = {}) => ({ id, noted: "", rule: "users", xid: id, ro
 const test = (name, setUp, body) =>
   it.live(name, () => Effect.flatMap(Effect.andThen(stopTime, setUp), Effect.fnUntraced(body)))
 
-describe("a note that this process is applying", () => {
+describe("a record that this process is applying", () => {
   const setUp = Effect.map(setLimits({ localLease: 500 }), () => {
     const [leases, holders] = [new LocalLeases(), []]
     const hold = (name, ...ids) =>
@@ -62,7 +62,7 @@ describe("a note that this process is applying", () => {
   })
 })
 
-describe("an applied note", () => {
+describe("an applied record", () => {
   const setUp = Effect.gen(function* () {
     const [deletes, scope] = [[], yield* Scope.make()]
     const records = { remove: (keys) => held(deletes, { ids: keys.map(({ id }) => id) }) }
@@ -155,7 +155,7 @@ describe("a batch", () => {
     }
   )
 
-  test("sends its writer round again only if an unleased note was not deleted", setUp, function* (fakes) {
+  test("sends its writer round again only if an unleased record was not deleted", setUp, function* (fakes) {
     const cases = [
       { isUnleased: true, count: 0, isContested: true },
       { isUnleased: true, count: 1, isContested: false },
@@ -170,8 +170,8 @@ describe("a batch", () => {
   })
 })
 
-describe("a later rule's note is applied again", () => {
-  /** Settles one note of each rule, while the cache of the rule `down` cannot be reached. It gives the kept rules. */
+describe("a later rule's record is applied again", () => {
+  /** Settles one record of each rule, while the cache of the rule `down` cannot be reached. It gives the kept rules. */
   const keptOf = (...taken) =>
     Effect.gen(function* () {
       const kept = []

@@ -9,10 +9,10 @@ import { setLimits } from "../timeLimits.ts"
 const idle = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
 const nothing = { found: [], next: 20, exactVersion: "first", needsWork: false }
 
-/** A lane with a note that another process has leased. */
+/** A lane with a record that another process has leased. */
 const leased = (position = 10, age = 0) => ({ found: [{ lane: { rule: "a", isPostponed: false }, position, age }] })
 
-/** What a look finds, or `"outdated"` for one that takes a note, and learns that the outbox has changed. */
+/** What a look finds, or `"outdated"` for one that takes a record, and learns that the outbox has changed. */
 type Answer = (Partial<Record<keyof typeof nothing, unknown>> & { settled?: Partial<typeof idle> }) | "outdated"
 
 /** Runs a catch-up from the transaction 10 on. The looks after the given answers find nothing. */
@@ -84,7 +84,7 @@ const cases: Record<string, readonly [ReadonlyArray<Answer>, ReadonlyArray<strin
 for (const [name, [answers, events]] of Object.entries(cases))
   it.live(`a run ${name}`, () => Effect.map(eventsOf(answers), (got) => expect(got).toEqual(events)))
 
-it.live("a run for ignored columns leaves out the earlier notes once they are many", () =>
+it.live("a run for ignored columns leaves out the earlier records once they are many", () =>
   Effect.gen(function* () {
     expect(yield* eventsOf([leased()], true)).toEqual(["look earlier..Infinity", "look earlier..20"])
     expect(yield* eventsOf([{ ...leased(), needsWork: true }], true)).toEqual(["look earlier..Infinity", "look 10..20"])
@@ -101,7 +101,7 @@ it.live("a run gives up only if neither it nor another process makes progress", 
   })
 )
 
-it.live("a writer whose run fails after a failover hides the tables for the notes of all transactions", () =>
+it.live("a writer whose run fails after a failover hides the tables for the records of all transactions", () =>
   Effect.gen(function* () {
     const hidden: Array<unknown> = []
     const looks = [Effect.succeed({ taken: [], rest: { ...nothing, next: 5 } }), Effect.fail("no answer")]

@@ -1,4 +1,4 @@
-/** Which SQL clients count as connected to a layer's database. Only their transactions are asked for their notes. */
+/** Which SQL clients count as connected to a layer's database. Only their transactions are asked for their records. */
 import { PgClient } from "@effect/sql-pg"
 import { expect, it } from "@effect/vitest"
 import { Redacted } from "effect"

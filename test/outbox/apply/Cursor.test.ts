@@ -29,7 +29,7 @@ it("a writer's part of a cursor keeps every id from the writer's bound on", () =
     }
 })
 
-it("after a query that has seen all notes, a cursor covers those notes and what may still commit", () => {
+it("after a query that has seen all records, a cursor covers those records and what may still commit", () => {
   for (const snapshot of snapshots) {
     const isWrong = (found: ReadonlyArray<number>) =>
       wrongIn(Cursor.fromSnapshot(snapshot, found), (id) => found.includes(id) || mayCommit(snapshot, id)).length > 0
@@ -37,7 +37,7 @@ it("after a query that has seen all notes, a cursor covers those notes and what 
   }
 })
 
-it("after a poll, which sees only the first note of each range, a cursor loses no note and nothing that may commit", () => {
+it("after a poll, which sees only the first record of each range, a cursor loses no record and nothing that may commit", () => {
   for (const cursor of cursors)
     for (const notes of subsetsOf(ids.filter((id) => covers(cursor, id)))) {
       const firsts = Cursor.rangesOf(cursor).flatMap(([low, high]) => notes.find((id) => low <= id && id <= high) ?? [])

@@ -5,7 +5,7 @@ import * as EpochFence from "../../../src/outbox/apply/EpochFence.ts"
 
 const holder = (epoch: string, more = {}) => ({ epoch, unowned: [], unannounced: [], ...more })
 
-/** Sends notes of two queues, while the layer knows the standing `known`, and the database has `present`. */
+/** Sends records of two queues, while the layer knows the standing `known`, and the database has `present`. */
 const eventsOf = (write: "remove" | "keep", known: ReturnType<typeof holder>, present: typeof known) => {
   const events: Array<string> = []
   let standing = known
@@ -28,7 +28,7 @@ const eventsOf = (write: "remove" | "keep", known: ReturnType<typeof holder>, pr
 }
 
 describe.each(["remove", "keep"] as const)("%s", (write) => {
-  it.effect("is repeated after a change of the claims, without the queues that the layer has lost", () =>
+  it.effect("is repeated after a change of an owner, without the queues that the layer has lost", () =>
     Effect.gen(function* () {
       const asGuestOf = (unowned: ReadonlyArray<string>) => eventsOf(write, holder("1"), holder("2", { unowned }))
       expect(yield* asGuestOf([])).toEqual(["a,b refused", "checked", "a,b written"])
@@ -37,7 +37,7 @@ describe.each(["remove", "keep"] as const)("%s", (write) => {
     })
   )
 
-  it.effect("first records that a stand-in takes notes, which may show that it has lost the claim", () =>
+  it.effect("first announces that a stand-in takes records, which may show that it has lost the ownership", () =>
     Effect.gen(function* () {
       const standIn = holder("1", { unannounced: ["a", "c"] })
       expect(yield* eventsOf(write, standIn, holder("2"))).toEqual(["a recorded", "a,b written"])

@@ -1,4 +1,4 @@
-/** What a search for notes makes of a change that comes before its answer. The test plays the database. */
+/** What a search for records makes of a change that comes before its answer. The test plays the database. */
 // @ts-nocheck: The fakes have only the members that the lanes use.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -62,7 +62,7 @@ const positionsOf = ({ found }) => found.map(({ position }) => position)
 
 const timeout = { message: "no answer" }
 
-/** Each event leaves a note behind the cursors. */
+/** Each event leaves a record behind the cursors. */
 const events = {
   "a move of the outbox": { change: { version: "2" } },
   "a move of the outbox that fails its query": { change: { version: "2", error: { code: "42P01" } } },
@@ -72,7 +72,7 @@ const events = {
 
 for (const [event, { change, initial }] of Object.entries(events)) {
   for (const look of ["poll", "sweep", "writer"]) {
-    it.effect(`a ${look} misses no note after ${event}`, () =>
+    it.effect(`a ${look} misses no record after ${event}`, () =>
       Effect.gen(function* () {
         const { looks, server } = setUp(initial)
         yield* looks.poll
@@ -85,7 +85,7 @@ for (const [event, { change, initial }] of Object.entries(events)) {
 }
 
 for (const look of ["poll", "sweep", "writer"]) {
-  it.effect(`a ${look}'s late answer from before a move of the outbox hides no moved note`, () =>
+  it.effect(`a ${look}'s late answer from before a move of the outbox hides no moved record`, () =>
     Effect.gen(function* () {
       const { looks, server } = setUp()
       yield* looks.poll
@@ -118,7 +118,7 @@ it.effect.each(["poll", "writer"])("a %s's late answer hides no restored note th
   })
 )
 
-it.effect("a sweep that fails hides no note that the polls have reached meanwhile", () =>
+it.effect("a sweep that fails hides no record that the polls have reached meanwhile", () =>
   Effect.gen(function* () {
     const { looks, server } = setUp({ records: [5], error: timeout })
     server.meanwhile = looks.poll
@@ -128,7 +128,7 @@ it.effect("a sweep that fails hides no note that the polls have reached meanwhil
   })
 )
 
-it.effect("while no sweep ends, polls keep to the new notes, and all others see the old ones too", () =>
+it.effect("while no sweep ends, polls keep to the new records, and all others see the old ones too", () =>
   Effect.gen(function* () {
     const { looks, server, take, unapplied } = setUp({ records: [5, 100], error: timeout })
     yield* Effect.flip(looks.sweep)
@@ -162,7 +162,7 @@ it.effect("nor after a move that a periodic check has found first", () =>
   })
 )
 
-it.effect("the snapshots of a former server do not hide the lag of a note", () =>
+it.effect("the snapshots of a former server do not hide the lag of a record", () =>
   Effect.gen(function* () {
     const { looks, server } = setUp({ running: [5] })
     yield* looks.poll
@@ -171,7 +171,7 @@ it.effect("the snapshots of a former server do not hide the lag of a note", () =
   })
 )
 
-it.effect("a writer still gets the notes that it has leased with an outdated answer", () =>
+it.effect("a writer still gets the records that it has leased with an outdated answer", () =>
   Effect.gen(function* () {
     const { server, take } = setUp({ taken: [{ xid: "5" }] })
     server.version = "2"
@@ -179,7 +179,7 @@ it.effect("a writer still gets the notes that it has leased with an outdated ans
   })
 )
 
-it.effect("a question about stuck notes counts although a poll overtakes it, or no transaction has ended", () =>
+it.effect("a question about stuck records counts although a poll overtakes it, or no transaction has ended", () =>
   Effect.gen(function* () {
     const { looks, server, unapplied } = setUp()
     server.meanwhile = looks.poll
@@ -187,7 +187,7 @@ it.effect("a question about stuck notes counts although a poll overtakes it, or 
   })
 )
 
-it.effect("polls after a failed sweep take their notes lane by lane, from the time at which it began", () =>
+it.effect("polls after a failed sweep take their records lane by lane, from the time at which it began", () =>
   Effect.gen(function* () {
     const { looks, server, take } = setUp({ records: [100], error: timeout })
     server.meanwhile = take(50)
@@ -197,7 +197,7 @@ it.effect("polls after a failed sweep take their notes lane by lane, from the ti
   })
 )
 
-it.effect("a sweep leaves a note to a peek only if that would see it", () =>
+it.effect("a sweep leaves a record to a peek only if that would see it", () =>
   Effect.gen(function* () {
     const { looks, server } = setUp()
     yield* looks.poll

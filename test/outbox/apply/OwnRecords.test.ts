@@ -1,4 +1,4 @@
-/** What a tracked transaction does with its notes if something has changed by its end. The test plays both servers. */
+/** What a tracked transaction does with its records if something has changed by its end. The test plays both servers. */
 // @ts-nocheck: The fakes have only the members that a transaction uses.
 import { expect, it } from "@effect/vitest"
 import { Effect, Result } from "effect"
@@ -6,7 +6,7 @@ import * as OwnRecords from "../../../src/outbox/apply/OwnRecords.ts"
 
 const outage = Result.fail({ _tag: "NoMoreServers" })
 
-/** A transaction with a note of two rules in the schema `ghostdb`. The layer last saw its outbox in `schema`. */
+/** A transaction with a record of two rules in the schema `ghostdb`. The layer last saw its outbox in `schema`. */
 const setUp = ({ down = [], schema = "ghostdb" } = {}) =>
   Effect.gen(function* () {
     const calls = { removed: [], deleted: [], stuck: [], retries: 0 }
@@ -61,7 +61,7 @@ it.effect("a transaction has invalidated when it returns, although the outbox ha
   })
 )
 
-it.effect("a commit that has failed keeps its notes, since it may still happen", () =>
+it.effect("a commit that has failed keeps its records, since it may still happen", () =>
   Effect.gen(function* () {
     const { end } = yield* setUp()
     expect(yield* end(false)).toEqual({ removed: both, deleted: [], stuck: [], retries: 2 })
@@ -82,7 +82,7 @@ it.effect.each([true, false])(
     })
 )
 
-it.effect("a transaction that outlasts the layer asks for no notes", () =>
+it.effect("a transaction that outlasts the layer asks for no records", () =>
   Effect.gen(function* () {
     const { step } = yield* Effect.scoped(setUp())
     expect(yield* step).toBeUndefined()

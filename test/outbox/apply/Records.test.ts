@@ -1,4 +1,4 @@
-/** What the queries on the notes make of an answer from a database that has moved on. The test plays that database. */
+/** What the queries on the records make of an answer from a database that has moved on. The test plays that database. */
 // @ts-nocheck: The fakes have only the members that the queries use.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -6,7 +6,7 @@ import * as QueryFunction from "../../../src/outbox/apply/QueryFunction.ts"
 import * as Records from "../../../src/outbox/apply/Records.ts"
 import { xidSpan } from "../../../src/outbox/declare/Names.ts"
 
-it.effect("a peek does not pass for complete once the ids of notes have wrapped around", () =>
+it.effect("a peek does not pass for complete once the ids of records have wrapped around", () =>
   Effect.gen(function* () {
     const seenAt = (next) => {
       const answer = () => Effect.succeed([{ snapshot: `${next}:${next}:`, seen: "[]" }])

@@ -1,4 +1,4 @@
-/** The list of stuck notes, with several tables and transactions. The test plays the database. */
+/** The list of stuck records, with several tables and transactions. The test plays the database. */
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDB, GhostDBTest, TestCluster } from "effect-ghostdb"
@@ -20,7 +20,7 @@ const rules = tables.map((name) => ({ ...DeclaredTable.make(name, {}, {}), name 
 
 const setUp = Effect.gen(function* () {
   const cache = Service.backendOf(yield* GhostDB).context
-  /** `notes` has the transactions whose notes wait, by table. `meanwhile` runs while an answer is on its way. */
+  /** `notes` has the transactions whose records wait, by table. `meanwhile` runs while an answer is on its way. */
   const database = {
     records: {} as Record<string, ReadonlyArray<number>>,
     next: 100,
@@ -47,7 +47,7 @@ const setUp = Effect.gen(function* () {
       expect(fromWhere).toBe(fromAll)
       return fromAll ? [rule.name] : []
     })
-  /** The tables that stay hidden after a check that finds these notes. */
+  /** The tables that stay hidden after a check that finds these records. */
   const hiddenWith = (records: typeof database.records) =>
     Effect.suspend(() => {
       database.records = records
@@ -61,7 +61,7 @@ const test = (name: string, body: (list: Effect.Success<typeof setUp>) => Effect
 
 const of = (...xids: ReadonlyArray<number>) => StuckRecords.rangeOf(xids.map(String))
 
-test("each table is hidden until its own notes are applied, in each incident", ({ add, hiddenWith }) =>
+test("each table is hidden until its own records are applied, in each incident", ({ add, hiddenWith }) =>
   Effect.gen(function* () {
     for (const last of tables) {
       add(of(10), ["users"])
@@ -118,7 +118,7 @@ test("an answer that does not count ends nothing", ({ add, database, hiddenWith 
     expect(yield* hiddenWith({})).toEqual(tables)
   }))
 
-test("after a failover to lower transaction ids, all earlier notes count", ({ add, hiddenWith }) =>
+test("after a failover to lower transaction ids, all earlier records count", ({ add, hiddenWith }) =>
   Effect.gen(function* () {
     add(of(500))
     expect(yield* hiddenWith({ teams: [5] })).toEqual(tables)
@@ -138,7 +138,7 @@ it.effect("a batch that the cache refuses reports each transaction of each of it
     const record = { noted: "", rows: [TableTags.unknownRows], replicas: null, isOutOfOrder: false }
     const takenOf = (rule: string) => ["10", "20"].map((xid) => ({ ...record, rule, id: xid, xid }))
     const batches = rules.map((rule) => ({ target: { backend, rule }, taken: takenOf(rule.name) }))
-    // Refused notes need no other query.
+    // Refused records need no other query.
     const records = { keep: () => Effect.succeed({ count: 0, epoch: undefined }) } as Pick<Records, "keep"> as Records
     const health = yield* Health.make([], 200)
     yield* refuse("put")

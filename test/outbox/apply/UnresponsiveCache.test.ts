@@ -55,7 +55,7 @@ const setUp = Effect.gen(function* () {
     { warn: (_: string, reason: unknown) => Effect.sync(() => warnings.push(reason)) } as never,
     { watch: Effect.void, isStalled: () => state.isStalled }
   )
-  /** Starts a writer in a caller's way, whose notes are applied after so many milliseconds. */
+  /** Starts a writer in a caller's way, whose records are applied after so many milliseconds. */
   const write = (millis: number) => started(givingWay(Effect.as(Effect.sleep(millis), "applied"), () => true))
   return { probes, removals, state, warnings, write }
 })

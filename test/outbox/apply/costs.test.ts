@@ -76,7 +76,7 @@ const onDriver = (server: Postgres.Server, rules: ReadonlyArray<Outbox.Rule>) =>
     return { write: promised(() => driver.query(update)), send: (text: string) => promised(() => pool.query(text)) }
   })
 
-/** The ways to wait, with their round trips. Those of a transaction include the later deletion of its note. */
+/** The ways to wait, with their round trips. Those of a transaction include the later deletion of its record. */
 const ways = {
   singleWrites: [3, onClient(withSingleWrites)],
   "a tracked transaction": [5, onClient((write) => Effect.scoped(Effect.andThen(track, inTransaction(write))))],
@@ -175,7 +175,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             // The first write after a vacuum also searches for free space.
             yield* Effect.andThen(write, Outbox.awaitApplied)
             const before = yield* pagesSoFar(send)
-            // A tracked transaction's note is deleted later, or before the next wait.
+            // A tracked transaction's record is deleted later, or before the next wait.
             yield* way === "a tracked transaction" ? Effect.andThen(write, Outbox.awaitApplied) : write
             const after = yield* pagesSoFar(send)
             assert.isAtMost(after.table - before.table, 12, `pages of the table after ${backlog} notes`)
@@ -185,7 +185,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     }
 
-    it.effect("for a write with ignoredColumns does not grow with the notes that an old snapshot keeps", () =>
+    it.effect("for a write with ignoredColumns does not grow with the records that an old snapshot keeps", () =>
       Effect.gen(function* () {
         const rules = [Outbox.table("t1", {}, { ignoredColumns: [] })]
         const other = yield* session()
@@ -244,7 +244,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const polled = yield* during(Effect.andThen(run("select txid_current()::text"), poll))
         assert.lengthOf(polled, 1)
         assert.isBelow(polled.join().length, 2000 + 20 * (tables.length + open))
-        // The queries for the catalog and for the claims each have a transaction with settings.
+        // The queries for the catalog and for the ownership table each have a transaction with settings.
         const checked = yield* during(check)
         assert.lengthOf(checked, 8)
         assert.isBelow(checked.join().length, 4800 + 270 * tables.length)

@@ -1,4 +1,4 @@
-/** A writer returns when the cache has confirmed its notes, which are deleted behind it. */
+/** A writer returns when the cache has confirmed its records, which are deleted behind it. */
 
 import { describe, expect, it, layer } from "@effect/vitest"
 import { PGlite } from "@electric-sql/pglite"
@@ -96,7 +96,7 @@ const ways = {
   ]
 } as const
 
-/** Gives the fiber of a writer whose peek has met its note while another applies it. It ends with its cached keys. */
+/** Gives the fiber of a writer whose peek has met its record while another applies it. It ends with its cached keys. */
 const meeting = Effect.gen(function* () {
   const mayAnswer = yield* Latch.make()
   const outbox = yield* startLayer(mayAnswer.await)
@@ -141,7 +141,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     }
 
-    it.effect("needs one more peek for hundreds of notes, and does not go through the lanes", () =>
+    it.effect("needs one more peek for hundreds of records, and does not go through the lanes", () =>
       Effect.gen(function* () {
         const { steps } = yield* startLayer()
         yield* fill(users, [1, 500])
@@ -153,7 +153,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("is not held up by the poll of a slow database, which leases only large notes", () =>
+    it.effect("is not held up by the poll of a slow database, which leases only large records", () =>
       Effect.gen(function* () {
         yield* setLimits({ leasingPoll: 0 })
         const [other, leases] = [yield* session(), new Set<number>()]
@@ -167,7 +167,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     )
 
     it.effect(
-      "in a tracked transaction applies its notes for a layer that starts meanwhile, beside a sharing one",
+      "in a tracked transaction applies its records for a layer that starts meanwhile, beside a sharing one",
       () =>
         Effect.gen(function* () {
           const sharing = Outbox.rule({ name: "sharing", table: "users", tags: () => [] })
@@ -193,7 +193,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("keeps the note that it commits between a poll and that poll's take", () =>
+    it.effect("keeps the record that it commits between a poll and that poll's take", () =>
       Effect.gen(function* () {
         const [sql, other] = [yield* SqlClient.SqlClient, yield* session()]
         let [writes, leased] = [0, undefined as string | undefined]
@@ -204,7 +204,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             return Effect.gen(function* () {
               const id = ++writes
               const rows = yield* Effect.andThen(other(run(insert(id))), query)
-              // A take finds nothing if the notes of its poll have been deleted since. The next one then counts.
+              // A take finds nothing if the records of its poll have been deleted since. The next one then counts.
               const isOwn = `select bool_or(data::text like '%"${id}"%') from ${notes} where due > '-infinity'`
               leased ??= (yield* other(value(isOwn))) ?? undefined
               return rows
@@ -226,7 +226,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("does not apply the undeleted notes of its process again", () =>
+    it.effect("does not apply the undeleted records of its process again", () =>
       Effect.gen(function* () {
         const { steps } = yield* startLayer()
         const [hasBegun, mayEnd] = [yield* Latch.make(), yield* Latch.make()]
@@ -236,7 +236,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("whose note another is applying waits for the cache's answer", () =>
+    it.effect("whose record another is applying waits for the cache's answer", () =>
       Effect.gen(function* () {
         const { mayAnswer, times, writer } = yield* meeting
         // A later writer needs neither of them, and gives the first the time to return too early.
@@ -245,14 +245,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("applies that note itself if the other hangs", () =>
+    it.effect("applies that record itself if the other hangs", () =>
       Effect.gen(function* () {
         yield* setLimits({ localLease: 20 })
         expect(yield* Fiber.join((yield* meeting).writer)).toEqual([])
       }).pipe(isolated())
     )
 
-    it.effect("leaves no note when its layer closes", () =>
+    it.effect("leaves no record when its layer closes", () =>
       Effect.gen(function* () {
         yield* Effect.scoped(Effect.all([startLayer(), single(1), single(2), tracked(3)]))
         expect(yield* count()).toBe(0)

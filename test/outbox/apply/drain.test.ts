@@ -1,4 +1,4 @@
-/** The outbox under trouble: it loses no note, and no note holds up the others. */
+/** The outbox under trouble: it loses no record, and no record holds up the others. */
 
 import { assert, describe, layer } from "@effect/vitest"
 import { Clock, Effect, Latch, Layer, Schema } from "effect"
@@ -67,7 +67,7 @@ const observed = (options: Outbox.LayerOptions, canListen = true) =>
     return { listens: () => listens, warnings }
   })
 
-/** Starts an outbox whose removals wait for ever, and waits until it has taken notes. */
+/** Starts an outbox whose removals wait for ever, and waits until it has taken records. */
 const hangOn = (statement: string) =>
   Effect.gen(function* () {
     const began = yield* Latch.make()
@@ -78,7 +78,7 @@ const hangOn = (statement: string) =>
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox's layer", (it) => {
-    it.effect("keeps the notes of a large statement through an outage, and tells their age", () =>
+    it.effect("keeps the records of a large statement through an outage, and tells their age", () =>
       Effect.gen(function* () {
         const rows = 10_000
         const rule = ofUsers("backlog")
@@ -101,7 +101,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("keeps its notes during an outage of the cache, even if the client fails open", () =>
+    it.effect("keeps its records during an outage of the cache, even if the client fails open", () =>
       Effect.gen(function* () {
         const bound = yield* users.bound
         const name = GhostDB.memoize("name", (_: number) => Effect.succeed("new"), {
@@ -139,7 +139,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("applies a rule's notes although they were taken together with those of a rule that hangs", () =>
+    it.effect("applies a rule's records although they were taken together with those of a rule that hangs", () =>
       Effect.gen(function* () {
         yield* run("create table others (id int)")
         const columns = { id: Schema.NumberFromString }
@@ -167,7 +167,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
 
-    it.effect("leaves the notes of a rule that it does not know to a process that does", () =>
+    it.effect("leaves the records of a rule that it does not know to a process that does", () =>
       Effect.gen(function* () {
         const next = GhostDB.forSchema(Schema.String, { prefix: "next:", key: Schema.Number })
         yield* Effect.all([fill(users, [1]), fill(next, [1])])
@@ -181,7 +181,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("sets notes aside that cannot be applied, until a process starts that can", () =>
+    it.effect("sets records aside that cannot be applied, until a process starts that can", () =>
       Effect.gen(function* () {
         const store = GhostDB.forSchema(Schema.String, { prefix: "id:", key: Schema.Struct({ id: Schema.Int }) })
         const of = { name: "picky", table: "users", store }
@@ -302,7 +302,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("uses neither LISTEN nor NOTIFY by default, and goes on after its queries have failed", () =>
       Effect.gen(function* () {
         assert.notInclude(Outbox.migration([ofUsers()]), "notify")
-        // The table is away when the outbox wants to remove the note for the first time.
+        // The table is away when the outbox wants to remove the record for the first time.
         const sql = yield* SqlClient.SqlClient
         const away = yield* Effect.cached(Effect.orDie(sql.unsafe(`alter table ${notes} rename to away`)))
         yield* start([ofUsers("users", yield* intercepted(away))])
@@ -315,7 +315,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("finds a note that commits after later ones, and by a sweep one that a dump has restored", () =>
+    it.effect("finds a record that commits after later ones, and by a sweep one that a dump has restored", () =>
       Effect.gen(function* () {
         let skipped = 0n
         const clock = yield* Effect.map(Clock.Clock, (real) =>
@@ -330,14 +330,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         for (const id of [2, 3]) assert.deepStrictEqual(yield* invalidatedBy(`insert into users values (${id})`), [id])
         yield* commit
         // A sweep would find it too, but only after a minute. A batch whose poll came before the commit may still take the
-        // first of these notes.
+        // first of these records.
         for (const id of [4, 5]) {
           yield* run(`insert into users (id) values (${id})`)
           yield* until(Effect.map(count(`data ->> 'id' = '${id}'`), (left) => left === 0))
         }
         assert.isEmpty(yield* cached(users, [1]))
 
-        // This note's transaction id is behind all cursors.
+        // This record's transaction id is behind all cursors.
         yield* fill(users, [6])
         yield* run(`insert into ${notes} (id, rule, xid, size, data) overriding system value
           values (-1, 'users', 3, 1, jsonb_build_object('id', '6'))`)
@@ -350,7 +350,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       "an old snapshot": ["set transaction isolation level repeatable read", "select 1"],
       "a transaction that has written": ["insert into users (id) values (0)"]
     })) {
-      it.effect(`does not read applied notes again while ${what} keeps them in the table`, () =>
+      it.effect(`does not read applied records again while ${what} keeps them in the table`, () =>
         Effect.gen(function* () {
           const sql = yield* SqlClient.SqlClient
           const polls: Array<readonly [string, ReadonlyArray<unknown>]> = []

@@ -76,7 +76,7 @@ const onDriver = (connect: typeof pgPool | typeof postgresJs) => (server: Postgr
     return { write: (id: number) => promised(() => exec(driver, insert(id))), level, takesSeveral: true }
   })
 
-/** The ways to write, with their round trips, and how many of those are queries on the table of notes. */
+/** The ways to write, with their round trips, and how many of those are queries on the table of records. */
 const ways = {
   "a single write": [3, 2, onClient(withSingleWrites)],
   "a tracked transaction": [5, 1, onClient((write) => Effect.scoped(Effect.andThen(track, inTransaction(write))))],
@@ -114,7 +114,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     }
 
     for (const level of ["repeatable read", "serializable"]) {
-      it.effect(`${level} fails no query whose note another process changes meanwhile`, () =>
+      it.effect(`${level} fails no query whose record another process changes meanwhile`, () =>
         Effect.gen(function* () {
           yield* Effect.andThen(run(Outbox.migration(rules)), setDefault(level))
           let failures = 0
@@ -124,7 +124,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
               Effect.tapError(connection.run<Row>(text, parameters), () => Effect.sync(() => failures++))
           }))
           const installation = yield* Installation.reader(undefined, rules)(Session.withoutTimeout(pool))
-          // The query evaluates the stamp after it has taken its snapshot, and before it locks a note.
+          // The query evaluates the stamp after it has taken its snapshot, and before it locks a record.
           const stamp = "pg_advisory_xact_lock_shared(1)::text"
           const { peek, remove } = Records.make(Session.make(pool), installation, stamp, (_, __, ___, sendText) =>
             sendText()
@@ -142,7 +142,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             { concurrency: 2 }
           )
           assert.deepStrictEqual([seen?.length, taken.map(({ rows }) => rows)], [2, [['{"id":"2"}']]])
-          // A lock that has ended leaves its mark on the note, which must not keep the note for ever.
+          // A lock that has ended leaves its `xmax` on the record, which must not keep the record for ever.
           yield* run(`select from ${notes} for update`)
           assert.deepStrictEqual([(yield* remove(taken)).count, yield* count(), failures], [1, 1, 0])
         }).pipe(isolated())

@@ -12,7 +12,7 @@ import { drained, isolated, noted, ofUsers, run, Server, serverLayer, start, use
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("draining processes", (it) => {
-    it.effect("lose no note when they are killed in a batch or before it, or are frozen", () =>
+    it.effect("lose no record when they are killed in a batch or before it, or are frozen", () =>
       Effect.gen(function* () {
         const url = (yield* Server).url.replace(/postgres$/, yield* value("current_database()"))
         const { address } = yield* NodeServer.make({ port: 0 })

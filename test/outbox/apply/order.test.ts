@@ -41,7 +41,7 @@ const page = pageOf(users.getOrElse(1, select))
 
 const rename = "update users set name = 'new'"
 
-/** The other rows only fill notes. Their removals would starve the test's queries on a slow machine. */
+/** The other rows only fill records. Their removals would starve the test's queries on a slow machine. */
 const ofFirstUser = (name: string, store: Outbox.Target<number>) =>
   Outbox.rule({
     name,
@@ -80,10 +80,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     }
 
-    // Each case keeps the polls to one way. A peek and a lane's worker may lock each other's notes, whose delete is then
+    // Each case keeps the polls to one way. A peek and a lane's worker may lock each other's records, whose delete is then
     // left to the end of a lease, and these leases have none.
     for (const [way, size] of Object.entries({ "by peeks": 2, "lane by lane": batchSize })) {
-      it.effect(`${way} while another process has the name's note, and each entry is removed once`, () =>
+      it.effect(`${way} while another process has the name's record, and each entry is removed once`, () =>
         Effect.gen(function* () {
           const removed: Array<string> = []
           const ruleOf = (name: string) =>
@@ -92,13 +92,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const left = (notes: number) => poll(count("size = 1"), (left) => left === notes)
           // The first poll always goes lane by lane.
           yield* Effect.all([start(rules), run("insert into users values (2)"), drained])
-          // The polls' way depends on the size of these notes, which nobody takes.
+          // The polls' way depends on the size of these records, which nobody takes.
           yield* inTransaction(run("delete from users", `update ${notes} set due = 'infinity', size = ${size}`))
           yield* endlessLeases
           yield* inTransaction(
             run("insert into users values (1)", `update ${notes} set due = 'infinity' where rule = 'first'`)
           )
-          // The next transaction's notes pass those that wait.
+          // The next transaction's records pass those that wait.
           yield* Effect.all([run("delete from users"), left(3)])
           yield* Effect.all([run(`update ${notes} set due = now() where size = 1 and rule = 'first'`), left(0)])
           assert.deepStrictEqual(removed, ["first", "second", "third", "first", "second", "third"])

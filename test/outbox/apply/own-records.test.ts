@@ -1,4 +1,4 @@
-/** A tracked transaction applies its own notes before it returns. The layers here never poll after their start. */
+/** A tracked transaction applies its own records before it returns. The layers here never poll after their start. */
 
 import { assert, describe, layer } from "@effect/vitest"
 import { Clock, Duration, Effect, Fiber, Latch, Layer, Schema } from "effect"
@@ -41,7 +41,7 @@ const removedBy = <E, R>(body: Effect.Effect<unknown, E, R>, ids = [1, 2, 3, 4])
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a tracked transaction", (it) => {
-    it.effect("invalidates the rows that it wrote, except in rolled-back savepoints, and deletes its notes", () =>
+    it.effect("invalidates the rows that it wrote, except in rolled-back savepoints, and deletes its records", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, start([ofUsers()], noPolls)])
         const undone = Effect.ignore(
@@ -59,7 +59,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
 
-    it.effect("is served by each layer in turn, which deletes the applied notes before it ends", () =>
+    it.effect("is served by each layer in turn, which deletes the applied records before it ends", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, run(Outbox.migration([ofUsers()]))])
         for (const id of [1, 3]) {
@@ -83,7 +83,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("fails if the query for its notes is cancelled, since its commit would roll back", () =>
+    it.effect("fails if the query for its records is cancelled, since its commit would roll back", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, start([ofUsers()], noPolls)])
         yield* run(`create function txid_current_if_assigned() returns bigint language sql
@@ -114,7 +114,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("loses no invalidation to a `RESET ALL`: the poll applies the remaining notes", () =>
+    it.effect("loses no invalidation to a `RESET ALL`: the poll applies the remaining records", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, fill(users, [1, 2])])
         const writes = run("insert into users values (1)", "reset all", "insert into users values (2)")
@@ -143,7 +143,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("commits while the cache is down, and leaves its notes", () =>
+    it.effect("commits while the cache is down, and leaves its records", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, start([ofUsers("down")], noPolls), becomesHealthy("down"), fill(users, [1])])
         const heal = yield* outage
@@ -154,7 +154,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("leaves the rows of a note that one of two nodes has missed, and so does the poll", () =>
+    it.effect("leaves the rows of a record that one of two nodes has missed, and so does the poll", () =>
       Effect.gen(function* () {
         const cluster = yield* TestCluster
         const ids = Array.from({ length: 20 }, (_, id) => id)
@@ -168,7 +168,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated({ cluster: { nodes: 2, client: { failover: "none" } } }))
     )
 
-    it.effect("leaves the row of a note that its rule rejects, and applies the others", () =>
+    it.effect("leaves the row of a record that its rule rejects, and applies the others", () =>
       Effect.gen(function* () {
         const columns = { id: Schema.NumberFromString, name: Schema.Literal("a") }
         const rule = Outbox.rule({ name: "picky", table: "users", columns, store: users, keys: ({ id }) => [id] })
@@ -192,10 +192,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("leaves its notes for a replica", () =>
+    it.effect("leaves its records for a replica", () =>
       Effect.gen(function* () {
         const replica = yield* session()
-        // The replica's only connection is busy, so it never tells that it has a note.
+        // The replica's only connection is busy, so it never tells that it has a record.
         yield* Effect.scoped(
           Effect.gen(function* () {
             yield* replica.sql.reserve

@@ -1,4 +1,4 @@
-/** When the loop that empties the outbox polls, and who takes the notes. The test plays the lanes and the cache. */
+/** When the loop that empties the outbox polls, and who takes the records. The test plays the lanes and the cache. */
 // @ts-nocheck: The fakes have only the members that the loop uses.
 import { expect, it } from "@effect/vitest"
 import { Effect, Queue } from "effect"
@@ -59,7 +59,7 @@ it.live("a lane whose cache hangs takes no further batch until that has answered
   })
 )
 
-it.live("notes that wait for an earlier rule are taken as soon as its batch has ended", () =>
+it.live("records that wait for an earlier rule are taken as soon as its batch has ended", () =>
   Effect.gen(function* () {
     const { batches, polls, rules } = yield* setUp()
     yield* Effect.all([polls[0].answer(many(names, pages)), pass(50)])
@@ -92,7 +92,7 @@ it.live("a backlog that makes no progress is not taken again without a pause", (
   })
 )
 
-it.live("a poll that has left older notes out is soon followed by another", () =>
+it.live("a poll that has left older records out is soon followed by another", () =>
   Effect.gen(function* () {
     const { polls } = yield* setUp()
     yield* Effect.all([polls[0].answer({ ...none, isPartial: true }), pass(210)])
@@ -100,7 +100,7 @@ it.live("a poll that has left older notes out is soon followed by another", () =
   })
 )
 
-it.live("while the cache is slow, even a few notes are taken lane by lane", () =>
+it.live("while the cache is slow, even a few records are taken lane by lane", () =>
   Effect.gen(function* () {
     const { cache, polls, rules, takes } = yield* setUp()
     cache.isSlow = true
@@ -109,7 +109,7 @@ it.live("while the cache is slow, even a few notes are taken lane by lane", () =
   })
 )
 
-it.live("a slow poll leaves the notes to their writers first, and leases only those that are left then", () =>
+it.live("a slow poll leaves the records to their writers first, and leases only those that are left then", () =>
   Effect.gen(function* () {
     const { peeks, polls, takes } = yield* setUp()
     yield* Effect.all([pass(100), polls[0].answer(few), pass(190)])
@@ -125,7 +125,7 @@ it.live("a slow poll leaves the notes to their writers first, and leases only th
   })
 )
 
-it.live("a restored note is taken although this server has not reached its transaction", () =>
+it.live("a restored record is taken although this server has not reached its transaction", () =>
   Effect.gen(function* () {
     const { polls, takes } = yield* setUp()
     yield* Effect.all([polls[0].answer({ ...few, next: 5 }), pass(5)])

@@ -87,7 +87,7 @@ const keepsWaiting = <A, E>(writer: Fiber.Fiber<A, E>, sent: ReadonlyArray<strin
     return Option.isNone(exit)
   })
 
-/** The states in which other processes may have left a note, each with the assignments that lead to it. */
+/** The states in which other processes may have left a record, each with the assignments that lead to it. */
 const recordStates = Object.entries({
   free: "due = due",
   leased: "due = 'infinity'",
@@ -97,7 +97,7 @@ const recordStates = Object.entries({
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("awaitApplied", (it) => {
-    it.effect("takes one round trip, and one more if there are notes of any rules", () =>
+    it.effect("takes one round trip, and one more if there are records of any rules", () =>
       Effect.gen(function* () {
         const sent = yield* observed(["first", "second", "third"].map((name) => ofUsers(name)))
         const tripsAfter = (...statements: ReadonlyArray<string>) =>
@@ -111,7 +111,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("takes its notes without a lease, also those of several transactions", () =>
+    it.effect("takes its records without a lease, also those of several transactions", () =>
       Effect.gen(function* () {
         const other = yield* session()
         let [leases, id] = [0, 0]
@@ -131,7 +131,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("waits for a process that has taken a note while it was applied without a lease", () =>
+    it.effect("waits for a process that has taken a record while it was applied without a lease", () =>
       Effect.gen(function* () {
         const other = yield* session()
         const take = Effect.orDie(other(run(`update ${notes} set due = 'infinity'`)))
@@ -144,7 +144,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("returns only when both of two notes are applied, whether each is free, leased or postponed", () =>
+    it.effect("returns only when both of two records are applied, whether each is free, leased or postponed", () =>
       Effect.gen(function* () {
         const sent = yield* observed([ofUsers()])
         yield* Effect.andThen(run("insert into users values (1), (2)"), Outbox.awaitApplied)
@@ -165,13 +165,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("leases no note of a transaction if another process postpones one of them during the query", () =>
+    it.effect("leases no record of a transaction if another process postpones one of them during the query", () =>
       Effect.gen(function* () {
         const rules = [ofUsers("first"), ofUsers("second")]
         yield* run(Outbox.migration(rules), "insert into users values (1)")
         const pool = Pool.ofClient(yield* SqlClient.SqlClient)
         const installation = yield* Installation.reader(undefined, rules)(Session.withoutTimeout(pool))
-        // The query evaluates the stamp after it has taken its snapshot, and before it locks a note.
+        // The query evaluates the stamp after it has taken its snapshot, and before it locks a record.
         const { peek } = Records.make(
           Session.make(pool),
           installation,
@@ -208,7 +208,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("applies more notes than one query sees, and is as cheap as before afterwards", () =>
+    it.effect("applies more records than one query sees, and is as cheap as before afterwards", () =>
       Effect.gen(function* () {
         const sent = yield* observed([ofUsers("first"), ofUsers("second")])
         const ids = [1, 100, 101, 250]
@@ -252,7 +252,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
               assert.deepStrictEqual([turns, yield* cached(users, [1])], [["inner", "outer"], []])
             }
           })
-        // One statement takes a few notes, and another deletes them.
+        // One statement takes a few records, and another deletes them.
         yield* breaksAt([0, 1], 1)
         // With more rows the first only looks. Each rule then has a transaction of four statements and a delete.
         yield* breaksAt([3, 4, 5, 7, 11], 501)
@@ -294,7 +294,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   })
 )
 
-it.live("no query is sent bare while the table of notes gives no answer, although the catalog does", () =>
+it.live("no query is sent bare while the table of records gives no answer, although the catalog does", () =>
   Effect.gen(function* () {
     const sent: Array<string> = []
     const run = (text: string) =>

@@ -37,11 +37,11 @@ const pausedReplica = (rules: ReadonlyArray<Outbox.Rule>) =>
     yield* run(Outbox.migration(rules))
     const on = yield* session(yield* Postgres.replicaOf(yield* Server))
     yield* on(run("select pg_wal_replay_pause()::text"))
-    // At most one further record gets through, and a write with its note has several.
+    // At most one further record gets through, and a write with its record has several.
     return { on, resume: on(run("select pg_wal_replay_resume()::text")) }
   })
 
-/** Waits until the rule's notes were postponed this many more times. */
+/** Waits until the rule's records were postponed this many more times. */
 const postponedAgain = (rule: string, times: number) =>
   Effect.flatMap(metric("notes", rule, "postponed"), (before) =>
     until(Effect.map(metric("notes", rule, "postponed"), (now) => now >= before + times))
@@ -64,7 +64,7 @@ it.live("a replica whose answers are overdue gets no further query, and is asked
   }).pipe(Effect.scoped)
 )
 
-/** A replica that answers when the test says so. `ask` starts the question whether it has a note. */
+/** A replica that answers when the test says so. `ask` starts the question whether it has a record. */
 const heldReplica = Effect.gen(function* () {
   yield* Effect.andThen(stopTime, setLimits({ replica: 100 }))
   const key = { id: "1", noted: "now" }
@@ -116,7 +116,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("takes a postponed note again although there is always a full batch of new ones", () =>
+    it.effect("takes a postponed record again although there is always a full batch of new ones", () =>
       Effect.gen(function* () {
         const write = yield* session()
         const more = "insert into users select generate_series(max(id) + 1, max(id) + 2000) from users"

@@ -1,4 +1,4 @@
-/** A process that knows of stuck notes misses their tables: from when, until when, and when not. */
+/** A process that knows of stuck records misses their tables: from when, until when, and when not. */
 
 import { describe, expect, layer } from "@effect/vitest"
 import { Context, Effect, Fiber, Latch, Layer, Schema, Stream } from "effect"
@@ -133,7 +133,7 @@ const layerPool = Effect.gen(function* () {
   }
 })
 
-/** Commits a statement whose notes no process takes, as if they were far back in a backlog. */
+/** Commits a statement whose records no process takes, as if they were far back in a backlog. */
 const leftWaiting = (text: string) =>
   inTransaction(run(text, `update ${notes} set due = 'infinity' where xid = txid_current()`))
 
@@ -197,7 +197,7 @@ describe.skipIf(!Postgres.isInstalled || !Programs.isInstalled)("with PostgreSQL
       ).pipe(isolated())
     )
 
-    it.effect("that another process has leased hide their table if the writer's other notes are refused", () =>
+    it.effect("that another process has leased hide their table if the writer's other records are refused", () =>
       onRedis((refuse) =>
         Effect.gen(function* () {
           yield* Effect.all([Drivers.startIdle({}, tables), becomes(hits), refuse(true)])
@@ -243,13 +243,13 @@ describe.skipIf(!Postgres.isInstalled || !Programs.isInstalled)("with PostgreSQL
       "are gone": `delete from ${notes}`,
       "are set aside": `update ${notes} set error = 'refused'`
     })) {
-      it.effect(`end when they ${end}, whatever earlier and later notes wait`, () =>
+      it.effect(`end when they ${end}, whatever earlier and later records wait`, () =>
         Effect.gen(function* () {
           const { admit, driver, lockOut } = yield* layerPool
           const [earlier, later] = ["insert into teams values (1)", "update users set name = 'x' where id = 3"]
           yield* Effect.all([Drivers.startIdle({ driver }, tables), becomes(hits)])
           yield* Effect.all([leftWaiting(earlier), leftWaiting(later)])
-          // This wait shows the layer that those transactions have ended. Their notes are out of its sight meanwhile.
+          // This wait shows the layer that those transactions have ended. Their records are out of its sight meanwhile.
           yield* Effect.all([run(`update ${notes} set error = ''`), Outbox.awaitApplied])
           yield* run(`update ${notes} set error = null`)
 

@@ -74,7 +74,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
     )
 
     it.effect(
-      "leaves a starting layer its new notes, and the layer does not pass for having applied the older ones",
+      "leaves a starting layer its new records, and the layer does not pass for having applied the older ones",
       () =>
         Effect.gen(function* () {
           yield* Effect.all([run(Outbox.migration([ofUsers()]), "insert into users values (1)"), fill(users, [1])])

@@ -69,7 +69,7 @@ const libraries: Record<string, (pool: pg.Pool, statement: string) => Effect.Eff
     })((tx) => Effect.promise(() => tx.$executeRawUnsafe(statement)))
 }
 
-/** Makes the notes that are there look as if another process had them for good. */
+/** Makes the records that are there look as if another process had them for good. */
 const leaseAll = `update ${notes} set due = 'infinity'`
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
@@ -114,7 +114,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("waits for a note that another process has taken", () =>
+    it.effect("waits for a record that another process has taken", () =>
       Effect.gen(function* () {
         yield* Effect.all([start([ofUsers()], noPolls), Outbox.awaitApplied])
         const lease = `update ${notes} set due = clock_timestamp() + interval '300 milliseconds'`
@@ -123,7 +123,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("waits in real time under a test clock, for a note that is taken and through an outage", () =>
+    it.effect("waits in real time under a test clock, for a record that is taken and through an outage", () =>
       Effect.gen(function* () {
         yield* Effect.all([start([ofUsers()]), Outbox.awaitApplied])
         const lease = `update ${notes} set due = clock_timestamp() + interval '300 milliseconds'`
@@ -136,7 +136,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated(), Effect.provide(TestClock.layer()))
     )
 
-    it.effect("is told when the cache is down, the notes get no further, or no layer runs", () =>
+    it.effect("is told when the cache is down, the records get no further, or no layer runs", () =>
       Effect.gen(function* () {
         const failure = Effect.map(Effect.flip(Outbox.awaitApplied), ({ _tag, message }) => `${_tag} ${message}`)
         assert.match(yield* failure, /NotApplied .* no Outbox.layer runs/)
@@ -144,7 +144,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const heal = yield* outage
         yield* run("insert into users values (1)")
         assert.match(yield* failure, /the cache cannot be reached/)
-        // The notes do not wait for the next poll, which is an hour away.
+        // The records do not wait for the next poll, which is an hour away.
         yield* Effect.all([heal, Effect.eventually(isRemoved(1))])
         yield* inTransaction(run("insert into users values (2)", leaseAll))
         assert.match(yield* withLimits({ progress: 200 }, failure), /no progress for 0\.2 seconds/)
@@ -215,7 +215,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("in a library's transaction applies the notes that a process without a cache has postponed", () =>
+    it.effect("in a library's transaction applies the records that a process without a cache has postponed", () =>
       Effect.gen(function* () {
         const order: Array<string> = []
         const rule = (name: string) =>
@@ -295,10 +295,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     }
 
-    it.effect("is not needed after the outbox has moved to another schema: the poll finds the moved notes", () =>
+    it.effect("is not needed after the outbox has moved to another schema: the poll finds the moved records", () =>
       Effect.gen(function* () {
         yield* run(Outbox.migration([ofUsers()], { schema: "public" }))
-        // A sweep would find the notes too, so the layer's clock stands still.
+        // A sweep would find the records too, so the layer's clock stands still.
         const real = yield* Clock.Clock
         const clock = Clocks.make({ wall: Date.now, monotonic: () => 0n, sleep: (time) => real.sleep(time) })
         yield* Effect.provideService(Layer.build(Outbox.layer([ofUsers()])), Clock.Clock, clock)

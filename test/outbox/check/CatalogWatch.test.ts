@@ -58,7 +58,7 @@ it.effect("of two queries that report a new epoch, only the first causes a check
   })
 )
 
-it.effect("a check whose claims cannot be written fails, but counts for the catalog, and is repeated", () =>
+it.effect("a check whose ownership cannot be written fails, but counts for the catalog, and is repeated", () =>
   Effect.gen(function* () {
     const { checked, database, watch } = yield* setUp
     Object.assign(database, { stamp: "second", negotiation: Exit.fail("the disk is full") })

@@ -16,10 +16,12 @@ const logOf = (program: (health: Health.Health) => Effect.Effect<unknown>) =>
 
 const anHourOld = new Map([["waiting", 3600]])
 
-it.effect("notes from before the start, as those of a migration, are not late if the layer applies them in time", () =>
-  Effect.gen(function* () {
-    expect(yield* logOf(({ polled }) => Effect.all([polled(anHourOld), polled(new Map())]))).toEqual([])
-  })
+it.effect(
+  "records from before the start, as those of a migration, are not late if the layer applies them in time",
+  () =>
+    Effect.gen(function* () {
+      expect(yield* logOf(({ polled }) => Effect.all([polled(anHourOld), polled(new Map())]))).toEqual([])
+    })
 )
 
 it.effect("they are late if it does not", () =>

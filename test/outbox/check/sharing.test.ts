@@ -72,7 +72,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     )
 
     it.effect(
-      "is cached if each program has an outbox of its own, and an old process leaves the other's notes alone",
+      "is cached if each program has an outbox of its own, and an old process leaves the other's records alone",
       () =>
         Effect.gen(function* () {
           const billing = yield* program("billing")
@@ -95,7 +95,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         assert.isFalse(yield* isCached())
         yield* Effect.all([run("drop table archive.members cascade"), check, warm])
 
-        // No other program takes the notes of a declaration that names its schema.
+        // No other program takes the records of a declaration that names its schema.
         const named = Outbox.table("members", {}, { schema: "shop" })
         const make = run("create table shop.members (id int)", Outbox.migration([named]))
         yield* Effect.all([run("create schema shop"), make, run("alter table shop.members set schema archive"), make])

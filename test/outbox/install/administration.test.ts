@@ -41,7 +41,7 @@ const ownUnderPolicy = (role: string, condition: string) =>
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox", (it) => {
-    it.effect("notes the rows of tables that inherit from the rule's, and misses no new child in silence", () =>
+    it.effect("records the rows of tables that inherit from the rule's, and misses no new child in silence", () =>
       Effect.gen(function* () {
         yield* run("create table admins (level int) inherits (users)", "insert into admins (id) values (1)")
         yield* start([ofUsers()])

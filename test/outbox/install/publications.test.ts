@@ -1,4 +1,4 @@
-/** A subscriber halts at the first change of a table that it lacks, as of the table of notes. */
+/** A subscriber halts at the first change of a table that it lacks, as of the table of records. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -35,7 +35,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       }).pipe(Effect.scoped)
     )
 
-    it.effect("stops no subscriber that has run it first without rules, and leaves no note there", () =>
+    it.effect("stops no subscriber that has run it first without rules, and leaves no record there", () =>
       Effect.gen(function* () {
         const [publisher, subscriber, { port }] = [yield* open, yield* open, yield* Server]
         yield* publisher.run("create publication feed for all tables")

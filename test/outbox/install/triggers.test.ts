@@ -23,7 +23,7 @@ import {
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox's triggers", (it) => {
-    it.effect("note inserts, updates, changed keys, deletes and TRUNCATE, and nothing that is rolled back", () =>
+    it.effect("record inserts, updates, changed keys, deletes and TRUNCATE, and nothing that is rolled back", () =>
       Effect.gen(function* () {
         yield* start([ofUsers()])
         assert.deepStrictEqual(yield* invalidatedBy("insert into users (id) values (1), (2), (3)"), [1, 2, 3])
@@ -35,7 +35,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("note the writes of a role without rights on the outbox, and of logical replication", () =>
+    it.effect("record the writes of a role without rights on the outbox, and of logical replication", () =>
       Effect.gen(function* () {
         yield* run("create role other", "grant all on users to other")
         yield* start([ofUsers()])
@@ -67,7 +67,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("note upserts, cascades, and rows that are written through a parent", () =>
+    it.effect("record upserts, cascades, and rows that are written through a parent", () =>
       Effect.gen(function* () {
         yield* run(
           "create table teams (name text primary key)",
@@ -87,7 +87,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("pack the rows of a large statement, each once, and note a table without columns once", () =>
+    it.effect("pack the rows of a large statement, each once, and record a table without columns once", () =>
       Effect.gen(function* () {
         yield* run("insert into users (id) select generate_series(1, 2500)")
         yield* run(Outbox.migration([ofUsers(), Outbox.rule({ name: "all", table: "users", tags: () => ["all"] })]))
@@ -192,7 +192,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated({ pool: { transformResultNames: (name: string) => name.toUpperCase() } }))
     )
 
-    it.effect("are installed once by migrations that run together or again, which keep notes and other rules", () =>
+    it.effect("are installed once by migrations that run together or again, which keep records and other rules", () =>
       Effect.gen(function* () {
         const migrate = run(Outbox.migration([ofUsers("first")]))
         yield* Effect.all([migrate, migrate, migrate, migrate], { concurrency: "unbounded" })

@@ -95,7 +95,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("is noted again once the migration has replaced a table that was dropped", () =>
+    it.effect("is recorded again once the migration has replaced a table that was dropped", () =>
       Effect.gen(function* () {
         yield* start([ofUsers()])
         yield* run(`drop table ${notes}`, "insert into users values (1)", Outbox.migration([ofUsers()]))
@@ -103,7 +103,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("is noted after the type of a column has changed, on a connection that has written before", () =>
+    it.effect("is recorded after the type of a column has changed, on a connection that has written before", () =>
       Effect.gen(function* () {
         yield* start([ofUsers()])
         const writes = Effect.gen(function* () {
@@ -128,7 +128,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("writes the same note whatever its session's output settings, such as datestyle", () =>
+    it.effect("writes the same record whatever its session's output settings, such as datestyle", () =>
       Effect.gen(function* () {
         yield* run("create table odd (days daterange, span interval, bytes bytea, part float8)")
         const columns = { days: Schema.String, span: Schema.String, bytes: Schema.String, part: Schema.String }
@@ -255,7 +255,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated(oneSession))
     )
 
-    it.effect("has a generated column noted, unless it is virtual, which the migration refuses", () =>
+    it.effect("has a generated column recorded, unless it is virtual, which the migration refuses", () =>
       Effect.gen(function* () {
         const of = (column: string) =>
           Outbox.rule({
@@ -277,7 +277,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("is replicated with all tables to a database that has the outbox too, and is noted there", () =>
+    it.effect("is replicated with all tables to a database that has the outbox too, and is recorded there", () =>
       Effect.gen(function* () {
         yield* run(Outbox.migration([ofUsers()]), "insert into users values (1)")
         const { name, on } = yield* twin
@@ -293,7 +293,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* arrives("srsubstate in ('s', 'r')", "pg_subscription_rel", 2)
         yield* run("insert into users values (2)", "update users set name = 'new'")
         yield* arrives("name = 'new'", "users", 2)
-        // Each side has noted each change, and the source's drain reaches the copies of its notes.
+        // Each side has recorded each change, and the source's drain reaches the copies of its records.
         assert.strictEqual(yield* on(noted()), 8)
         yield* Effect.all([start([ofUsers()]), arrives("true", notes, 4)])
         // This is how `pg_restore --disable-triggers` ends. The triggers then ignore what the subscription writes.
@@ -304,7 +304,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("goes on after a dump's data was restored, notes included", () =>
+    it.effect("goes on after a dump's data was restored, records included", () =>
       Effect.gen(function* () {
         yield* run(Outbox.migration([ofUsers()]), "insert into users values (1)", "insert into users values (2)")
         // These have ids from the sequence, as those of 0.2.0 have.

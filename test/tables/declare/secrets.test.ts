@@ -105,7 +105,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("leaves only hashes in the notes and in the transaction's setting, however it is written", () =>
+    it.effect("leaves only hashes in the records and in the transaction's setting, however it is written", () =>
       Effect.gen(function* () {
         yield* run(
           "create table sessions (token text, owner int) partition by list (owner)",

@@ -22,7 +22,7 @@ const outcomeOf = (promise) => {
   return outcome
 }
 
-/** A held connection of a full pool, which a layer shares. Each of the `waits` for notes ends when it is called. */
+/** A held connection of a full pool, which a layer shares. Each of the `waits` for records ends when it is called. */
 const setUp = Effect.gen(function* () {
   const [writer, waits, queues, loans] = [{ driver: {}, address: () => undefined }, [], [], { returned: 0 }]
   const outbox = yield* addOutbox({

@@ -17,7 +17,7 @@ class Client extends EventEmitter {
   }
 }
 
-/** A checked-out client of a full pool, which a layer shares. Each of the `waits` for notes ends when it is called. */
+/** A checked-out client of a full pool, which a layer shares. Each of the `waits` for records ends when it is called. */
 const setUp = Effect.gen(function* () {
   const [client, waits, releases, queues] = [new Client(), [], [], []]
   const checkOut = async () => {

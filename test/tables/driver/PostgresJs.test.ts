@@ -10,7 +10,7 @@ import { addOutbox } from "../../support/outboxes.ts"
 
 const update = "update users set name = ''"
 
-/** A pool of one connection, which a layer shares. Each of the `waits` for notes ends when it is called. */
+/** A pool of one connection, which a layer shares. Each of the `waits` for records ends when it is called. */
 const setUp = Effect.gen(function* () {
   const [sent, waits] = [new Set(), []]
   /** Like the driver's own, it is sent when it is first awaited. */
@@ -35,7 +35,7 @@ const setUp = Effect.gen(function* () {
 
 const test = (name, body) => it.live(name, () => Effect.flatMap(setUp, (all) => Effect.promise(() => body(all))))
 
-test("a write that is awaited twice waits for its notes once", async ({ proxy, waits }) => {
+test("a write that is awaited twice waits for its records once", async ({ proxy, waits }) => {
   const write = proxy.unsafe(update)
   void Promise.all([write, write])
   await turns()

@@ -131,7 +131,7 @@ describe.skipIf(!Postgres.isInstalled)("a waiting writer", () => {
           yield* Effect.all([migrate(pool), startIdle({ driver: own })])
           let attempts = 0
           own.connect = (callback) => void callback(new Error("timeout exceeded", { cause: attempts++ }))
-          // A failed write waits like any other, and no query about its stuck notes follows.
+          // A failed write waits like any other, and no query about its stuck records follows.
           yield* Effect.flip(Effect.tryPromise(() => Outbox.driver(pool).query("insert into owners values (1)")))
           // A query that fails is sent once more.
           assert.strictEqual(attempts, 2)

@@ -228,7 +228,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             yield* Effect.provide(startIdle({ driver: other }), ofOther)
             yield* fill(1)
 
-            // Any wait for the other outbox would apply this note.
+            // Any wait for the other outbox would apply this record.
             yield* promised(() => exec(other, rename(1)))
             yield* promised(() => exec(driver, rename(1)))
             assert.deepStrictEqual([yield* isCached(1), yield* notes], [false, 1])
@@ -248,7 +248,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       )
     }
 
-    it.effect("a writer gives way to a silent cache also while other processes have leased its notes", () =>
+    it.effect("a writer gives way to a silent cache also while other processes have leased its records", () =>
       withCache((log) =>
         Effect.gen(function* () {
           const raw = yield* pgPool(yield* database, { max: 1 })

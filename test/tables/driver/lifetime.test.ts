@@ -52,7 +52,7 @@ it("Outbox.driver and the layer's option refuse what is no driver, and say what 
 describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
     it.effect(
-      "without a layer nothing waits and the notes stay, and a commit waits for a layer that has started meanwhile",
+      "without a layer nothing waits and the records stay, and a commit waits for a layer that has started meanwhile",
       () =>
         withCache((log) =>
           Effect.gen(function* () {
@@ -286,7 +286,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
       )
     )
 
-    it.effect("a layer on a driver applies a note again when a replica has it", () =>
+    it.effect("a layer on a driver applies a record again when a replica has it", () =>
       withCache(() =>
         Effect.gen(function* () {
           const url = yield* database

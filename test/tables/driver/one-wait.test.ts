@@ -1,4 +1,4 @@
-/** `Transactions.drizzle` waits for notes only where the driver's hook has not applied them. */
+/** `Transactions.drizzle` waits for records only where the driver's hook has not applied them. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 
 import { assert, describe, layer } from "@effect/vitest"

@@ -59,7 +59,7 @@ const onDriver = (name: keyof typeof libraries, connect) => (url: string, open) 
 const pools = {
   "a Pool of pg": onDriver("a Pool of pg", (url, stream) => pgPool(url, { stream, max: 4 })),
   "postgres.js": onDriver("postgres.js", (url, socket) => postgresJs(url, { socket, max: 4 })),
-  // The layer applies the notes of its own client's transactions in another way than those of a second client.
+  // The layer applies the records of its own client's transactions in another way than those of a second client.
   "SQL clients of Effect": (url: string, open) =>
     Effect.gen(function* () {
       const [ofLayer, second] = [yield* sqlClient(url, open), yield* sqlClient(url, open)]
@@ -178,7 +178,7 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
           const repeated = (times: number, first: number, last = first) =>
             `for i in 1..${times} loop update items set owner = 1 where id between ${first} and ${last}; commit; end loop;`
           const block = (...loops: ReadonlyArray<string>) => `do 'begin ${loops.join(" ")} end'`
-          // One query sees 200 notes, and a batch has 1,000 rows.
+          // One query sees 200 records, and a batch has 1,000 rows.
           const sizes = [
             { size: "one note", backlog: "", later: 1 },
             { size: "more notes than one query sees", backlog: repeated(201, 5, 9), later: 1 },

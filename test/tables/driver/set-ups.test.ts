@@ -122,7 +122,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
       }).pipe(Effect.scoped)
     )
 
-    it.effect("with Effect SQL applies notes while the application's pool is full", () =>
+    it.effect("with Effect SQL applies records while the application's pool is full", () =>
       Effect.gen(function* () {
         const { query, setUp } = yield* prepare<SetUp<SqlClient.SqlClient>>(onEffectSql)
         yield* Effect.gen(function* () {

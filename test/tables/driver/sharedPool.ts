@@ -114,7 +114,7 @@ export const pglite: Opened = Effect.gen(function* () {
   }
 })
 
-/** The options of the layer. Without polls, only a writer's own wait can apply its notes. */
+/** The options of the layer. Without polls, only a writer's own wait can apply its records. */
 export const setUps: Readonly<Record<string, (db: Database) => Outbox.DriverOptions>> = {
   "the wrapped driver": ({ wrapped }) => ({ driver: wrapped }),
   "the plain driver": ({ plain }) => ({ driver: plain }),
@@ -152,7 +152,7 @@ const writesOf = (db: Database, org_id: number): ReadonlyArray<readonly [() => P
 /** Each write finds the count in the cache, and the read right after it gets the new count. */
 const writer = (db: Database, org_id: number) =>
   Effect.gen(function* () {
-    // A load may leave no entry: the layer's start can outlast its build, and a note can be applied a second time.
+    // A load may leave no entry: the layer's start can outlast its build, and a record can be applied a second time.
     const cached = Effect.repeat(Effect.andThen(countTodos(db, org_id), counts.get(org_id)), {
       until: (found) => Option.isSome(found),
       schedule: Schedule.passthrough(Schedule.upTo(Schedule.spaced(10), { duration: "1 minute" }))
@@ -177,6 +177,6 @@ export const program = (db: Database, options: Outbox.DriverOptions): Effect.Eff
     concurrency: db.takesTurns ? 1 : "unbounded",
     discard: true
   })
-  // One writer goes first, since a writer among others may have its notes applied by their waits.
+  // One writer goes first, since a writer among others may have its records applied by their waits.
   return Effect.provide(Effect.andThen(writer(db, 0), together), Live)
 }

@@ -235,11 +235,11 @@ export const migrate = (driver) =>
   promised(async () => {
     await exec(driver, schema)
     await exec(driver, Outbox.migration([items, owners]))
-    // A layer's first poll would start on the migration's notes, and might still be at work after `startIdle`.
+    // A layer's first poll would start on the migration's records, and might still be at work after `startIdle`.
     await exec(driver, "delete from ghostdb.ghostdb_outbox")
   })
 
-/** Starts a layer that does nothing by itself once it has polled. So only a writer's wait applies notes. */
+/** Starts a layer that does nothing by itself once it has polled. So only a writer's wait applies records. */
 export const startIdle = (
   options: Outbox.DriverOptions | Outbox.LayerOptions,
   rules: ReadonlyArray<Outbox.Rule> = [items, owners]

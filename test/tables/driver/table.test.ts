@@ -90,7 +90,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
                 const { driver, raw } = yield* prepared(connect, setUp)
                 const db = use(driver)
 
-                // Any wait would apply this note.
+                // Any wait would apply this record.
                 yield* fill(1)
                 yield* promised(() => exec(raw, rename(1)))
                 yield* promised(async () => {

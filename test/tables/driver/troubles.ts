@@ -47,7 +47,7 @@ export const hang = Effect.gen(function* () {
   return { heal: cluster.heal() }
 })
 
-/** Asserts that the first writer who has left its notes did so to give way, and not because its time was up. */
+/** Asserts that the first writer who has left its records did so to give way, and not because its time was up. */
 export const gaveWay = (log: ReadonlyArray<string>) =>
   Effect.gen(function* () {
     const ofWriter = () => unawaited(log)[0]

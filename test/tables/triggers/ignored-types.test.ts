@@ -1,4 +1,4 @@
-/** With `ignoredColumns`, every real change leaves a note, whatever its type, and no comparison fails a write. */
+/** With `ignoredColumns`, every real change leaves a record, whatever its type, and no comparison fails a write. */
 import { describe, expect, it, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -54,7 +54,7 @@ const layouts: Readonly<Record<string, (columns: string) => string>> = {
     alter table t drop gone; create table rest partition of t default; create table ninth partition of t for values in (9)`
 }
 
-/** A statement, and whether it must leave a note. One without an answer only prepares the next. */
+/** A statement, and whether it must leave a record. One without an answer only prepares the next. */
 type Step = readonly [statement: string, isNoted?: boolean]
 
 interface Case {

@@ -1,4 +1,4 @@
-/** A row that moves to another partition invalidates its readers, and other bulk writes there still make few notes. */
+/** A row that moves to another partition invalidates its readers, and other bulk writes there still make few records. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -40,7 +40,7 @@ const move = "when matched and given.id = 1 then update set id = 3"
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a row that moves to another partition", (it) => {
-    it.effect("is noted as it was and as it is, whichever statement moves it", () =>
+    it.effect("is recorded as it was and as it is, whichever statement moves it", () =>
       Effect.gen(function* () {
         yield* Effect.andThen(partitioned, start([ofUsers()]))
         yield* run(
@@ -110,7 +110,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("leaves other bulk writes with their packed notes, and a second migration with nothing to do", () =>
+    it.effect("leaves other bulk writes with their packed records, and a second migration with nothing to do", () =>
       Effect.gen(function* () {
         yield* Effect.andThen(
           partitioned,
@@ -120,7 +120,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const before = yield* triggers
         yield* run(Outbox.migration([ofUsers()]))
         assert.strictEqual(yield* triggers, before)
-        // Older versions have a note for each row of a partitioned table.
+        // Older versions have a record for each row of a partitioned table.
         if (!(yield* hasMerge)) return
         const writes = {
           "insert into users select generate_series(3, 50)": 1,

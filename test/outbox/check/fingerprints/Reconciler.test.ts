@@ -1,4 +1,4 @@
-/** The marks of declared tables, without a database: what has changed, when a process finds it, and which step the cache refuses. */
+/** The fingerprints of declared tables, without a database: what has changed, when a process finds it, and which step the cache refuses. */
 import { describe, expect, it } from "@effect/vitest"
 import { Context, Effect, Exit, Fiber, Latch, Layer, Logger, Option, Schema, Scope } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
@@ -11,7 +11,7 @@ import { all, settle } from "../../../support/cache.ts"
 import * as TestClock from "../../../support/TestClock.ts"
 import { until } from "../../../support/until.ts"
 
-/** Two tables with two marks each. Only the first ever changes. */
+/** Two tables with two fingerprints each. Only the first ever changes. */
 const findingsOf = (values: string, isReliable = true): ReadonlyArray<Reconciler.TableState> =>
   Object.entries({ first: values, second: "aa" }).map(([table, values]) => ({
     tags: [ReservedKeys.tag(table)],
@@ -59,7 +59,7 @@ const deafReader = Effect.gen(function* () {
   return readerOn(Context.get(yield* Layer.build(near), GhostDB))
 })
 
-/** A process whose marks work until `close`. Each of their requests first runs the effect that `ahead` has for its step. */
+/** A process whose fingerprints work until `close`. Each of their requests first runs the effect that `ahead` has for its step. */
 const layerOf = (tableStates: ReadonlyArray<Reconciler.TableState>, client = reader) =>
   Effect.gen(function* () {
     const { backend, hits } = yield* client
@@ -126,7 +126,7 @@ describe.each(Object.entries(changes))("if a table has changed in %s", (name, fi
         const backlog = Effect.map(Effect.all([next.hits, other.hits]), (hits) => seen.push(...hits))
         const started = yield* Effect.forkChild(next.start(backlog))
         yield* settle
-        // A mark that cannot be recorded only costs the next process a miss.
+        // A fingerprint that cannot be stored only costs the next process a miss.
         if (refused !== "record") next.ahead.clear()
         yield* Fiber.join(started)
         expect([refused, ...seen, yield* next.hits]).toEqual([refused, "", "", left, left])
@@ -196,7 +196,7 @@ for (const [change, left] of [
   ["moved", "second"],
   ["rewound", ""]
 ] as const) {
-  it.effect(`a database that is ${change}, after another process has recorded its marks, leaves "${left}"`, () =>
+  it.effect(`a database that is ${change}, after another process has stored its fingerprints, leaves "${left}"`, () =>
     Effect.gen(function* () {
       const { first, other } = yield* running
       yield* Effect.all([leftBy(findingsOf("ba")), other.fill, first.update(findingsOf("ba"), change)])
@@ -222,7 +222,7 @@ it.effect.each(steps)("a change that is found while the step %s is under way is 
 )
 
 it.effect(
-  "a process puts its marks back if they are lost, also after a failure, but leaves those of another process",
+  "a process puts its fingerprints back if they are lost, also after a failure, but leaves those of another process",
   () =>
     Effect.gen(function* () {
       const { first, other } = yield* running
@@ -239,7 +239,7 @@ it.effect(
     }).pipe(inCluster)
 )
 
-it.effect("a process does not put a lost mark back while the invalidation for it is still due", () =>
+it.effect("a process does not put a lost fingerprint back while the invalidation for it is still due", () =>
   Effect.gen(function* () {
     const { first, other } = yield* running
     const changed = findingsOf("ba")
@@ -250,7 +250,7 @@ it.effect("a process does not put a lost mark back while the invalidation for it
   }).pipe(inCluster)
 )
 
-it.effect("an invalidation that is due stays due, although another process has recorded the next marks", () =>
+it.effect("an invalidation that is due stays due, although another process has stored the next fingerprints", () =>
   Effect.gen(function* () {
     const { first, other } = yield* running
     yield* Effect.andThen(leftBy(findingsOf("bb")), other.fill)
@@ -287,7 +287,7 @@ it.effect("a start that ends after its layer has closed hides nothing from the c
   }).pipe(inCluster)
 )
 
-it.effect("a near cache does not keep the entries that another process has invalidated for the new marks", () =>
+it.effect("a near cache does not keep the entries that another process has invalidated for the new fingerprints", () =>
   Effect.gen(function* () {
     yield* running
     const near = yield* layerOf(before, deafReader)

@@ -1,4 +1,4 @@
-/** The marks of two tables with two tags each, while two cache servers restart from snapshots in turn. */
+/** The fingerprints of two tables with two tags each, while two cache servers restart from snapshots in turn. */
 import { expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"

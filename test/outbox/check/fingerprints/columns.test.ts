@@ -69,7 +69,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(inDatabase)
     )
 
-    it.effect("is found by a running process, although the cache has lost the mark", () =>
+    it.effect("is found by a running process, although the cache has lost the fingerprint", () =>
       Effect.gen(function* () {
         yield* create("plain")
         const process = yield* guardedProcess(tables)

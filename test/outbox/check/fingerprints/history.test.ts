@@ -97,7 +97,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("has none after changes that have left no note, or whose notes are gone", () =>
+    it.effect("has none after changes that have left no record, or whose records are gone", () =>
       Effect.gen(function* () {
         yield* create()
         const changes = {
@@ -260,7 +260,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("puts a mark back that the cache has lost, so that the next deploy keeps the entries", () =>
+    it.effect("puts a fingerprint back that the cache has lost, so that the next deploy keeps the entries", () =>
       Effect.gen(function* () {
         const cache = yield* backend
         const hurried = yield* withoutPeriods()

@@ -38,7 +38,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("once for all processes when notes are lost, also if only a later process sees that", () =>
+    it.effect("once for all processes when records are lost, also if only a later process sees that", () =>
       Effect.gen(function* () {
         const { read, size } = shop(2)
         const first = yield* Effect.andThen(migrated, started(read))

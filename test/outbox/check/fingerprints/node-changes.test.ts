@@ -1,4 +1,4 @@
-/** The marks of two tables, without a database, while a new list of nodes reaches the processes one by one. */
+/** The fingerprints of two tables, without a database, while a new list of nodes reaches the processes one by one. */
 import { expect, it } from "@effect/vitest"
 import { Effect, Option, Queue, Schema, Stream } from "effect"
 import { Client, GhostDB, type GhostDBService, NodeServer, Ring, SocketTransport, TestCluster } from "effect-ghostdb"
@@ -25,7 +25,7 @@ const read = (row: string, value: string) =>
 /** Each step of a test has its own time, since a load is not stored in the millisecond of an invalidation. */
 const later = TestClock.adjust("6 seconds")
 
-/** A client's marks, and the tables that they invalidate. The next invalidation first runs `beforeInvalidation`. */
+/** A client's fingerprints, and the tables that they invalidate. The next invalidation first runs `beforeInvalidation`. */
 const fingerprintsOn = Effect.fnUntraced(function* (client: GhostDBService, tables: ReadonlyArray<string>) {
   const backend = Service.backendOf(client)
   const invalidated: Array<string> = []
@@ -96,7 +96,7 @@ const processOn = Effect.fnUntraced(function* (nodes: Nodes, tables: ReadonlyArr
   }
 })
 
-/** The tables' own tags and marks stay on their nodes, since a move of those would invalidate them by chance. */
+/** The tables' own tags and fingerprints stay on their nodes, since a move of those would invalidate them by chance. */
 const scene = Effect.gen(function* () {
   const cluster = yield* TestCluster
   const [four, three] = [cluster.nodes, cluster.nodes.slice(0, 3)]
@@ -152,7 +152,7 @@ it.effect("scaling out and back, again and again, leaves no old value of a write
   }).pipe(inCluster)
 )
 
-it.effect("the mark that a node has kept from its earlier time in the list spares nothing", () =>
+it.effect("the fingerprint that a node has kept from its earlier time in the list spares nothing", () =>
   Effect.gen(function* () {
     const { start, tables, three } = yield* scene
     const [one, other] = [three.slice(0, 1), three.slice(1, 2)]

@@ -66,7 +66,7 @@ const database = serverOn(Postgres.copied)
 
 const ofCluster = Effect.flatMap(TestCluster, (cluster) => cluster.client(patient))
 
-/** A process with its own pools and client, whose layer looks at the database only when it waits for notes. */
+/** A process with its own pools and client, whose layer looks at the database only when it waits for records. */
 const service = ({ url }, options = {}, connect = ofCluster, table = items) =>
   Effect.gen(function* () {
     const asApp = url.replace("postgres@", "app@")
@@ -133,7 +133,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
     })
   )
 
-  it.live("a change without a note costs one invalidation too", () =>
+  it.live("a change without a record costs one invalidation too", () =>
     inTest(function* () {
       const server = yield* database
       const reader = yield* service(server)
@@ -239,7 +239,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
         const running = yield* service(server, {}, connect)
         for (const table of tables) {
           yield* running.warm
-          // The note of an unread row is leased to another process, so the start waits for it.
+          // The record of an unread row is leased to another process, so the start waits for it.
           yield* run(server, `${rename} where id = 20; update ghostdb.ghostdb_outbox set due = 'infinity'`)
           const starting = yield* service(server, { isSlow: true }, connect, table)
           assert.strictEqual(yield* Effect.andThen(starting.countLoads, running.countLoads), 0)

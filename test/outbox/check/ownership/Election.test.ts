@@ -1,4 +1,4 @@
-/** Who gets a claim, over hours and days. */
+/** Which cache owns a queue, over hours and days. */
 import * as FastCheck from "fast-check"
 import { expect, it } from "vitest"
 import * as Election from "../../../../src/outbox/check/ownership/Election.ts"
@@ -22,13 +22,13 @@ const holdersAfter = (...checks: ReadonlyArray<Check>) => {
   return claim?.holders.map(({ cache, memory }) => memory ?? cache).join()
 }
 
-it("a cache that has served for a week gets its claim back after a weekend", () =>
+it("a cache that has served for a week gets its ownership back after a weekend", () =>
   expect(holdersAfter([0, "prod"], [168, "prod"], [169, "laptop"], [220, "prod", "laptop"])).toBe("prod"))
 
 it("a laptop that came first for a moment does not get it back on the next day", () =>
   expect(holdersAfter([0, "laptop"], [1, "prod"], [24, "laptop", "prod"])).toBe("laptop,prod"))
 
-it("nor does it keep the claim if it then stands in for a restart", () =>
+it("nor does it keep the ownership if it then stands in for a restart", () =>
   expect(holdersAfter([0, "laptop"], [1, "prod"], [24, "prod"], [24, "laptop"], [24, "prod", "laptop"])).toBe("prod"))
 
 it("a former stand-in has no right against the cache to which the service has moved", () =>
@@ -36,7 +36,7 @@ it("a former stand-in has no right against the cache to which the service has mo
     "nodes,redis"
   ))
 
-it("another cache at the holder's address gives the claim back, and does not take it again", () =>
+it("another cache at the owner's address gives the ownership back, and does not take it again", () =>
   expect(holdersAfter([0, "p1"], [0, "p2"], [0, "p1", "p2"], [0, "p2", "p1"])).toBe("p1"))
 
 it("caches that have left are forgotten", () =>
@@ -45,7 +45,7 @@ it("caches that have left are forgotten", () =>
 it("a cache that is emptied at each restart leaves a short list", () =>
   expect(holdersAfter(...Array.from({ length: 100 }, (_, at): Check => [at, `p${at}`]))?.split(",")).toHaveLength(8))
 
-it("a GhostDBMemory keeps its claim from another while it runs, and not from a cache on a server", () => {
+it("a GhostDBMemory keeps its ownership from another while it runs, and not from a cache on a server", () => {
   expect(holdersAfter([0, "m1"], [0, "m2", "m1"])).toBe("m1")
   expect(holdersAfter([0, "m1"], [0, "prod", "m1"], [0, "m1", "prod"])).toBe("prod")
 })

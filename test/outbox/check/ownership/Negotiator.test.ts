@@ -1,4 +1,4 @@
-/** What a layer concludes if the claims or its cache change while it waits for either. The database is a stand-in. */
+/** What a layer concludes if the ownerships or its cache change while it waits for either. The database is a stand-in. */
 import { expect, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Latch, Result, Scope } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -58,7 +58,7 @@ const layerOf = ({ query }: ReturnType<typeof makeDatabase>, { backend } = makeC
     return { ...claims, role, warnings, stop: Scope.close(scope, Exit.void) }
   })
 
-it.live("of two caches that propose at once, the later one finds that it is a guest, and stops running", () =>
+it.live("of two caches that propose at once, the later one finds that it is a non-owner, and stops running", () =>
   Effect.gen(function* () {
     const database = makeDatabase()
     const [slow, fast] = [yield* layerOf(database), yield* layerOf(database)]
@@ -67,7 +67,7 @@ it.live("of two caches that propose at once, the later one finds that it is a gu
   })
 )
 
-it.live("a further process of the holder's cache counts as running from its first update on", () =>
+it.live("a further process of the owner's cache counts as running from its first update on", () =>
   Effect.gen(function* () {
     const [database, cache] = [makeDatabase(), makeCache()]
     const [first, second] = [yield* layerOf(database, cache), yield* layerOf(database, cache)]
@@ -76,7 +76,7 @@ it.live("a further process of the holder's cache counts as running from its firs
   })
 )
 
-it.live("a layer is a guest after a failure, unless the last claims that it has read were its own", () =>
+it.live("a layer is a non-owner after a failure, unless the last ownerships that it has read were its own", () =>
   Effect.gen(function* () {
     const database = makeDatabase()
     const layer = yield* layerOf(database)
@@ -111,7 +111,7 @@ it.live("a cache that answers only in part decides nothing, and its layer checks
   Effect.gen(function* () {
     const [database, cache] = [makeDatabase(), makeCache()]
     yield* Effect.flatMap(layerOf(database, cache), ({ role, stop }) => Effect.andThen(role, stop))
-    // Only the node that is down still has the holder's id.
+    // Only the node that is down still has the owner's id.
     for (const key of cache.keys) if (!key.includes("cache/0/")) cache.keys.delete(key)
     cache.down = /cache\/0\//
     const layer = yield* layerOf(database, cache)
@@ -124,7 +124,7 @@ it.live("a cache that answers only in part decides nothing, and its layer checks
   })
 )
 
-it.live("a layer whose cache was flushed keeps its id, and gets its claim back from a stand-in", () =>
+it.live("a layer whose cache was flushed keeps its id, and gets its ownership back from a stand-in", () =>
   Effect.gen(function* () {
     const [database, cache] = [makeDatabase(), makeCache()]
     const [holder, standIn] = [yield* layerOf(database, cache), yield* layerOf(database)]

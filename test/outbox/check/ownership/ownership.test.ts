@@ -1,4 +1,4 @@
-/** One cache takes a declared table's notes, and layers with other caches are guests. */
+/** One cache takes a declared table's records, and layers with other caches are non-owners. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, expect, layer } from "@effect/vitest"
@@ -42,7 +42,7 @@ const becomesCached = until(Effect.andThen(Outbox.awaitApplied, isCached()))
 /** A writer checks the installation after such a statement. */
 const check = withSingleWrites(run("drop table if exists other"))
 
-/** Lets the claims of all layers lapse, as a pause or a kill does. */
+/** Lets the ownerships of all layers lapse, as a pause or a kill does. */
 const lapse = run(`update ${notes}_layers set until = '-infinity'`)
 
 /** A database with a warm process of the cache `production`. `other` is a second cache. */
@@ -77,7 +77,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       it.effect(name, () => isolated()(Effect.gen(body as never) as Effect.Effect<void>))
 
     for (const [name, own] of Object.entries({ "a second cache": undefined, ...inProcess })) {
-      test(`${name} is a guest, which reads from the database and leaves the notes alone`, function* () {
+      test(`${name} is a non-owner, which reads from the database and leaves the records alone`, function* () {
         const { before, first, other } = yield* setUp
         yield* set("admin")
         const guest = yield* processOf(own ? { layer: own } : other)
@@ -89,7 +89,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         expect(first.log()).toBe("")
       })
 
-      test(`${name} costs a restart its entries only if it has taken notes meanwhile`, function* () {
+      test(`${name} costs a restart its entries only if it has taken records meanwhile`, function* () {
         const { before, first, other, production } = yield* setUp
         yield* first.stop
         const idle = yield* processOf(own ? { layer: own } : other)
@@ -107,7 +107,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         expect(yield* third(Effect.all([role, isCached()]))).toEqual(["admin", true])
         const after = yield* third(entries)
         expect(yield* (yield* processOf(production))(warm)).toEqual(after)
-        // The stand-in learns of the return from its next look, although that finds no note.
+        // The stand-in learns of the return from its next look, although that finds no record.
         yield* Effect.andThen(set("owner"), third(Outbox.awaitApplied))
         expect(yield* standIn(Effect.all([latestRole, isCached()]))).toEqual(["owner", false])
       })
@@ -128,7 +128,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       })
 
       for (const hasFunction of [true, false]) {
-        test(`a former holder deletes no note of ${way}, ${hasFunction ? "with" : "without"} the query function`, function* () {
+        test(`a former owner deletes no record of ${way}, ${hasFunction ? "with" : "without"} the query function`, function* () {
           const { first, other, production } = yield* setUp
           const name = yield* value(`select oid::regprocedure from pg_proc where ${Names.isQueryFunction}`)
           yield* Effect.all([first.stop, set("admin"), hasFunction ? Effect.void : run(`drop function ${name}`)])
@@ -140,7 +140,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }
     }
 
-    test("the database itself refuses to delete or postpone a note under a former epoch", function* () {
+    test("the database itself refuses to delete or postpone a record under a former epoch", function* () {
       yield* Effect.andThen(setUp, set("admin"))
       const query = Session.make(Pool.ofClient(yield* SqlClient.SqlClient))
       const found = yield* Installation.reader(undefined, [members])(query)
@@ -156,12 +156,12 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect(results.map(({ count }) => count)).toEqual([0, 0, 1, 1])
     })
 
-    test("a writer who learns of a lost claim during its wait still invalidates its own cache", function* () {
+    test("a writer who learns of a lost ownership during its wait still invalidates its own cache", function* () {
       const { first, other, production } = yield* setUp
       yield* first.stop
       const [writer, reader] = [yield* apart(other), yield* processOf(other)]
       yield* Effect.all([reader(warm), processOf(production)])
-      // The first look takes none of so many notes, and the next one leaves out the queue of a guest.
+      // The first look takes none of so many records, and the next one leaves out the queue of a non-owner.
       const many = "do $$ begin for n in 1..1500 loop update members set role = 'admin'; end loop; end $$"
       yield* writer(Transactions.around(run(many)))
       expect(yield* reader(role)).toBe("admin")
@@ -178,7 +178,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect(yield* (yield* processOf(cache))(warm)).toEqual(before)
     })
 
-    test("a guest takes over from a paused holder, which gets the claim back at its next look", function* () {
+    test("a non-owner takes over from a paused owner, which gets the ownership back at its next look", function* () {
       const { first, other } = yield* setUp
       const guest = yield* processOf(other)
       yield* Effect.all([lapse, guest.checks.open, guest(becomesCached), set("admin"), guest(Outbox.awaitApplied)])
@@ -186,7 +186,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect(yield* first(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
     })
 
-    test("a cache that has restarted empty with its service gets the claim back", function* () {
+    test("a cache that has restarted empty with its service gets the ownership back", function* () {
       const { first, other } = yield* setUp
       yield* Effect.andThen(first.stop, processOf(other))
       expect(yield* (yield* processOf(yield* cacheAt("production")))(isCached())).toBe(true)
@@ -200,7 +200,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect(yield* (yield* processOf(yield* cacheAt("production")))(isCached())).toBe(true)
     })
 
-    test("the first cache keeps its rank when the claims are emptied, as by a crash", function* () {
+    test("the first cache keeps its rank when the ownership table is emptied, as by a crash", function* () {
       const { first, other } = yield* setUp
       const guest = yield* processOf(other)
       yield* Effect.all([run(`truncate ${notes}_claims, ${notes}_layers`), set("admin"), guest(Outbox.awaitApplied)])
@@ -208,20 +208,20 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect(yield* guest(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
     })
 
-    test("it also gets it back from a cache that has started on the emptied claims", function* () {
+    test("it also gets it back from a cache that has started on the emptied ownership table", function* () {
       const { first, other } = yield* setUp
       yield* Effect.all([run(`truncate ${notes}_claims, ${notes}_layers`), set("admin"), processOf(other)])
       expect([yield* count(), yield* first(latestRole), yield* first(isCached())]).toEqual([0, "admin", true])
     })
 
-    test("a cache at the holder's address leaves it alone once it has seen it run", function* () {
+    test("a cache at the owner's address leaves it alone once it has seen it run", function* () {
       yield* setUp
       const guest = yield* processOf(yield* cacheAt("production"))
       yield* Effect.andThen(run(`update ${notes}_layers set seen = now()`), withLimits({ ownership: 0 }, guest(check)))
       expect(yield* guest(isCached())).toBe(false)
     })
 
-    test("the owner of the notes can dump the claims that an administrator has installed", function* () {
+    test("the owner of the records can dump the ownership table that an administrator has installed", function* () {
       yield* run("create role owner", Outbox.migration([]), `alter table ${notes} owner to owner`)
       yield* migrated
       expect(yield* value(`has_table_privilege('owner', '${notes}_claims', 'select')`)).toBe("true")
@@ -236,7 +236,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect([yield* second(warm), second.log()]).toEqual([before, expect.not.stringContaining("guest")])
     })
 
-    test("the statement of the warning hands the claim over for good", function* () {
+    test("the statement of the warning hands the ownership over for good", function* () {
       const { first, other, production } = yield* setUp
       const guest = yield* processOf(other)
       yield* Effect.andThen(guest.stop, run(/stops the other cache from caching, run: (.*)/.exec(guest.log())![1]!))
@@ -247,7 +247,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         expect(yield* former(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
     })
 
-    test("the guide's statement keeps the claim from a laptop that came first", function* () {
+    test("the guide's statement keeps the ownership from a laptop that came first", function* () {
       const { first, other, production } = yield* setUp
       yield* first.stop
       const later = yield* processOf(other)
@@ -259,7 +259,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect([yield* (yield* processOf(production))(isCached()), yield* later(isCached())]).toEqual([false, true])
     })
 
-    test("a guest that declares a further table first only stands in for the cache whose guest it is", function* () {
+    test("a non-owner that declares a further table first only stands in for the cache that owns its other tables", function* () {
       const [production, preview] = [yield* cacheAt("production"), yield* cacheAt("preview")]
       const users = Outbox.table("users", { id: "integer" })
       yield* Effect.all([migrated, run(Outbox.migration([users])), processOf(production, [users])])
@@ -268,7 +268,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect(yield* (yield* processOf(production, [users, members]))(isCached())).toBe(true)
     })
 
-    test("a guest that only reads goes on checking, since its loads keep the database awake", function* () {
+    test("a non-owner that only reads goes on checking, since its loads keep the database awake", function* () {
       const { first, other } = yield* setUp
       const guest = yield* processOf(other)
       // One check follows its start. The missing column shows when that is over.
@@ -278,7 +278,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       yield* guest(until(isCached()))
     })
 
-    test("a holder's check does not fail while the database is read-only", function* () {
+    test("an owner's check does not fail while the database is read-only", function* () {
       yield* migrated
       const on = yield* session()
       const holder = yield* on(processOf(yield* cacheAt("production")))
@@ -287,7 +287,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect([yield* holder(isCached()), holder.log()]).toEqual([true, ""])
     })
 
-    test("parallel tests all cache, and take notes", function* () {
+    test("parallel tests all cache, and take records", function* () {
       yield* migrated
       const all = yield* Effect.forEach([1, 2, 3], () => processOf({ layer: Layer.fresh(GhostDBTest) }))
       for (const [at, one] of all.entries()) {
@@ -298,7 +298,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     const inMemory = Effect.suspend(() => processOf({ layer: GhostDBMemory() }))
 
-    test("a second GhostDBMemory is a guest, and takes over when the first has stopped", function* () {
+    test("a second GhostDBMemory is a non-owner, and takes over when the first has stopped", function* () {
       const first = yield* Effect.andThen(migrated, inMemory)
       const before = yield* first(warm)
       const second = yield* inMemory
@@ -325,7 +325,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect([yield* count("true", `${notes}_layers`), yield* third(isCached()), third.log()]).toEqual([2, true, ""])
     })
 
-    test("a GhostDBMemory that was paused while a script took its notes has no old value", function* () {
+    test("a GhostDBMemory that was paused while a script took its records has no old value", function* () {
       const service = yield* Effect.andThen(migrated, inMemory)
       yield* Effect.andThen(service(warm), lapse)
       const script = yield* inMemory
@@ -339,14 +339,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect([yield* all[1](isCached()), ...all.map((one) => one.log())]).toEqual([true, "", ""])
     })
 
-    test("a running GhostDBMemory makes no guest of a cache on a server, of a test or of GhostDBOff", function* () {
+    test("a running GhostDBMemory makes no non-owner of a cache on a server, of a test or of GhostDBOff", function* () {
       const memory = yield* Effect.andThen(migrated, inMemory)
       for (const cache of [{ layer: GhostDBOff }, { layer: Layer.fresh(GhostDBTest) }, yield* cacheAt("production")])
         expect((yield* processOf(cache)).log()).toBe("")
       expect(yield* memory(Effect.andThen(Outbox.awaitApplied, isCached()))).toBe(false)
     })
 
-    test("neither a test nor GhostDBOff makes a guest of GhostDBMemory", function* () {
+    test("neither a test nor GhostDBOff makes a non-owner of GhostDBMemory", function* () {
       yield* Effect.all([migrated, processOf({ layer: GhostDBOff }), processOf({ layer: Layer.fresh(GhostDBTest) })])
       expect(yield* (yield* inMemory)(isCached())).toBe(true)
     })
@@ -361,7 +361,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         expect([yield* one(latestRole), yield* one(isCached()), one.log()]).toEqual(["admin", true, ""])
     })
 
-    test("a layer goes on without the claims, and finds them again after a migration", function* () {
+    test("a layer goes on without the ownership table, and finds it again after a migration", function* () {
       const { first, other } = yield* setUp
       yield* Effect.andThen(run(`drop table ${notes}_claims`), set("admin"))
       expect(yield* first(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
@@ -371,13 +371,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       expect([yield* (yield* processOf(other))(isCached()), yield* first(entries)]).toEqual([false, before])
     })
 
-    test("a layer that has been idle does not wake the database to release its claim", function* () {
+    test("a layer that has been idle does not wake the database to release its ownership", function* () {
       const { first } = yield* setUp
       yield* Effect.andThen(first.idleForAnHour, first.stop)
       expect(yield* count("true", `${notes}_layers`)).toBe(1)
     })
 
-    test("a role needs no more than the notes' privileges, and gets no more", function* () {
+    test("a role needs no more than the records' privileges, and gets no more", function* () {
       yield* run("create role service", "create role stranger", "create role backup login", "create schema ghostdb")
       yield* run("grant usage on schema ghostdb to public", Outbox.migration([]))
       yield* run(`grant select on ${notes} to backup`, "grant select on all sequences in schema ghostdb to backup")
