@@ -60,7 +60,7 @@ const linesOf = Effect.fnUntraced(function* (server: string, builds: ReadonlyArr
           Effect.map(process.ask({ label, size, side, millis } satisfies Round), Number)
         const round = (millis: number) =>
           Effect.all([ask(own, "own", millis), ask(other, "own", millis), ask(own, "bare", millis)])
-        yield* round(size === "small" ? 200 : 40)
+        yield* round(size === "small" ? 250 : 40)
         line.push(...cellsOf(yield* Effect.replicateEffect(round(20), rounds)))
       }
       return line

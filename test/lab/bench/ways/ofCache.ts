@@ -7,7 +7,7 @@ import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as IoRedis } from "ioredis"
 import { host, optionsOfRedis } from "../calls/Place.ts"
-import { keys, loads, type Size, type Way } from "./values.ts"
+import { keys, loaded, type Size, type Way } from "./values.ts"
 
 /** A server's own commands, on JSON. */
 interface Bare {
@@ -28,9 +28,11 @@ const onRedis = (port: number) => {
 
 const onNode = (port: number) => {
   const pool = new Undici.Pool(`http://${host}:${port}`, { connections: 1, pipelining: 64 })
-  const post = async (command: string, Gobj: object): Promise<any> => {
+  const post = async (command: string, Gobj: object) => {
     const request = { method: "POST", idempotent: true, blocking: false, path: `/${command}` } as const
-    return (await pool.request({ ...request, body: JSON.stringify({ Gobj }) })).body.json()
+    return (await pool.request({ ...request, body: JSON.stringify({ Gobj }) })).body.json() as Promise<{
+      Gobj: { Value: unknown }
+    }>
   }
   const bare: Bare = {
     get: async (Key) => (await post("get", { Key })).Gobj.Value,
@@ -63,10 +65,10 @@ export const make = Effect.fnUntraced(function* (server: string, port: number) {
     const store = GhostDB.store(name, schema, options)
     const tagged = GhostDB.store(`${name}-tagged`, schema, { ...options, tags: (key: string) => ["all", `one:${key}`] })
     const ofTenants = GhostDB.store(`${name}-tenant`, schema, { ...options, namespace: "required" })
-    const load = Effect.sync(() => (loads.count++, value))
+    const load = Effect.sync(() => loaded(value))
     const loadAll = (keys: ReadonlyArray<string>) => Effect.as(load, new Map(keys.map((key) => [key, value])))
     const memoized = GhostDB.memoize(`${name}-memo`, (_: number) => load, { ...options, args: Schema.Number, schema })
-    const source = RequestResolver.fromFunction<ValueOf>(() => (loads.count++, value))
+    const source = RequestResolver.fromFunction<ValueOf>(() => loaded(value))
     const resolver = Resolver.cached(source, { store, key: ({ key }) => key })
     const text = JSON.stringify(json)
 
@@ -75,7 +77,11 @@ export const make = Effect.fnUntraced(function* (server: string, port: number) {
     const fresh = (at: number) => `${name}-new-${at}`
     const ten = (keyOf: (at: number) => string, at: number) => Array.from({ length: 10 }, (_, n) => keyOf(at * 10 + n))
 
-    const get = async (key: string) => (await bare.get(`bare:${key}`)) ?? (await bare.set(`bare:${key}`, json), json)
+    const fill = async (key: string) => {
+      await bare.set(`bare:${key}`, json)
+      return json
+    }
+    const get = async (key: string) => (await bare.get(`bare:${key}`)) ?? fill(key)
     const read = async (key: string) => decode(await get(key))
     const miss = async (key: string) => (await bare.get(`bare:${key}`)) ?? bare.set(`bare:${key}`, encode(value))
     const write = (key: string) => bare.set(`bare:${key}`, encode(value))

@@ -34,7 +34,7 @@ export type Size = (typeof sizes)["small"]
 
 /** A way to read or write, and the bare operation that does its work without any guarantee. `at` counts the calls. */
 export interface Way {
-  readonly own: (at: number) => Effect.Effect<unknown, unknown, any>
+  readonly own: (at: number) => Effect.Effect<unknown, unknown, unknown>
   /** It gives a value, a promise or an effect. */
   readonly bare: (at: number) => unknown
   /** Runs before each round, for the calls from 0 to `keys`. The round must then make no load. */
@@ -45,3 +45,9 @@ export interface Way {
 export const keys = 32
 
 export const loads = { count: 0 }
+
+/** Counts a load, and gives its value. */
+export const loaded = <A>(value: A): A => {
+  loads.count++
+  return value
+}
