@@ -441,16 +441,27 @@ export const make = (
   const probing = Effect.gen(function* () {
     const first = 10 * ++freshKeys
     const joined = (key: number) => Effect.suspend(() => read("joined", first + key, usual(), "succeeds", Effect.void))
-    const [values, loadedAt] = [yield* Effect.forEach(orgs, joined), history.now()]
-    const changedKey = () =>
-      orgs.find((_, at) =>
-        history.commits.some(
-          ({ began, ended, org }) => org === values[at]?.cells[0]?.org && began > loadedAt && ended < Infinity
+    /** Loads some keys, and gives the first whose joined rows are written afterwards. */
+    const writtenOf = Effect.fnUntraced(function* (keys: ReadonlyArray<number>) {
+      const [values, loadedAt] = [yield* Effect.forEach(keys, joined), history.now()]
+      const changedKey = () =>
+        keys.find((_, at) =>
+          history.commits.some(
+            ({ began, ended, org }) => org === values[at]?.cells[0]?.org && began > loadedAt && ended < Infinity
+          )
         )
+      while (history.pace.isRunning && changedKey() === undefined) yield* any(here())
+      return changedKey() ?? 1
+    })
+    const key = yield* writtenOf(orgs)
+    if (chance(0.3)) {
+      // This read leaves the answer of a key lookup, which must not serve the next entry once the pointer has moved.
+      yield* Effect.andThen(
+        joined(key),
+        joins.whileHeld(() => joins.move(key))
       )
-    while (history.pace.isRunning && changedKey() === undefined) yield* any(here())
-    const key = changedKey() ?? 1
-    if (chance(0.3)) return yield* joined(key)
+      return yield* joined(yield* writtenOf([key]))
+    }
     const fiber = yield* joins.whileHeld((arrival) =>
       Effect.tap(Effect.forkScoped(joined(key)), (fiber) =>
         Effect.andThen(Effect.raceFirst(arrival, Fiber.await(fiber)), joins.move(key))
