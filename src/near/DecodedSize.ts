@@ -3,9 +3,18 @@ import * as ValueKinds from "../cache/codec/ValueKinds.ts"
 
 /**
  * Rough sizes on V8's heap, in bytes. An `opaque` object hides its data, as a `Date` or a `URL` does. A
- * `slot` is a name's place in a hash table or a hidden class.
+ * `slot` is a name's place in a hash table or a hidden class, and each new name may make a `hiddenClass` too.
  */
-const sizes = { reference: 8, boxedNumber: 16, string: 16, object: 24, slot: 48, closure: 64, opaque: 112 }
+const sizes = {
+  reference: 8,
+  boxedNumber: 16,
+  string: 16,
+  object: 24,
+  slot: 48,
+  closure: 64,
+  hiddenClass: 80,
+  opaque: 112
+}
 
 /** A value counts at most this many times its JSON, since it may refer to much that it does not own, such as a service. */
 const mostGrowth = 64
@@ -13,11 +22,14 @@ const mostGrowth = 64
 /** V8 keeps an object that gets more members than this, one by one, as a hash table. */
 const mostFastMembers = 19
 
+/** A copy begins as `{}`, which has room for this many members. */
+const leastMembers = 4
+
 /** V8 takes two bytes for each character of a text that is not all Latin-1. */
 export const ofText = (text: string): number => (/[\u0100-\uffff]/.test(text) ? 2 * text.length : text.length)
 
 /** An equal text that keeps no other alive. An excerpt would keep its whole string, but V8 makes none of a short one. */
-export const detached = (text: string): string => (text.length < 13 ? text : ` ${text}`.slice(1))
+export const detached = (text: string): string => (text.length < 13 ? text : [text[0], text.slice(1)].join(""))
 
 /**
  * The bytes that a decoded value counts. `jsonBytes` are those of its entry. All values share the names that their schema
@@ -52,9 +64,10 @@ export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyK
       const isStruct = ValueKinds.of(part) === "struct"
       const names = isStruct ? Object.keys(part) : Reflect.ownKeys(part)
       bytes += names.length === 0 && !isStruct ? sizes.opaque : sizes.object
+      if (jsonBytes === Infinity) bytes += sizes.reference * Math.max(0, leastMembers - names.length)
       for (const name of names) {
         const isNew = !isDeclared(name) && ownNames.size < ownNames.add(name).size
-        if (isNew) bytes += sizes.string + sizes.reference + String(name).length
+        if (isNew) bytes += sizes.hiddenClass + sizes.string + sizes.reference + String(name).length
         if (isNew || names.length > mostFastMembers) bytes += sizes.slot
         // A descriptor gives the value without running a getter. A value without JSON is a copy, which has none.
         const member: unknown =
