@@ -108,6 +108,8 @@ export interface Answer {
   readonly hasLooseCollation: boolean
   /** Whether a user's operator `=` compares two of the types that can narrow a table. */
   readonly hasOwnEquality: boolean
+  /** Whether plans print the test of each subquery, as they do from PostgreSQL 17 on. */
+  readonly printsTests: boolean
   readonly types: Types.Types
   readonly sideEffects: SideEffects.SideEffects
   readonly relations: ReadonlyArray<Relation>
@@ -220,6 +222,7 @@ export const query = `with recursive family (root, member, at) as (
     'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query}, 'sideEffects', ${SideEffects.query},
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),
+    'printsTests', current_setting('server_version_num')::int >= 170000,
     'relations', (${relations}), 'routines', (${routines}),
     'operators', (${operators}), 'origins', ${Overloads.query(isDoubtful)}
   )::text end as answer`

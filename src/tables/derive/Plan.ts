@@ -111,7 +111,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   // An alias with a list of columns renames them, and the plan has the new names. It may add a number to the alias.
   const isRenamed = ({ Alias = "" }: Node) =>
     [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
-  const [usedBy, readsAll] = [UsedColumns.make(root, reach), ReadColumns.areUnknown(catalog, reach)]
+  const { printsTests } = catalog.answer
+  const [usedBy, readsAll] = [UsedColumns.make(root, reach, printsTests), ReadColumns.areUnknown(catalog, reach)]
   const [scans, reads] = [new Map<Scan, ReadonlyArray<Table>>(), new Map<Scan, Scans.Reads>()]
   for (const [at, { node, path }] of nodes.entries()) {
     const { "Relation Name": name, Schema: schema = "" } = node
@@ -126,7 +127,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     const all = ReadColumns.of(relation, used, reach)
     const bare = Pages.isPaged(scan) && !avoidsProbes ? Pages.withoutOutputs(root, scan) : undefined
     const placed = bare && pathsOf(bare)[at]
-    const deciding = bare && placed && ReadColumns.of(relation, UsedColumns.make(bare, reach)(placed), reach)
+    const deciding =
+      bare && placed && ReadColumns.of(relation, UsedColumns.make(bare, reach, printsTests)(placed), reach)
     reads.set(scan, { all, deciding: deciding?.id === all?.id ? undefined : deciding })
   }
   const hidden = [...reach.hidden]

@@ -203,7 +203,8 @@ export class Planner {
       return keep(Plan.refused(refusal, Reach.of(this.catalog, text)))
     }
     const avoidsProbes = this.#requests.probesEachLoad
-    const explained = Roots.of(text, !avoidsProbes, (some) => this.#explain(statement, some, types))
+    const needsTests = !avoidsProbes && !this.catalog.answer.printsTests
+    const explained = Roots.of(text, needsTests, (some) => this.#explain(statement, some, types))
     const prepare = (some: string) => this.#call(statement, some, types, [])
     const planned = Effect.match(Effect.zip(explained, NamedTimes.hasOnlyTexts(text, prepare)), {
       onFailure: ({ code, message }) => {

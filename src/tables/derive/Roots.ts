@@ -25,16 +25,19 @@ const rootOf = ({ plan }: Answer): Root => {
   return { root, output: root.Output?.slice(0, top.Output?.length ?? 0) ?? [] }
 }
 
-/** `explain` asks for the plan of a text. Each of the `roots` tells all that the statement reads. */
+/**
+ * `explain` asks for the plan of a text. Each of the `roots` tells all that the statement reads. The caller `needsTests` if
+ * it reads the tests of subqueries, and its server may hide them.
+ */
 export const of = Effect.fnUntracedEager(function* <A extends Answer, E>(
   text: string,
-  readsTests: boolean,
+  needsTests: boolean,
   explain: (text: string) => Effect.Effect<A, E>
 ): Effect.fn.Return<A & { readonly roots: readonly [Root, ...Array<Root>] }, E> {
   const ask = (some: string) => explain(/\border\b/i.test(text) ? Rewritten.asSubquery(some) : some)
   const answer = yield* ask(text)
   const first = rootOf(answer)
-  if (!readsTests) return { ...answer, roots: [first] }
+  if (!needsTests) return { ...answer, roots: [first] }
   const root = Subqueries.withoutAlternatives(first.root)
   const printed = Rewritten.withPrintedTests(text)
   const isHidden = printed.text !== text && Subqueries.hidesTest(root, printed.hasIn)

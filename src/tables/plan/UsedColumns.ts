@@ -19,7 +19,7 @@ export interface Used {
 const isPadded = ({ node, path }: Placed) =>
   node["Relation Name"] !== undefined &&
   (sideOf(node) === "Outer" || sideOf(node) === "Inner") &&
-  /^(?:Nested Loop|Aggregate|Group|Hash Join|Merge Join)$/.test(path.at(-2)?.["Node Type"] ?? "")
+  /^(?:Nested Loop|Aggregate|Group|Hash Join|Merge Join|Result)$/.test(path.at(-2)?.["Node Type"] ?? "")
 
 const name = String.raw`(?:"(?:[^"]|"")*"|\w+)`
 
@@ -43,14 +43,18 @@ const printedIn = (all: ReadonlyArray<Placed>): ReadonlyMap<string, ReadonlySet<
 /** Whether a subquery may give several columns, and so be compared with a row. A union does not print its output. */
 const mayBeRow = ({ node }: Placed) => isUnion(node) || (node.Output?.length ?? 0) > 1
 
-export const make = (root: Node, { hasBounds, hasTests, words }: Reach): ((scan: Placed) => Used) => {
+export const make = (
+  root: Node,
+  { hasBounds, hasTests, words }: Reach,
+  printsTests: boolean
+): ((scan: Placed) => Used) => {
   const all = pathsOf(root)
   const printed = printedIn(all)
-  // The plan does not print the rows of `VALUES`, the bounds of a limit or a window, or the test of a subquery.
+  // The plan does not print the rows of `VALUES`, or the bounds of a limit or a window.
   const hidesAnywhere = hasBounds || all.some(({ node }) => node["Node Type"] === "Values Scan")
   const subqueries = all.filter(({ node }) => sideOf(node) === "SubPlan")
   // A subquery that only gives a value has no test, nor has an `EXISTS` that is not hashed.
-  const mayTest = hasTests || subqueries.some(mayBeRow) || hidesTest(root, false)
+  const mayTest = !printsTests && (hasTests || subqueries.some(mayBeRow) || hidesTest(root, false))
   return ({ node, path }) => {
     const own = path.findLast((one) => sideOf(one) === "SubPlan") ?? root
     const isTested = mayTest && subqueries.some((other) => other.node !== own && other.path.includes(own))

@@ -22,6 +22,8 @@ export const make = ({ oneOf, pick, upTo }: Dice): string => {
     () => `select t.id as few from (${own} cross join (select) u) t (id, first, second) where ${among("t.second")}`,
     () => `${from} where (t.${key()}, 1) < (select min(u.${key()}), 2 from ${other} u where u.id > t.id)`,
     () => `${from} where t.v > (select count(*) from ${other} u where u.${key()} = t.${key()})`,
+    () => `${from} where t.${key()} > 1 and exists (select from ${other} u where u.v > 20)`,
+    () => `select t.id + t.${key()} as few from ${own} t where exists (select from ${other} u where u.v > 20)`,
     () => `${from}, lateral (values (t.x), (t.y)) l (n) where l.n = ${upTo(range)}`,
     () => `${from}, lateral (select from ${other} u ${pick(["limit", "offset"])} t.${key()}) l`,
     () => `${from}, some_of(t.${key()}) l`,

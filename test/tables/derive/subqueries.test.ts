@@ -149,6 +149,42 @@ suite("a subquery that PostgreSQL would hash", (test) => {
     assert.strictEqual(yield* plansOf(`(id, author) in (select todo, who ${ofOpen})`), t.version < 17 ? 2 : 1)
   })
 
+  test("costs no second plan for an IN beside a subquery that gives one value, where plans print tests", function* () {
+    const t = yield* open(schema, tables)
+    const mine = "select todo from shares where who = $1 union all select id from todos where org = $1"
+    const text = `select title from todos where org in (3, 4) and id in (${mine})
+      and (select name from users where id = author) <> 'Cy'`
+    const retitle = (id: number) => `update todos set title = title || '!' where id = ${id}`
+    const other = t.version >= 17 ? retitle(2) : undefined
+    yield* t.check(text, [1], other, retitle(1))
+    assert.lengthOf(
+      t.calls.filter(([, statement]) => statement !== "{}"),
+      t.version >= 17 ? 1 : 2
+    )
+  })
+
+  test("makes no column count as read because another scan reads it, where plans print tests", function* () {
+    const t = yield* open(schema, tables)
+    for (const test of [
+      `todo in (select id from todos where views = 0)`,
+      `(todo, who) in (select id, author from todos where views = 0)`,
+      `(todo, 0) = (select id, views from todos where id = todo)`,
+      `state in ('a', 'b') or (select views from todos where id = todo) = 0`
+    ]) {
+      const text = `select todo from shares where who = $1 and (state = 'x' or ${test})`
+      const other = t.version >= 17 ? "update shares set code = code || '!' where todo = 1" : undefined
+      const named = `${text} and exists (select from shares s where s.code <> '' and s.todo = 2)`
+      yield* t.check(named, [1], other, "update shares set todo = 100000 where todo = 1")
+      yield* t.sql("update shares set todo = 1, code = 'Tea' where todo = 100000")
+    }
+  })
+
+  test("makes no column count as read if it gates a whole scan", function* () {
+    const t = yield* open(schema, tables)
+    const text = "select title from todos where id = $1 and exists (select from users where name = 'Ann')"
+    yield* t.check(text, [1], "update todos set views = 1 where id = 1", "update todos set title = 'Pie' where id = 1")
+  })
+
   test("is not rewritten inside a string, a name or a comment, nor is a list or a union", function* () {
     const t = yield* open()
     const text = `select 'in (select' as "exists (" /* in (select */ from users where id in (1, 2) union all (select 'a')`
