@@ -52,7 +52,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(withSingleWrites, isolated())
     )
 
-    it.effect("costs a join no probe if its load names the joined table as a whole", () =>
+    it.effect("costs a join no key lookup if its load names the joined table as a whole", () =>
       Effect.gen(function* () {
         const database = yield* CountingProxy.before(yield* Server)
         const users = Outbox.table("users", { id: "integer" })

@@ -58,7 +58,7 @@ const bareShapes: Readonly<Record<string, (id: number) => Effect.Effect<unknown,
       findName(id),
       Array.from({ length: 30 }, (_, at) => ({ at: new Date(id + at) }))
     ),
-  // Each of these entries holds a probe, since the result does not say which rows it has joined.
+  // Each of these entries holds a key lookup, since the result does not say which rows it has joined.
   joins: (id) => withSql((sql) => sql`select name from sessions join users on id = owner where token = ${String(id)}`),
   "joins that an excerpt has found": (id) =>
     withSql((sql) => sql`select name from sessions join users on id = owner where token = ${excerptOf(id, 30)}`)

@@ -62,9 +62,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       )
     }
 
-    it.effect("name a joined table as a whole after a probe without an answer, until another narrows it", () =>
+    it.effect("name a joined table as a whole after a key lookup without an answer, until another narrows it", () =>
       Effect.gen(function* () {
-        const after = yield* watching("probed", loads["a join"])
+        const after = yield* watching("lookups", loads["a join"])
         const unanswered = Effect.scoped(Effect.andThen(withPlanning({ wait: 0 }), after(writes.otherTeam)))
         assert.deepInclude(yield* unanswered, { loads: 2, wholeTables: ["teams"] })
         assert.deepInclude(yield* after(writes.otherTeam), { loads: 2, wholeTables: [] })

@@ -99,7 +99,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     planFunction: Names.planFunction(schema),
     // A store's caller waits for the derivation.
     queueTime: 100,
-    probesEachLoad: true
+    looksUpEachLoad: true
   })
   yield* deriver.followWrites
   let hasCatalog = false

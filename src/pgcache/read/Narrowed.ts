@@ -42,7 +42,7 @@ export class Narrowed {
       if (whole.has(name)) {
         if (cause !== undefined) described.set(name, `all rows, because ${cause}`)
       } else if (columns.size > 0) {
-        // A probe fails only now and then, as on a busy pool.
+        // A key lookup fails only now and then, as on a busy pool.
         const isLasting = cause !== undefined && cause !== Causes.ofFailure
         described.set(name, isLasting ? `${by}, but not always, because ${cause}` : by)
       }

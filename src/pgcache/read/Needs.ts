@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
-import * as Stores from "../../tables/observe/Stores.ts"
+import * as AsyncStorage from "../../tables/observe/AsyncStorage.ts"
 
 /** Whether a fiber goes on with its own stores after a wait. Else it would get those of whoever shares its confirmation. */
 const keepsStores = FeatureTests.once(() => {
@@ -21,7 +21,7 @@ const keepsStores = FeatureTests.once(() => {
 const consequence = "PgCache cannot tell its callers apart, and caches nothing"
 
 export const missing = (): FeatureTests.Missing | undefined => {
-  if (!Stores.hook()) return { owner: "Node.js", member: "an AsyncLocalStorage that can be hooked", consequence }
+  if (!AsyncStorage.hook()) return { owner: "Node.js", member: "an AsyncLocalStorage that can be hooked", consequence }
   if (!ValueKinds.showsProxies()) return { owner: "Node.js", member: "util.types.isProxy", consequence }
   return keepsStores() ? undefined : { owner: "Effect", member: "the async context of a fiber", consequence }
 }

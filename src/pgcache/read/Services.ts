@@ -7,9 +7,9 @@ import * as Context from "effect/Context"
 import * as Statement from "effect/sql/Statement"
 import { shown } from "../../core/model/shown.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
+import type { Storage } from "../../tables/observe/AsyncStorage.ts"
+import * as AsyncStorage from "../../tables/observe/AsyncStorage.ts"
 import * as EffectSql from "../../tables/observe/EffectSql.ts"
-import type { Storage } from "../../tables/observe/Stores.ts"
-import * as Stores from "../../tables/observe/Stores.ts"
 import * as Prints from "./Prints.ts"
 import * as TracerData from "./TracerData.ts"
 
@@ -38,7 +38,7 @@ export const ofOpenTelemetry = "OpenTelemetry's context"
 
 export const nameOfStorage = (storage: Storage): string =>
   storageNames.getOrInsertComputed(storage, () => {
-    const isOfTracing = !storages.has(ofOpenTelemetry) && TracerData.isContext(Stores.peek(storage))
+    const isOfTracing = !storages.has(ofOpenTelemetry) && TracerData.isContext(AsyncStorage.peek(storage))
     const name = isOfTracing ? ofOpenTelemetry : `AsyncLocalStorage ${storages.size + 1}`
     storages.set(name, storage)
     return name
@@ -61,7 +61,7 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
   const value = Context.getOrUndefined(context, key)
   if (value === undefined) {
     const storage = storages.get(key.key)
-    return storage && TracerData.of(storage, Stores.read(storage))
+    return storage && TracerData.of(storage, AsyncStorage.read(storage))
   }
   return key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
 }

@@ -19,9 +19,9 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as SqlTransaction from "../../core/runtime/SqlTransaction.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
+import * as AsyncStorage from "../../tables/observe/AsyncStorage.ts"
 import * as Observe from "../../tables/observe/Observe.ts"
 import { Recording } from "../../tables/observe/Recording.ts"
-import * as Stores from "../../tables/observe/Stores.ts"
 import * as Waits from "../../tables/observe/Waits.ts"
 import * as Services from "./Services.ts"
 import * as StoreReads from "./StoreReads.ts"
@@ -186,7 +186,7 @@ export class Spy implements Waits.Reader {
   }
 
   /** The instances of `AsyncLocalStorage` that the load has read. */
-  get storages(): ReadonlyArray<Stores.Storage> {
+  get storages(): ReadonlyArray<AsyncStorage.Storage> {
     return [...this.read.keys()].flatMap((name) => Services.storageOf(name) ?? [])
   }
 
@@ -195,7 +195,7 @@ export class Spy implements Waits.Reader {
     const { recording } = this.#waits
     // The load may have entered a store of its own by the time of a read, and only its caller's belongs in the key.
     const note = AsyncContext.bind((name: string) => quietly(() => this.#note(Services.keyOf(name))))
-    Stores.watch(recording, (storage) => {
+    AsyncStorage.watch(recording, (storage) => {
       if (muted > 0) return
       for (const outer of recording.outer) if (outer.isOpen) outer.onStore?.(storage)
       this.storeReads++
@@ -243,7 +243,7 @@ export class Spy implements Waits.Reader {
     return spyOf(context) === this
   }
 
-  join({ context, readers, within }: Waits.Surroundings, own: Context.Context<never>): boolean {
+  join({ context, readers, within }: Waits.BatchContext, own: Context.Context<never>): boolean {
     const other = spyOf(context)
     if (other === undefined) return false
     const spies = [this, other, ...readers].filter((reader) => reader instanceof Spy)

@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Stores from "../../tables/observe/Stores.ts"
+import * as AsyncStorage from "../../tables/observe/AsyncStorage.ts"
 import * as Services from "./Services.ts"
 
 /** Effect's own bookkeeping, which a caller has anew for each attempt or layer. */
@@ -17,7 +17,7 @@ const harmless: ReadonlySet<unknown> = new Set([Fibers.attemptKey, Layer.Current
 
 export class Surroundings {
   readonly #context: Context.Context<never>
-  readonly #storeOf = AsyncContext.bind(Stores.peek)
+  readonly #storeOf = AsyncContext.bind(AsyncStorage.peek)
   #services: ReadonlyMap<unknown, unknown> | undefined
 
   /** It must be made in the caller's fiber. */
@@ -31,7 +31,7 @@ export class Surroundings {
   }
 
   /** Whether another caller has the same stores in these storages. They are then open for as long as that one waits. */
-  storesAreHeldBy(other: Surroundings, storages: Iterable<Stores.Storage>): boolean {
+  storesAreHeldBy(other: Surroundings, storages: Iterable<AsyncStorage.Storage>): boolean {
     return Iterator.from(storages).every((storage) => Object.is(other.#storeOf(storage), this.#storeOf(storage)))
   }
 

@@ -91,8 +91,8 @@ export class Tally {
     }
   }
 
-  /** A probe that has narrowed the tags `joined` outdates an earlier one that had no answer. `all` are its entry's tags. */
-  onProbed(joined: ReadonlyArray<string>, all: ReadonlyArray<string>): void {
+  /** A key lookup that has narrowed the tags `joined` outdates an earlier one without an answer. `all` are its entry's tags. */
+  onLookedUp(joined: ReadonlyArray<string>, all: ReadonlyArray<string>): void {
     for (const tag of joined) this.#whole.delete(tableOf(tag) ?? "")
     this.onLoaded(all)
   }

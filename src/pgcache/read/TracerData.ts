@@ -6,8 +6,8 @@
 
 import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import { isObject } from "../../cache/codec/ValueKinds.ts"
+import type { Storage } from "../../tables/observe/AsyncStorage.ts"
 import * as Readers from "../../tables/observe/Readers.ts"
-import type { Storage } from "../../tables/observe/Stores.ts"
 import { isScopes, ofSentry, partsOf, valuesOf } from "./TracerInternals.ts"
 
 type Members = ReadonlyArray<readonly [name: unknown, value: unknown]>

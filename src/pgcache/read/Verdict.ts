@@ -105,7 +105,7 @@ const adopt = <A, E, R>(
   derived: Derived
 ): Effect.Effect<void> | undefined => {
   const { cache, query } = call
-  const { definitions, probes, readsSettings, refusal } = derived
+  const { definitions, lookups, readsSettings, refusal } = derived
   const time = ofTime(derived)
   cache.auditor?.onDerived(load, derived)
   if (refusal === undefined) call.tally.narrowed.add(derived)
@@ -120,7 +120,7 @@ const adopt = <A, E, R>(
     tagsOf(cache.log, some)?.some((tag) => tag.includes("=") && load.tags.has(tag))
   for (const some of query.hasReads && recording.hasBatch ? rows.filter((some) => !isDeclared(some)) : rows)
     load.follow(some)
-  for (const probe of probes) load.join(probe)
+  for (const lookup of lookups) load.join(lookup)
   for (const tag of definitions) load.tags.add(tag)
   for (const { since, source } of recording.statements) {
     const change = source.refusalOf(derived.names, since, readsSettings)

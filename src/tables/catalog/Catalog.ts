@@ -17,10 +17,10 @@ const prefix = "definition:"
 export const isTag = (tag: string): boolean => tag.startsWith(prefix)
 
 /** No name has this character. */
-const constraintsMark = "\0"
+const constraintsPrefix = "\0"
 
 /** A word that stands for the constraints of the tables of a name. Its tag is apart, since few results rely on those. */
-export const constraintsOf = (word: string): string => constraintsMark + word
+export const constraintsOf = (word: string): string => constraintsPrefix + word
 
 export class Catalog {
   readonly answer: Omit<Answer, "relations" | "routines" | "types" | "origins">
@@ -101,7 +101,7 @@ export class Catalog {
 
   /** The tag of a word, unless it names nothing that can change. */
   tagOf(word: string): string | undefined {
-    const name = word.replace(constraintsMark, "")
+    const name = word.replace(constraintsPrefix, "")
     if (!this.#relations.has(name) && !this.#routines.has(name) && !this.#carriers.has(name)) return undefined
     return this.#tags.getOrInsertComputed(word, () => {
       const relations = this.relationsOf(name).flatMap((relation) => this.familyOf(relation))

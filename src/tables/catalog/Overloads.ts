@@ -7,7 +7,7 @@
  * a type of its own, such as a string, can become one unnamed.
  */
 import { type Argument, keyOf } from "../text/Words.ts"
-import { isOwn } from "./Stamp.ts"
+import { isOwn } from "./CatalogVersion.ts"
 
 /** Names of types, tables and functions, and symbols of operators. */
 interface Spellings {

@@ -3,8 +3,8 @@
  * and policies, but not those of functions. So each table that a function names counts as a whole.
  */
 import * as Refusal from "../Refusal.ts"
+import * as SessionChanges from "../text/SessionChanges.ts"
 import * as Setters from "../text/Setters.ts"
-import * as Settings from "../text/Settings.ts"
 import * as Words from "../text/Words.ts"
 import * as Builtins from "./Builtins.ts"
 import type { Catalog } from "./Catalog.ts"
@@ -39,7 +39,7 @@ export interface Reach {
   time: string | undefined
   refusal: Refusal.Refusal | undefined
   /** What the routines that it calls may change in its session. */
-  readonly changes: Array<Settings.Change>
+  readonly changes: Array<SessionChanges.Change>
 }
 
 /** The function in whose code a text stands. `isFolded` holds if the planner may replace a call by its result. */
@@ -53,7 +53,12 @@ const mayBe = ({ isCall, qualifier }: Words.Word, { isOwn, isProcedure, takesRow
   isProcedure ? isCall && hasCall : isCall || (isOwn && (qualifier === ")" || (qualifier !== undefined && takesRow)))
 
 /** The function `set_limit` of `pg_trgm` changes what an operator finds. */
-const ofSetLimit: Settings.Change = { _tag: "Set", name: Settings.unknownName, value: undefined, isLocal: false }
+const ofSetLimit: SessionChanges.Change = {
+  _tag: "Set",
+  name: SessionChanges.unknownName,
+  value: undefined,
+  isLocal: false
+}
 
 const anyBound = /\b(?:limit|offset|fetch|preceding|following)\b/i
 

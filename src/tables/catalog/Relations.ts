@@ -1,7 +1,5 @@
 /** The query that reads relations and functions from PostgreSQL's catalog, and its answer. */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
-import * as Overloads from "./Overloads.ts"
-import * as SideEffects from "./SideEffects.ts"
 import {
   constraintsOf,
   hashOf,
@@ -10,10 +8,12 @@ import {
   isRelation,
   looseCollations,
   server,
-  stamp,
   unnamed,
+  version,
   versionOfRelation
-} from "./Stamp.ts"
+} from "./CatalogVersion.ts"
+import * as Overloads from "./Overloads.ts"
+import * as SideEffects from "./SideEffects.ts"
 import * as Types from "./Types.ts"
 
 /** A column whose equal values have equal texts. */
@@ -95,7 +95,7 @@ export interface Operator {
 }
 
 export interface Answer {
-  readonly stamp: string
+  readonly version: string
   readonly server: string
   /** Changes with what a statement may depend on without naming it. */
   readonly unnamed: string
@@ -217,7 +217,7 @@ export const query = `with recursive family (root, member, at) as (
     select root, root, at - 1 from json_array_elements_text($1::text::json) with ordinality as listed (name, at),
       cast(to_regclass(name) as oid) as root
     union select root, inhrelid, at from family join pg_inherits on inhparent = member)
-  select case when set_config('lock_timeout', '50', true) > '' then json_build_object('stamp', ${stamp}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
+  select case when set_config('lock_timeout', '50', true) > '' then json_build_object('version', ${version}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
     'structure', concat_ws(' ', ${structure}), 'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
     'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query}, 'sideEffects', ${SideEffects.query},
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='

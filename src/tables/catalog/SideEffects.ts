@@ -1,5 +1,5 @@
 /** The query that reads from the catalog what the write of a table sets off, and its answer. */
-import { isOwn } from "./Stamp.ts"
+import { isOwn } from "./CatalogVersion.ts"
 
 /** A foreign key by which a change of one table changes another. */
 export interface Cascade {

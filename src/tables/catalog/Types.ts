@@ -2,7 +2,7 @@
  * The SQL that finds the types whose effect on a comparison no plan prints. A plan shows `$1::text::zip` as `($1)::text`,
  * although that domain may cut the text, or give it a collation that ignores case.
  */
-import { isOwn, looseCollations } from "./Stamp.ts"
+import { isOwn, looseCollations } from "./CatalogVersion.ts"
 
 /**
  * A type `converts` if a cast to it may change a value, and `collates` if it has a collation under which different texts

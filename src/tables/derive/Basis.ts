@@ -20,7 +20,7 @@ const hashOf = (value: unknown) =>
 /** Gives the basis of a statement from its reach. It holds while the catalog and the noted columns stay the same. */
 export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => string) => {
   const families = new Map<Relation, string>()
-  const ofMember = (one: Relation) => [one, catalog.isHeir(one), catalog.looseColumnsOf(one), listed.notedOf(one)]
+  const ofMember = (one: Relation) => [one, catalog.isHeir(one), catalog.looseColumnsOf(one), listed.recordedOf(one)]
   const ofFamily = (root: Relation) =>
     families.getOrInsertComputed(root, () => hashOf(catalog.familyOf(root).map(ofMember)))
   const { schemas, structure, unnamed } = catalog.answer

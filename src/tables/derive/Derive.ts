@@ -15,9 +15,9 @@ import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import { Catalog } from "../catalog/Catalog.ts"
+import * as CatalogVersion from "../catalog/CatalogVersion.ts"
 import * as Reach from "../catalog/Reach.ts"
 import * as Relations from "../catalog/Relations.ts"
-import * as Stamp from "../catalog/Stamp.ts"
 import * as Written from "../catalog/Written.ts"
 import { driverErrorOf, hasCode, isRefusal } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
@@ -29,19 +29,19 @@ import * as Causes from "../plan/Causes.ts"
 import * as Refusal from "../Refusal.ts"
 import * as Parsed from "../text/Parsed.ts"
 import * as PresentTime from "../text/PresentTime.ts"
-import type { Change } from "../text/Settings.ts"
+import type { Change } from "../text/SessionChanges.ts"
 import type { Shape } from "../text/Shape.ts"
 import * as Targets from "../text/Targets.ts"
+import * as EqualityValues from "./EqualityValues.ts"
+import * as KeyLookup from "./KeyLookup.ts"
 import { Listed } from "./Listed.ts"
 import * as NamedTimes from "./NamedTimes.ts"
 import * as Plan from "./Plan.ts"
 import * as PlanFunction from "./PlanFunction.ts"
 import { limits, outdated, Planner } from "./Planner.ts"
-import * as Probe from "./Probe.ts"
 import { Requests } from "./Requests.ts"
 import * as Scans from "./Scans.ts"
 import type { Source, Statement } from "./Statement.ts"
-import * as Values from "./Values.ts"
 
 export type { Settings, Source, Statement } from "./Statement.ts"
 
@@ -54,7 +54,7 @@ export interface Derived {
    */
   readonly omitted: ReadonlyArray<Rows>
   /** The probes that were deferred, whose rows belong to it too. */
-  readonly probes: ReadonlyArray<Probe.Probe>
+  readonly lookups: ReadonlyArray<KeyLookup.KeyLookup>
   /** The scans of each statement, which tell by which columns it is narrowed. */
   readonly narrowings: ReadonlyArray<ReadonlyArray<Scans.Scan>>
   /** The tables that it reads and the layer lacks, as `schema.table`. */
@@ -87,7 +87,7 @@ export interface Options {
   /** How long a probe may wait for a connection, in milliseconds. After that, the joined tables count as a whole. */
   readonly queueTime?: number | undefined
   /** Whether its loads never defer their probes. A scan is then probed only if nothing else narrows it. */
-  readonly probesEachLoad?: boolean | undefined
+  readonly looksUpEachLoad?: boolean | undefined
 }
 
 /**
@@ -166,7 +166,7 @@ const rankOf = (refusal: Refusal.Refusal | undefined): number =>
 const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): Derived => {
   const rows: Array<Rows> = []
   const omitted: Array<Rows> = []
-  const probes: Array<Probe.Probe> = []
+  const lookups: Array<KeyLookup.KeyLookup> = []
   const narrowings: Array<ReadonlyArray<Scans.Scan>> = []
   const unlisted: Array<string> = []
   const definitions: Array<string> = []
@@ -197,31 +197,32 @@ const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): De
     }
 
     const [withResult, withoutResult] = plan.narrowings
-    const ofResult = Values.of(withResult, statement, shape, plan.columns)
+    const ofResult = EqualityValues.of(withResult, statement, shape, plan.columns)
     const scans = ofResult === undefined ? withoutResult : withResult
-    const known = ofResult ?? Values.of(scans, statement, shape, plan.columns) ?? new Map()
-    const needsProbe = scans.some(({ isJoined, whole }) => isJoined && !load.covered?.has(whole.table))
-    const isProbed = needsProbe && plan.refusal === undefined && !Probe.isRefused(scans)
-    const textsOf = Scans.withoutProbe(known)
+    const known = ofResult ?? EqualityValues.of(scans, statement, shape, plan.columns) ?? new Map()
+    const needsLookup = scans.some(({ isJoined, whole }) => isJoined && !load.covered?.has(whole.table))
+    const isLookedUp = needsLookup && plan.refusal === undefined && !KeyLookup.isRefused(scans)
+    const textsOf = Scans.withoutLookup(known)
     for (const scan of scans) {
-      if (!scan.isJoined || !isProbed) for (const some of Scans.rowsOf(scan, textsOf, Causes.ofRefusal)) rows.push(some)
+      if (!scan.isJoined || !isLookedUp)
+        for (const some of Scans.rowsOf(scan, textsOf, Causes.ofRefusal)) rows.push(some)
     }
     narrowings.push(scans)
     for (const some of plan.hidden) rows.push(some)
-    if (isProbed) probes.push(Probe.of(requests, scans, known, statement, plan.columns))
+    if (isLookedUp) lookups.push(KeyLookup.of(requests, scans, known, statement, plan.columns))
   }
-  return { rows, omitted, probes, narrowings, unlisted, definitions, names, time, readsSettings, ignored, refusal }
+  return { rows, omitted, lookups, narrowings, unlisted, definitions, names, time, readsSettings, ignored, refusal }
 }
 
 export const make = ({
   ask,
   columnsOf,
   planFunction,
-  probesEachLoad = false,
+  looksUpEachLoad = false,
   queueTime = Infinity,
   tables
 }: Options): Deriver => {
-  const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction, probesEachLoad)]
+  const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction, looksUpEachLoad)]
   const setters = byText<ReadonlyArray<Change>>()
   const writes = byText<{ readonly tables: ReadonlyArray<string> | undefined }>()
   let planner: Planner | undefined
@@ -240,7 +241,10 @@ export const make = ({
   }
   const readCatalog = Effect.gen(function* () {
     const sentAt = RealTime.now()
-    if (planner === undefined || planner.catalog.answer.stamp !== (yield* ask(`select ${Stamp.stamp} as answer`))) {
+    if (
+      planner === undefined ||
+      planner.catalog.answer.version !== (yield* ask(`select ${CatalogVersion.version} as answer`))
+    ) {
       const names = JSON.stringify(tables.map(({ all }) => all.table))
       use(new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction)))))
     }
@@ -314,10 +318,10 @@ export const make = ({
   }
 
   /** Runs the probes at once, and adds their rows. */
-  const probed = (derived: Derived, deadline: number): Effect.Effect<Derived> =>
+  const withLookups = (derived: Derived, deadline: number): Effect.Effect<Derived> =>
     Effect.map(
-      Effect.forEach(derived.probes, (probe) => probe.run(deadline, RealTime.now() + queueTime)),
-      (found) => ({ ...derived, rows: [...derived.rows, ...found.flat()], probes: [] })
+      Effect.forEach(derived.lookups, (lookup) => lookup.run(deadline, RealTime.now() + queueTime)),
+      (found) => ({ ...derived, rows: [...derived.rows, ...found.flat()], lookups: [] })
     )
 
   return {
@@ -329,7 +333,7 @@ export const make = ({
         const load = { catalog, beganAt, endedAt: Date.now(), covered }
         return Effect.flatMapEager(plansOf(statements, deadline, []), (all) => {
           const derived = derive(all, load, requests)
-          return defers || derived.probes.length === 0 ? Effect.succeed(derived) : probed(derived, deadline)
+          return defers || derived.lookups.length === 0 ? Effect.succeed(derived) : withLookups(derived, deadline)
         })
       }
     },
@@ -340,7 +344,7 @@ export const make = ({
     followWrites,
     isOnServer: (source) =>
       Effect.suspend(() => {
-        const answer = Effect.option(source.run(`select ${Stamp.server} as answer`, []))
+        const answer = Effect.option(source.run(`select ${CatalogVersion.server} as answer`, []))
         return Effect.map(requests.ask(source, answer, RealTime.now() + limits.wait), (server) => {
           if (server?._tag !== "Some" || planner === undefined) return undefined
           const isHere = server.value === planner.catalog.answer.server
@@ -349,7 +353,7 @@ export const make = ({
         })
       }),
     refresh: oneAtATime(readCatalog),
-    version: () => planner?.catalog.answer.stamp,
+    version: () => planner?.catalog.answer.version,
     renew: (time) => {
       checkedAt = Math.max(checkedAt, time)
     },

@@ -21,7 +21,7 @@ export class Listed {
   }
 
   /** The columns that the triggers of a relation's declarations note. */
-  notedOf(relation: Relation): ReadonlyArray<ReadonlySet<string> | undefined> {
+  recordedOf(relation: Relation): ReadonlyArray<ReadonlySet<string> | undefined> {
     return this.declarationsOf(relation).map(({ all }) => this.#columnsOf(all.table))
   }
 
@@ -31,10 +31,10 @@ export class Listed {
     { kind, name }: Column
   ): ((texts: ReadonlyArray<string | null>) => Rows) | undefined {
     for (const table of tables) {
-      const noted = this.#columnsOf(table.all.table)
-      if (table.isNamed && noted?.has(NamedTable.nameOf(name))) return NamedTable.where(table, name)
+      const recorded = this.#columnsOf(table.all.table)
+      if (table.isNamed && recorded?.has(NamedTable.nameOf(name))) return NamedTable.where(table, name)
       const declared = table.kinds?.get(name)
-      if ((declared === kind || declared === "secret") && noted?.has(ColumnKinds.nameOf(name, declared)))
+      if ((declared === kind || declared === "secret") && recorded?.has(ColumnKinds.nameOf(name, declared)))
         return (texts) => table.where({ [name]: texts })
     }
     return undefined

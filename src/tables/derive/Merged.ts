@@ -3,13 +3,13 @@ import type { Scan } from "./Scans.ts"
 
 export const of = (scans: ReadonlyArray<Scan>): ReadonlyArray<Scan> => {
   // A probe reads these scans by their own relations, so none stands for another.
-  const probed = new Map<unknown, number>()
+  const lookedUp = new Map<unknown, number>()
   const describe = (field: string, value: unknown) => {
-    if (field === "scan") return probed.getOrInsert(value, probed.size)
+    if (field === "scan") return lookedUp.getOrInsert(value, lookedUp.size)
     // The rows of any value tell by which declaration a column narrows.
     return field === "where" && typeof value === "function" ? value([null]) : value
   }
   const keys = scans.map((scan) => JSON.stringify({ ...scan, relation: undefined }, describe))
   const seen = new Set<string | undefined>()
-  return scans.filter((scan, at) => probed.has(scan) || (!seen.has(keys[at]) && seen.add(keys[at])))
+  return scans.filter((scan, at) => lookedUp.has(scan) || (!seen.has(keys[at]) && seen.add(keys[at])))
 }

@@ -53,7 +53,7 @@ export interface Explained extends Root {
   /** The oids of the tables whose policies apply to its role. */
   readonly secured: ReadonlyArray<number>
   /** Whether a scan is probed only if nothing else narrows it, and never for the test of a subquery. */
-  readonly avoidsProbes: boolean
+  readonly avoidsLookups: boolean
 }
 
 /** The plan of a statement of which nothing is known but what its words reach. */
@@ -81,7 +81,7 @@ const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refu
 }
 
 export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: Explained): Plan => {
-  const { avoidsProbes, kinds, output, root, secured, text } = explained
+  const { avoidsLookups, kinds, output, root, secured, text } = explained
   const nodes = pathsOf(root)
   let refusal = nodes.map(({ node }) => refusalOfNode(node)).find(Boolean) ?? reach.refusal
   const unlisted = new Set<string>()
@@ -125,7 +125,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     scans.set(scan, tables)
     if (readsAll || isRenamed(node)) continue
     const all = ReadColumns.of(relation, used, reach)
-    const bare = Pages.isPaged(scan) && !avoidsProbes ? Pages.withoutOutputs(root, scan) : undefined
+    const bare = Pages.isPaged(scan) && !avoidsLookups ? Pages.withoutOutputs(root, scan) : undefined
     const placed = bare && pathsOf(bare)[at]
     const deciding =
       bare && placed && ReadColumns.of(relation, UsedColumns.make(bare, reach, printsTests)(placed), reach)
@@ -149,7 +149,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   // A plan does not show an operator's schema, and its own values must not pass for placeholders.
   const isEqualityExact =
     !catalog.answer.hasOwnEquality && !nodes.some(({ node }) => /\$\d{4}/.test(node["Subplan Name"] ?? ""))
-  const subqueries = avoidsProbes ? Subqueries.none : Subqueries.of(root, reach.words)
+  const subqueries = avoidsLookups ? Subqueries.none : Subqueries.of(root, reach.words)
   const hasUnion = reach.words.has("union") || reach.hidden.size > 0
   const conditions = new Map(
     (isEqualityExact ? [...scans.keys()] : []).map((scan) => [
@@ -157,10 +157,10 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
       Joins.conditionOf(scan, scope, subqueries, hasUnion)
     ])
   )
-  const isNoted = (column: Column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined
+  const isRecorded = (column: Column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined
   const isSecured = ({ relation }: Scan) => secured.includes(relation.oid)
   const narrow = (output: ReadonlyArray<string>) =>
-    Merged.of(Scans.of(scans, { avoidsProbes, conditions, isNoted, isSecured, output, scope }, listed, reads))
+    Merged.of(Scans.of(scans, { avoidsLookups, conditions, isRecorded, isSecured, output, scope }, listed, reads))
 
   const textColumns = [...scans.keys()].flatMap(({ relation }) =>
     Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))

@@ -4,12 +4,12 @@ import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { Catalog } from "../catalog/Catalog.ts"
+import * as CatalogVersion from "../catalog/CatalogVersion.ts"
 import * as Reach from "../catalog/Reach.ts"
-import * as Stamp from "../catalog/Stamp.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import * as Refusal from "../Refusal.ts"
-import * as Settings from "../text/Settings.ts"
+import * as SessionChanges from "../text/SessionChanges.ts"
 import * as Shape from "../text/Shape.ts"
 import * as Tokens from "../text/Tokens.ts"
 import * as WriteDetection from "../text/WriteDetection.ts"
@@ -72,7 +72,9 @@ const ofPlaceholders = (valueOf: (type: string) => string) =>
     where name = '${PlanFunction.prepared}' and at >= ${Shape.firstPlaceholder} order by at)`
 
 /** A query for all that is asked beside the plan. */
-const factsOf = ({ secured }: Catalog) => `select json_build_object('server', ${Stamp.server}, 'stamp', ${Stamp.stamp},
+const factsOf = ({
+  secured
+}: Catalog) => `select json_build_object('server', ${CatalogVersion.server}, 'version', ${CatalogVersion.version},
   'schemas', current_schemas(true) || current_user,
   'secured', array(select oid::bigint from pg_class where oid = any ('{${secured}}') and row_security_active(oid)),
   'kinds', ${ofPlaceholders(ColumnKinds.ofType)}, 'areTexts', ${ofPlaceholders(NamedTimes.isTextType)})`
@@ -82,7 +84,7 @@ const factsOf = ({ secured }: Catalog) => `select json_build_object('server', ${
  * that, as the plan does for its functions. The names of extensions and of their kinds of indexes stand for the others.
  */
 const extensions = `select json_agg(lower(prefix)) from (select split_part(name, '.', 1) from pg_settings where name like '%.%'
-  union select extname::text from pg_extension union select amname::text from pg_am where ${Stamp.isOwn()}) as found (prefix)`
+  union select extname::text from pg_extension union select amname::text from pg_am where ${CatalogVersion.isOwn()}) as found (prefix)`
 
 const [notNullViolation, checkViolation] = ["23502", "23514"]
 
@@ -163,7 +165,7 @@ export class Planner {
     const types = typesOf(shape, statement)
     // The application's own settings, such as the current user, do not change a generic plan.
     const own = PlanFunction.needed(statement.settings).filter(
-      ([name]) => !Settings.isCustom(name, statement.source.extensions)
+      ([name]) => !SessionChanges.isCustom(name, statement.source.extensions)
     )
     const key = `${this.#requests.idOf(statement.source)} ${types} ${own.length > 0 ? JSON.stringify(own) : ""} ${shape.text}`
     const known = this.#plans.use(key)
@@ -202,8 +204,8 @@ export class Planner {
       const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
       return keep(Plan.refused(refusal, Reach.of(this.catalog, text)))
     }
-    const avoidsProbes = this.#requests.probesEachLoad
-    const needsTests = !avoidsProbes && !this.catalog.answer.printsTests
+    const avoidsLookups = this.#requests.looksUpEachLoad
+    const needsTests = !avoidsLookups && !this.catalog.answer.printsTests
     const explained = Roots.of(text, needsTests, (some) => this.#explain(statement, some, types))
     const prepare = (some: string) => this.#call(statement, some, types, [])
     const planned = Effect.match(Effect.zip(explained, NamedTimes.hasOnlyTexts(text, prepare)), {
@@ -215,17 +217,17 @@ export class Planner {
       },
       onSuccess: ([{ facts, prefixes, roots }, hasOnlyTexts]) => {
         for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
-        const { schemas, server, stamp, ...rest } = JSON.parse(facts)
+        const { schemas, server, version, ...rest } = JSON.parse(facts)
         // The source may lead to the layer's server again, as after a failover.
         if (server !== this.catalog.answer.server)
           return keep(Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
         // The statement may call a function that this catalog lacks.
-        if (stamp !== this.catalog.answer.stamp) return keep(outdated, 0)
+        if (version !== this.catalog.answer.version) return keep(outdated, 0)
         const reach = Reach.within(this.catalog, shape.text, schemas, types)
         const areTexts = reach.time !== undefined && hasOnlyTexts && !NamedTimes.callsCode(this.catalog, reach)
         const read = areTexts ? Reach.within(this.catalog, shape.text, schemas, types, true) : reach
         const made = roots
-          .map((root) => Plan.make(this.catalog, this.#listed, read, { ...rest, ...root, text, avoidsProbes }))
+          .map((root) => Plan.make(this.catalog, this.#listed, read, { ...rest, ...root, text, avoidsLookups }))
           .reduce(Plan.better)
         const life = reach.mayFoldSettings ? limits.foldedLife : Infinity
         return keep(made, life, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)

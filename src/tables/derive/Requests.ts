@@ -19,12 +19,12 @@ export class Requests {
   /** The quoted name of the function of `PlanFunction.ts`. */
   readonly planFunction: string
   /** Whether each load probes its joins, so that a probe costs more than the hits that it may win. */
-  readonly probesEachLoad: boolean
+  readonly looksUpEachLoad: boolean
   readonly #states = new WeakMap<Source, State>()
   #lastId = 0
 
-  constructor(planFunction: string, probesEachLoad: boolean) {
-    this.probesEachLoad = probesEachLoad
+  constructor(planFunction: string, looksUpEachLoad: boolean) {
+    this.looksUpEachLoad = looksUpEachLoad
     this.planFunction = planFunction
   }
 

@@ -14,7 +14,7 @@ import type { Listed } from "./Listed.ts"
 export type Texts = ReadonlyArray<string | null> | undefined
 
 /** A column whose values, in the narrowed rows of its scan, lead to another scan. */
-export interface Probed {
+export interface LookedUp {
   readonly scan: Scan
   readonly column: string
 }
@@ -23,8 +23,8 @@ export interface Probed {
 export interface Equality {
   readonly column: string
   readonly kind: Plain
-  readonly values: ReadonlyArray<Exclude<Terms.Value, { readonly _tag: "Probed" }>>
-  readonly probed: ReadonlyArray<Probed>
+  readonly values: ReadonlyArray<Exclude<Terms.Value, { readonly _tag: "LookedUp" }>>
+  readonly lookedUp: ReadonlyArray<LookedUp>
   readonly countsNulls: boolean
   readonly where: ((texts: ReadonlyArray<string | null>) => Rows) | undefined
 }
@@ -33,7 +33,7 @@ export interface Equality {
 export interface Term {
   readonly all: ReadonlyArray<Equality>
   /** Those by which an index finds the rows, in the order of its columns. */
-  readonly lookup: ReadonlyArray<Equality>
+  readonly byIndex: ReadonlyArray<Equality>
 }
 
 export interface Scan {
@@ -69,7 +69,7 @@ export const of = (
   const narrowing = Narrowing.of(options)
   const made = new Map<Nodes.Scan, Scan>()
   const pages: Array<Scan> = []
-  const probedBy = ({ name, scan }: Nodes.Column): ReadonlyArray<Probed> =>
+  const lookedUpBy = ({ name, scan }: Nodes.Column): ReadonlyArray<LookedUp> =>
     [made.get(scan) ?? []].flat().map((source) => ({ scan: source, column: name }))
 
   const make = (scan: Nodes.Scan, whole: Rows, terms: ReadonlyArray<Terms.Term> | undefined): Scan => {
@@ -78,22 +78,22 @@ export const of = (
       equalities.getOrInsertComputed(equality, ({ column, countsNulls, values }) => ({
         column: column.name,
         kind: column.kind,
-        values: values.filter((value) => value._tag !== "Probed"),
-        probed: values.flatMap((value) => (value._tag === "Probed" ? probedBy(value.column) : [])),
+        values: values.filter((value) => value._tag !== "LookedUp"),
+        lookedUp: values.flatMap((value) => (value._tag === "LookedUp" ? lookedUpBy(value.column) : [])),
         countsNulls,
         where: listed.whereOf(declared.get(scan) ?? [], column)
       }))
-    const lookups = terms?.map(Estimates.lookupsOf) ?? []
+    const indexPaths = terms?.map(Estimates.indexPathsOf) ?? []
     return {
       relation: qualified(scan.relation.schema, scan.relation.name),
       whole,
       terms: terms?.map((term, at) => ({
         all: term.map(equalityOf),
-        lookup: lookups[at]?.[0]?.equalities.map(equalityOf) ?? []
+        byIndex: indexPaths[at]?.[0]?.equalities.map(equalityOf) ?? []
       })),
       equalities: [...equalities.values()],
-      isJoined: equalities.keys().some(Terms.isProbed),
-      isPaged: lookups.length === 1 && lookups.flat().some(({ order }) => order && Pages.isOrderedBy(scan, order))
+      isJoined: equalities.keys().some(Terms.isLookedUp),
+      isPaged: indexPaths.length === 1 && indexPaths.flat().some(({ order }) => order && Pages.isOrderedBy(scan, order))
     }
   }
 
@@ -102,8 +102,8 @@ export const of = (
     if (table === undefined) continue
     const { all, deciding } = reads.get(scan) ?? {}
     // The columns that a page only shows matter only in the rows that are on it, which the result names without a probe.
-    const isWide = deciding !== undefined && (terms?.flat().some(Terms.isProbed) ?? true)
-    const shown = isWide && condition ? Pages.shownOf(condition, options.output, options.isNoted) : undefined
+    const isWide = deciding !== undefined && (terms?.flat().some(Terms.isLookedUp) ?? true)
+    const shown = isWide && condition ? Pages.shownOf(condition, options.output, options.isRecorded) : undefined
     if (shown !== undefined) pages.push(make(scan, { ...table.all, reads: all, cause: Causes.ofValues }, [[shown]]))
     const cause = terms === undefined ? Causes.of(scan, options, narrowing) : Causes.ofValues
     made.set(scan, make(scan, { ...table.all, reads: shown === undefined ? all : deciding, cause }, terms))
@@ -112,10 +112,10 @@ export const of = (
 }
 
 /** The texts of the equalities that need no probe. */
-export const withoutProbe =
+export const withoutLookup =
   (known: Known) =>
   (equality: Equality): Texts =>
-    equality.probed.length === 0 ? known.get(equality) : undefined
+    equality.lookedUp.length === 0 ? known.get(equality) : undefined
 
 /**
  * The rows of a scan, by the equalities of which `textsOf` is certain. If a term has none, they are the whole table.
@@ -138,7 +138,7 @@ export const rowsOf = (
       if (rows !== undefined) matched.push(rows)
       else
         widened ??=
-          equality.probed.length > 0 && cause !== Causes.ofValues
+          equality.lookedUp.length > 0 && cause !== Causes.ofValues
             ? cause
             : equality.countsNulls
               ? Causes.ofNull

@@ -40,7 +40,7 @@ export const follow = (
   return (hasFailed, result) => {
     endWait()
     for (const recording of recordings) recording.onAnswer(hasFailed)
-    if (!hasFailed) RowTimes.note(recordings, all, rowsSeen ?? result, steps.length > 1)
+    if (!hasFailed) RowTimes.record(recordings, all, rowsSeen ?? result, steps.length > 1)
     const [sent] = all
     if (sent !== undefined && steps.length === 1 && !hasFailed)
       Object.assign(sent, sentWith?.(result), { output: outputOf?.(result) })

@@ -19,7 +19,7 @@ import { ChangedTables } from "../observe/ChangedTables.ts"
 import { mayRollBack } from "../text/Steps.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
-import { mayWrite } from "./Writes.ts"
+import { mayWrite } from "./TransactionWrites.ts"
 
 /** Whether a fiber in a tracked transaction is calling the driver, with no promise between them. */
 const isCallerTracked = (): boolean => {

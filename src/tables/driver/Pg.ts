@@ -5,9 +5,9 @@ import { shortLived } from "../../core/runtime/shortLived.ts"
 import { InFlight } from "../connection/InFlight.ts"
 import * as Callers from "../observe/Callers.ts"
 import * as Waits from "../observe/Waits.ts"
-import { Connection, ofPool, type PoolActivity } from "./Connection.ts"
 import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
+import { HookedConnection, ofPool, type PoolActivity } from "./HookedConnection.ts"
 import { Lender } from "./Lender.ts"
 import { type Holder, holder } from "./OpenTransaction.ts"
 import { backendPidsOf } from "./PgInternals.ts"
@@ -99,7 +99,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
   const lender = new Lender()
   const writer: Writer = { driver: client, address: () => addressOf(client) }
   const checkout = { lender, lease: async () => Leases.ofBorrowed(client), onWait: listeningTo(client) }
-  const connection = new Connection(writer, checkout).hold()
+  const connection = new HookedConnection(writer, checkout).hold()
   lender.offer(connection)
   client.once?.("end", () => connection.onClosed())
   const own = (value: unknown) => (value === client ? proxy : value)
@@ -154,7 +154,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   const hook = (client: PoolClient) => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
-    const connection = new Connection(writer, { lender, lease, activity, onWait: listeningTo(client) })
+    const connection = new HookedConnection(writer, { lender, lease, activity, onWait: listeningTo(client) })
     const { begin, end, isOn } = PoolClients.install(client, connection, (parts) => sessions.onQuery(client, parts))
     WrappedClients.add(client, connection)
     let [release, own]: [PoolClient["release"], unknown] = [client.release, undefined]

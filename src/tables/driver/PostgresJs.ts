@@ -5,9 +5,9 @@ import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
 import * as Callers from "../observe/Callers.ts"
 import * as Waits from "../observe/Waits.ts"
 import * as ParameterTypes from "../text/ParameterTypes.ts"
-import { Connection, inCallback, ofPool } from "./Connection.ts"
 import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
+import { HookedConnection, inCallback, ofPool } from "./HookedConnection.ts"
 import { Lender, outsideTransactionOnly } from "./Lender.ts"
 import { type Holder, holder, type OpenTransaction } from "./OpenTransaction.ts"
 import * as Internals from "./PostgresJsInternals.ts"
@@ -179,7 +179,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
   const traffic = new Traffic(options.max)
   // A pool of one connection allows a plain `BEGIN`.
-  const only = options.max === 1 ? new Connection(writer) : undefined
+  const only = options.max === 1 ? new HookedConnection(writer) : undefined
   /** Whether a query of the outbox would become part of the application's transaction, or abort its `COPY`. */
   const isPaused = () => only?.isInTransaction === true || traffic.hasCopyAtRisk
   const sharing: Leases.Sharing = {
@@ -223,7 +223,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     const { guard = <A>(query: A) => query, isClosed } = watch?.() ?? {}
     const lease = async () =>
       outsideTransactionOnly(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
-    const connection = new Connection(writer, { lender, lease, activity: traffic }).hold(by)
+    const connection = new HookedConnection(writer, { lender, lease, activity: traffic }).hold(by)
     const release = () =>
       connection.release(() => {
         endCheckout()

@@ -1,7 +1,7 @@
 /** Counts what the application asks of a pool of postgres.js, since version 3 does not tell. */
 
 import { InFlight } from "../connection/InFlight.ts"
-import type { PoolActivity } from "./Connection.ts"
+import type { PoolActivity } from "./HookedConnection.ts"
 import { Standstill } from "./Standstill.ts"
 
 /** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */

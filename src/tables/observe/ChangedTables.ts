@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { perProcess } from "../../core/model/perProcess.ts"
-import * as Settings from "../text/Settings.ts"
+import * as SessionChanges from "../text/SessionChanges.ts"
 
 /**
  * The tables that a statement may write, as their tags spell them, or undefined if that may be any. `hasWritten` is what
@@ -44,7 +44,7 @@ export class ChangedTables {
     this.#tables ??= new Set()
     for (let text = pending.at(-1); text !== undefined; text = pending.at(-1)) {
       // A role or a setting may change any result.
-      const { changes, isAll } = Settings.of(text, [])
+      const { changes, isAll } = SessionChanges.of(text, [])
       if (changes.some(({ _tag }) => _tag !== "Savepoint")) return undefined
       for (const writtenBy of isAll ? [] : catalogs) {
         const tables = writtenBy(text, hasWritten)

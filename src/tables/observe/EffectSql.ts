@@ -31,7 +31,7 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 type Compiled = readonly [text: string, parameters: ReadonlyArray<unknown>]
 
-const { compilers, instruments, sources } = perProcess("Observe/1/effect", () => ({
+const { compilers, instruments, sources } = perProcess("Observe/effect", () => ({
   /** By the key of each client's transactions, which its proxies and its form without transforms share. */
   sources: new WeakMap<object, Source>(),
   /** The compilers that have a hook, each with whether it follows the state of the connections. */
@@ -41,7 +41,7 @@ const { compilers, instruments, sources } = perProcess("Observe/1/effect", () =>
 }))
 
 /** Whether {@link observed} records the running compilation. A transformer that a load has set may have called it. */
-const compiling = perProcess("Observe/1/compiling", () => ({ isObserved: false }))
+const compiling = perProcess("Observe/compiling", () => ({ isObserved: false }))
 
 const sourceOf = (sql: SqlClient.SqlClient): Source =>
   sources.getOrInsertComputed(
@@ -156,7 +156,7 @@ const onCompiled = (
       if (!/^execute(?!Stream)/.test(method)) recording.onUnseen("unseen/stream")
       recording.onAnswer(Exit.isFailure(exit))
     }
-    if (Exit.isSuccess(exit)) RowTimes.note(recordings, all, exit.value, all.length > 1)
+    if (Exit.isSuccess(exit)) RowTimes.record(recordings, all, exit.value, all.length > 1)
     const [sent, other] = all
     const hasOwnParsers = Object(sql).config?.types !== undefined
     if (sent !== undefined && other === undefined && Exit.isSuccess(exit) && method !== "executeBatch")

@@ -5,7 +5,7 @@ import * as Watched from "../../cache/context/Watched.ts"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as Refusal from "../Refusal.ts"
 import * as Parsed from "../text/Parsed.ts"
-import * as Settings from "../text/Settings.ts"
+import * as SessionChanges from "../text/SessionChanges.ts"
 import type { Step } from "../text/Steps.ts"
 import type { Source } from "./Source.ts"
 
@@ -38,16 +38,16 @@ export class Transaction {
     this.owners = owners
   }
 
-  follow(change: Settings.Change): void {
+  follow(change: SessionChanges.Change): void {
     if (change._tag === "Savepoint") this.hasSavepoint = true
     else if (
       change._tag === "Set" &&
       change.value !== undefined &&
-      change.name !== Settings.unknownName &&
+      change.name !== SessionChanges.unknownName &&
       !this.hasSavepoint
     )
       this.settings = [...this.settings, [change.name, change.value]]
-    else this.doubt ??= change.name ?? Settings.unknownName
+    else this.doubt ??= change.name ?? SessionChanges.unknownName
   }
 }
 

@@ -42,7 +42,7 @@ const rowsOf = (result: unknown, isList: boolean): unknown => {
 }
 
 /** Keeps the times of a query's result with the first of its statements, if one of its loads wants them. */
-export const note = (
+export const record = (
   recordings: ReadonlyArray<Recording>,
   all: ReadonlyArray<Sent>,
   result: unknown,

@@ -10,15 +10,15 @@ import type { Pool } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import * as Refusal from "../Refusal.ts"
 import * as Parsed from "../text/Parsed.ts"
+import * as SessionChanges from "../text/SessionChanges.ts"
 import * as Setters from "../text/Setters.ts"
-import * as Settings from "../text/Settings.ts"
 import type { Step } from "../text/Steps.ts"
 import { TemporaryTables } from "./TemporaryTables.ts"
 
 /** A layer that keeps results. */
 export interface Watcher {
   /** What the routines that a statement calls may change in its session. */
-  readonly changesBy: (text: string) => ReadonlyArray<Settings.Change>
+  readonly changesBy: (text: string) => ReadonlyArray<SessionChanges.Change>
   /** Says that a connection has changed its state. `isCustom` holds for a setting such as `app.user`. */
   readonly onChange: (source: Source, isCustom: boolean) => void
   /** Whether its database has a lasting relation of a name. */
@@ -27,10 +27,10 @@ export interface Watcher {
   readonly onTemporary: (source: Source, name: string) => void
 }
 
-export const watchers = perProcess("Observe/1/watchers", () => new Set<Watcher>())
+export const watchers = perProcess("Observe/watchers", () => new Set<Watcher>())
 
 const ofRoutinesIn = (text: string) => {
-  const all: Array<Settings.Change> = []
+  const all: Array<SessionChanges.Change> = []
   if (watchers.size === 0) return all
   // The watchers remember their answers, and a query's shape is the same for each length of a list and any comment.
   const parsed = Parsed.of(text)
@@ -42,7 +42,7 @@ const ofRoutinesIn = (text: string) => {
 /** The name of the change by which a transaction is left open in the pool. */
 export const openTransaction = "an open transaction"
 
-const outlastResetAll = ["role", "session_authorization", Settings.unknownName, openTransaction]
+const outlastResetAll = ["role", "session_authorization", SessionChanges.unknownName, openTransaction]
 
 /** With more settings on one connection, that counts as changed for good. */
 const mostNames = 1000
@@ -140,7 +140,7 @@ export class Source {
 
   change(connection: object, name: string): void {
     const names = this.#changes.getOrInsert(connection, new Set())
-    names.add(names.size < mostNames ? name : Settings.unknownName)
+    names.add(names.size < mostNames ? name : SessionChanges.unknownName)
     for (const { onChange } of watchers) onChange(this, this.#isCustom(name))
   }
 
@@ -164,7 +164,7 @@ export class Source {
   }
 
   #isCustom(name: string): boolean {
-    return Settings.isCustom(name, this.extensions)
+    return SessionChanges.isCustom(name, this.extensions)
   }
 
   /** A reset in the code of a routine or a block may not have run, and undoes nothing. */

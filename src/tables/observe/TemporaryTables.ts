@@ -19,7 +19,7 @@ interface Owner {
 }
 
 /** The tables of one name. */
-interface Namesakes {
+interface TablesOfName {
   /** The connections that seem to have one. The owner is in it once for each table. */
   readonly holders: Array<object>
   isAsking: boolean
@@ -37,7 +37,7 @@ export class TemporaryTables {
   readonly #owner: Owner
   readonly #isTaken: (name: string) => boolean
   readonly #onMade: (name: string) => void
-  readonly #byName = new Map<string, Namesakes>()
+  readonly #byName = new Map<string, TablesOfName>()
   /** The names that each known connection seems to have. */
   readonly #byConnection = new WeakMap<object, Set<string>>()
 

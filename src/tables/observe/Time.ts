@@ -29,7 +29,7 @@ const watchLogSpans = (fiber: AnyFiber, recording: Recording) => {
   return last
 }
 
-const noted = <A>(read: Effect.Effect<A>): Effect.Effect<A> =>
+const counted = <A>(read: Effect.Effect<A>): Effect.Effect<A> =>
   Effect.withFiber((fiber) => {
     const recording = Waits.recordingOf(fiber)
     if (recording === undefined) return read
@@ -46,8 +46,8 @@ const clocks = new WeakMap<Clock.Clock, Clock.Clock>()
 /** It inherits all other members, such as those of a test's clock. */
 const around = (clock: Clock.Clock): Clock.Clock => {
   const members: Clock.Clock = {
-    currentTimeMillis: noted(Effect.suspend(() => clock.currentTimeMillis)),
-    currentTimeNanos: noted(Effect.suspend(() => clock.currentTimeNanos)),
+    currentTimeMillis: counted(Effect.suspend(() => clock.currentTimeMillis)),
+    currentTimeNanos: counted(Effect.suspend(() => clock.currentTimeNanos)),
     monotonicTimeNanos: Effect.suspend(() => clock.monotonicTimeNanos),
     currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe(),
     currentTimeNanosUnsafe: () => clock.currentTimeNanosUnsafe(),

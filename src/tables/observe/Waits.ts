@@ -33,7 +33,7 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 const mostTicks = 8
 
 /** Where a batch runs. Effect gives it the context of its first caller, and the async context of the one who fills it. */
-export interface Surroundings {
+export interface BatchContext {
   readonly context: Context.Context<never>
   /** Calls a function in its async context. */
   readonly within: (f: () => string) => string
@@ -46,11 +46,11 @@ export interface Reader {
   /** Whether a context has the services of its load. */
   sees(context: Context.Context<never>): boolean
   /** Takes on what a batch may have read, unless that would differ for a request with the context `own`. */
-  join(batch: Surroundings, own: Context.Context<never>): boolean
+  join(batch: BatchContext, own: Context.Context<never>): boolean
 }
 
 /** A batch that a load has begun. */
-interface Begun extends Batch, Pick<Surroundings, "within"> {
+interface Begun extends Batch, Pick<BatchContext, "within"> {
   /** The load whose request has started its fiber. */
   readonly starter: Waits
 }
@@ -167,8 +167,8 @@ const answerOf = ({ blockedAt, waits }: Runner, fiber: AnyFiber, server: AnyFibe
   // `forCallers` runs a part of a batch with the services of that part's first caller.
   recording.hasBegunBatch ||= reader?.sees(server.context) === true
   if (other === waits && batch.starter === waits) return "seen"
-  const surroundings = { context: server.context, within: batch.within, readers: [other.reader, batch.starter.reader] }
-  if (reader?.join(surroundings, fiber.context) !== true) return "foreign"
+  const batchContext = { context: server.context, within: batch.within, readers: [other.reader, batch.starter.reader] }
+  if (reader?.join(batchContext, fiber.context) !== true) return "foreign"
   if (other === waits) return "seen"
   const isRecorded = other.recording.isFaultless && other.reader?.sees(server.context) === true
   if (!isRecorded || (batch.beganAt ?? Infinity) < blockedAt) return "unseen"

@@ -8,30 +8,30 @@ export const ofFunction = "a function reads it"
 export const ofValues = "a value has an unusual spelling, or a list has over 1,000"
 export const ofNull = "a null is compared with its subquery"
 export const ofOverflow = "its join has too many rows"
-export const ofRefusal = "the role may not read a table that its probe needs"
-export const ofFailure = "its probe has failed"
+export const ofRefusal = "the role may not read a table that its key lookup needs"
+export const ofFailure = "its key lookup has failed"
 
 const equalitiesOf = (condition: Condition): ReadonlyArray<Equals> =>
   condition._tag === "Equals" ? [condition] : condition.parts.flatMap(equalitiesOf)
 
-export const of = (scan: Scan, { conditions, isNoted, isSecured }: Options, narrowing: Narrowing): string => {
+export const of = (scan: Scan, { conditions, isRecorded, isSecured }: Options, narrowing: Narrowing): string => {
   const condition = conditions.get(scan)
   if (condition === undefined) return "the database has an operator = of its own"
   const ofJoin = (source: Scan) => {
     const { name } = source.relation
     if (!narrowing.has(source)) return `it is joined to all rows of ${name}`
     return isSecured(source)
-      ? `a policy keeps a probe from reading ${name}`
+      ? `a policy keeps a key lookup from reading ${name}`
       : `no index of ${name} begins with a column that narrows it`
   }
   const all = equalitiesOf(condition)
   const sources = all
-    .filter(({ column }) => isNoted(column))
+    .filter(({ column }) => isRecorded(column))
     .flatMap(({ operands }) => operands.flatMap((one) => (one._tag === "Column" ? one.column.scan : [])))
-  const unnoted = all.find(({ column }) => !isNoted(column))
+  const unrecorded = all.find(({ column }) => !isRecorded(column))
   // A join is likely to be more selective than a further filter.
-  if (unnoted !== undefined && sources.length === 0)
-    return `its column ${unnoted.column.name} is neither indexed nor declared`
+  if (unrecorded !== undefined && sources.length === 0)
+    return `its column ${unrecorded.column.name} is neither indexed nor declared`
   const source = sources.find((one) => narrowing.has(one)) ?? sources[0]
   const hasOr = (some: Condition): boolean =>
     some._tag === "Or" ? equalitiesOf(some).length > 0 : some._tag === "And" && some.parts.some(hasOr)

@@ -11,7 +11,7 @@ const manyValues = 100_000
 
 const sum = (numbers: ReadonlyArray<number>) => numbers.reduce((all, one) => all + one, 0)
 
-const countOf = (value: Value) => (value._tag === "Probed" ? value.count : value._tag === "Output" ? 20 : 1)
+const countOf = (value: Value) => (value._tag === "LookedUp" ? value.count : value._tag === "Output" ? 20 : 1)
 
 const valuesIn = ({ values }: Equality) => sum(values.map(countOf))
 
@@ -55,7 +55,7 @@ export const rowsOf = (terms: ReadonlyArray<Term>): number => {
 }
 
 /** How an index finds the rows of a term. */
-export interface Lookup {
+export interface IndexPath {
   /** Those for the first columns of the index, in its order. */
   readonly equalities: Term
   /** The index's next column, by which it gives these rows in order. */
@@ -63,11 +63,11 @@ export interface Lookup {
 }
 
 /** The lookups of a term, with the one that reads the fewest rows first. */
-export const lookupsOf = (term: Term): ReadonlyArray<Lookup> => {
-  const costOf = ({ equalities }: Lookup) =>
+export const indexPathsOf = (term: Term): ReadonlyArray<IndexPath> => {
+  const costOf = ({ equalities }: IndexPath) =>
     equalities.reduce((all, one) => all * Math.min(valuesIn(one) / Math.max(one.column.distinct, 1), 0.9), 1)
   return indexesOf(term)
-    .map(({ columns }): Lookup => {
+    .map(({ columns }): IndexPath => {
       const found = columns.map((name) => term.find(({ column }) => column.name === name))
       const length = [...found, undefined].indexOf(undefined)
       return { equalities: found.slice(0, length).filter((one) => one !== undefined), order: columns[length] }

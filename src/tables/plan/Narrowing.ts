@@ -9,7 +9,7 @@ import * as Conditions from "./Conditions.ts"
 import * as Estimates from "./Estimates.ts"
 import type { Column, Node, Scan } from "./Nodes.ts"
 import * as Pages from "./Pages.ts"
-import { type Equality, isProbed, type Term, type Value } from "./Terms.ts"
+import { type Equality, isLookedUp, type Term, type Value } from "./Terms.ts"
 
 /** The narrowed scans, each after those that it probes. A scan's rows are those that match one of its terms. */
 export type Narrowing = ReadonlyMap<Scan, ReadonlyArray<Term>>
@@ -21,11 +21,11 @@ export interface Options {
   /** The expressions of the result's columns. It is empty if their values are not at hand. */
   readonly output: ReadonlyArray<string>
   /** Whether the triggers note a column's values. */
-  readonly isNoted: (column: Column) => boolean
+  readonly isRecorded: (column: Column) => boolean
   /** Whether a policy may hide rows of a scan from a probe. */
   readonly isSecured: (scan: Scan) => boolean
   /** Whether each load pays for its probes. A scan is then probed only if nothing else narrows it. */
-  readonly avoidsProbes: boolean
+  readonly avoidsLookups: boolean
 }
 
 /** Several `OR`s multiply a scan's terms. Beyond so many, the less selective ones are left out. */
@@ -42,15 +42,15 @@ const combined = (lists: ReadonlyArray<ReadonlyArray<Term>>): ReadonlyArray<Term
   return terms.map((term) => term.toSorted((one, other) => Estimates.shareOf([[one]]) - Estimates.shareOf([[other]])))
 }
 
-export const of = ({ avoidsProbes, conditions, isNoted, isSecured, output, scope }: Options): Narrowing => {
+export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, scope }: Options): Narrowing => {
   const narrowed = new Map<Scan, ReadonlyArray<Term>>()
-  const decorations = new Map<Scan, ReadonlyArray<Node>>()
-  const decorates = (target: Scan, source: Scan) =>
-    decorations
-      .getOrInsertComputed(source, () => Pages.decorationsOf(source, scope))
+  const outputOnly = new Map<Scan, ReadonlyArray<Node>>()
+  const onlyAddsColumns = (target: Scan, source: Scan) =>
+    outputOnly
+      .getOrInsertComputed(source, () => Pages.outputOnlyBranches(source, scope))
       .some((branch) => target.path.includes(branch))
-  const canProbe = (term: Term) =>
-    avoidsProbes ? term[0]?.column.isIndexed === true : Estimates.lookupsOf(term).length > 0
+  const canLookUp = (term: Term) =>
+    avoidsLookups ? term[0]?.column.isIndexed === true : Estimates.indexPathsOf(term).length > 0
 
   const valuesOf = (
     operand: Conditions.Operand,
@@ -60,7 +60,7 @@ export const of = ({ avoidsProbes, conditions, isNoted, isSecured, output, scope
     const { column } = operand
     if (column.kind !== target.kind) return undefined
     const at = output.indexOf(column.text)
-    if (at >= 0 && decorates(target.scan, column.scan)) return [{ _tag: "Output", at }]
+    if (at >= 0 && onlyAddsColumns(target.scan, column.scan)) return [{ _tag: "Output", at }]
     const terms = narrowed.get(column.scan)
     // If the result has chosen those rows, the target only adds columns too, or else their branch would decide.
     if (terms === undefined) return undefined
@@ -70,19 +70,19 @@ export const of = ({ avoidsProbes, conditions, isNoted, isSecured, output, scope
       if (!countsNulls) return values.filter((value) => !Conditions.isNull(value))
       if (!same.some((one) => one.countsNulls)) return values
     }
-    if (!terms.every(canProbe) || isSecured(column.scan)) return undefined
-    return [{ _tag: "Probed", column, count: Estimates.rowsOf(terms) }]
+    if (!terms.every(canLookUp) || isSecured(column.scan)) return undefined
+    return [{ _tag: "LookedUp", column, count: Estimates.rowsOf(terms) }]
   }
 
-  const termsOf = (condition: Conditions.Condition, mayProbe: boolean): ReadonlyArray<Term> | undefined => {
+  const termsOf = (condition: Conditions.Condition, mayLookUp: boolean): ReadonlyArray<Term> | undefined => {
     if (condition._tag === "Equals") {
       const { column, countsNulls = false, operands } = condition
       const values = operands.map((operand) => valuesOf(operand, condition))
-      if (!isNoted(column) || !values.every((some) => some !== undefined)) return undefined
+      if (!isRecorded(column) || !values.every((some) => some !== undefined)) return undefined
       const equality: Equality = { column, values: values.flat(), countsNulls }
-      return mayProbe || !isProbed(equality) ? [[equality]] : undefined
+      return mayLookUp || !isLookedUp(equality) ? [[equality]] : undefined
     }
-    const parts = condition.parts.map((part) => termsOf(part, mayProbe))
+    const parts = condition.parts.map((part) => termsOf(part, mayLookUp))
     if (condition._tag === "And") return combined(parts.filter((terms) => terms !== undefined))
     return parts.every((terms) => terms !== undefined) ? parts.flat() : undefined
   }
@@ -91,10 +91,12 @@ export const of = ({ avoidsProbes, conditions, isNoted, isSecured, output, scope
   const choose = (condition: Conditions.Condition) => {
     const [direct, joined] = [termsOf(condition, false), termsOf(condition, true)]
     if (direct === undefined || joined === undefined) return joined
-    return !avoidsProbes && 2 * Estimates.shareOf(joined) < Estimates.shareOf(direct) ? joined : direct
+    return !avoidsLookups && 2 * Estimates.shareOf(joined) < Estimates.shareOf(direct) ? joined : direct
   }
   const rankOf = (terms: ReadonlyArray<Term> | undefined) =>
-    terms === undefined ? Infinity : Estimates.shareOf(terms) + (avoidsProbes && terms.flat().some(isProbed) ? 1e6 : 0)
+    terms === undefined
+      ? Infinity
+      : Estimates.shareOf(terms) + (avoidsLookups && terms.flat().some(isLookedUp) ? 1e6 : 0)
 
   // Among equals, a scan that a join finds by its key comes last, since it gains the most from the others.
   const isFoundByKey = (condition: Conditions.Condition) =>

@@ -36,13 +36,13 @@ export const withoutOutputs = (node: Node, scan: Scan): Node =>
 export const shownOf = (
   condition: Conditions.Condition,
   output: ReadonlyArray<string>,
-  isNoted: (column: Column) => boolean
+  isRecorded: (column: Column) => boolean
 ): Equality | undefined =>
   Conditions.certainOf(condition)
     .flatMap(({ column, operands: [operand, ...others] }): ReadonlyArray<Equality> => {
       if (operand?._tag !== "Column" || others.length > 0 || operand.column.kind !== column.kind) return []
       const at = Math.max(output.indexOf(column.text), output.indexOf(operand.column.text))
-      return at < 0 || !isNoted(column) ? [] : [{ column, values: [{ _tag: "Output", at }], countsNulls: false }]
+      return at < 0 || !isRecorded(column) ? [] : [{ column, values: [{ _tag: "Output", at }], countsNulls: false }]
     })
     .sort((one, other) => other.column.distinct - one.column.distinct)[0]
 
@@ -80,7 +80,7 @@ const uses = (text: string, branch: Node) =>
   (branch.Output ?? []).some((output) => text.includes(output.replace(/^\(+|\)+$/g, ""))) ||
   treeOf(branch).some(({ Alias }) => Alias !== undefined && new RegExp(`(?<!\\w)${patternOf(Alias)}\\.`).test(text))
 
-export const decorationsOf = (source: Scan, scope: Conditions.Scope): ReadonlyArray<Node> => {
+export const outputOnlyBranches = (source: Scan, scope: Conditions.Scope): ReadonlyArray<Node> => {
   if (!isPlain(source)) return []
   const spine = source.path
   const branches = spine.flatMap((parent, at) => {

@@ -7,7 +7,7 @@ export type Value =
   /** The values of a column of the result. */
   | { readonly _tag: "Output"; readonly at: number }
   /** The values of a column in the narrowed rows of its scan, with a guess at their number. */
-  | { readonly _tag: "Probed"; readonly column: Column; readonly count: number }
+  | { readonly _tag: "LookedUp"; readonly column: Column; readonly count: number }
 
 /** The rows in which a column has one of some values. */
 export interface Equality {
@@ -20,4 +20,4 @@ export interface Equality {
 /** The rows that match all of these. The most selective one comes first. */
 export type Term = ReadonlyArray<Equality>
 
-export const isProbed = ({ values }: Equality): boolean => values.some(({ _tag }) => _tag === "Probed")
+export const isLookedUp = ({ values }: Equality): boolean => values.some(({ _tag }) => _tag === "LookedUp")

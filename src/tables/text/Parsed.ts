@@ -3,7 +3,7 @@
  * at its first use, and kept while the text is among the recent ones.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
-import * as Settings from "./Settings.ts"
+import * as SessionChanges from "./SessionChanges.ts"
 import * as Shape from "./Shape.ts"
 import * as Steps from "./Steps.ts"
 import { Scanner } from "./Times.ts"
@@ -55,9 +55,9 @@ class Parsed {
   }
 
   /** What it does to its connection. Whether it does anything does not depend on the parameters. */
-  effectsWith(parameters: ReadonlyArray<unknown>): Settings.Effects {
-    this.#hasEffects ??= Settings.of(this.#text, []) !== Settings.none
-    return this.#hasEffects ? Settings.of(this.#text, parameters) : Settings.none
+  effectsWith(parameters: ReadonlyArray<unknown>): SessionChanges.Effects {
+    this.#hasEffects ??= SessionChanges.of(this.#text, []) !== SessionChanges.none
+    return this.#hasEffects ? SessionChanges.of(this.#text, parameters) : SessionChanges.none
   }
 }
 

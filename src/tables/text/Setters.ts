@@ -2,7 +2,7 @@
  * Tells what the code of a routine or of a `DO` block may do to its session for longer than a transaction. It names each
  * setting if it can, so that a migration's timeout or temporary table costs no hits.
  */
-import * as Settings from "./Settings.ts"
+import * as SessionChanges from "./SessionChanges.ts"
 import { codeOf, scan, split } from "./Tokens.ts"
 import { firstWordOf } from "./WriteDetection.ts"
 
@@ -62,27 +62,27 @@ const statementsOf = (source: string): ReadonlyArray<string> => {
 }
 
 /** The changes of the statements that are sure to run last, since no branch and no early end can pass them by. */
-const lastChangesOf = (source: string): ReadonlyArray<Settings.Change> => {
+const lastChangesOf = (source: string): ReadonlyArray<SessionChanges.Change> => {
   if (/\b(?:return|exit|exception\s+when)\b/i.test(codeOf(source))) return []
   const parts = split(source)
   const from = parts.findLastIndex((part) => !/^\s*(?:reset\s.*|end\s*|)$/is.test(codeOf(part))) + 1
-  return parts.slice(from).flatMap((part) => Settings.of(part, []).changes)
+  return parts.slice(from).flatMap((part) => SessionChanges.of(part, []).changes)
 }
 
 /** What some code may change, apart from the settings that it resets at its end. */
-export const changesOf = (source: string): ReadonlyArray<Settings.Change> => {
+export const changesOf = (source: string): ReadonlyArray<SessionChanges.Change> => {
   const reset = lastChangesOf(source).map((change) => change._tag === "Reset" && change.name)
   return statementsOf(source)
-    .flatMap((text) => Settings.of(text, []).changes)
+    .flatMap((text) => SessionChanges.of(text, []).changes)
     .filter((change) => change._tag !== "Set" || !(change.isLocal || reset.includes(change.name)))
 }
 
 /** What the code that a statement runs may change: its own as a `DO` block, and that of the routines which it calls. */
 export const ofStatement = (
   text: string,
-  ofRoutinesIn: (text: string) => ReadonlyArray<Settings.Change>,
+  ofRoutinesIn: (text: string) => ReadonlyArray<SessionChanges.Change>,
   word = firstWordOf(text)
-): ReadonlyArray<Settings.Change> => {
+): ReadonlyArray<SessionChanges.Change> => {
   if (word !== "do") return isDefinition(word, text) ? [] : ofRoutinesIn(text)
   const body = bodyOf(text)
   return [...changesOf(body), ...ofRoutinesIn(statementsOf(body).join("\n;"))]

@@ -188,7 +188,7 @@ export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds,
     )
   for (let round = 0; round < rounds; round++) {
     const batch = Array.from({ length: 8 }, () => dice.pick(cases))
-    // Some writers hold their commits back, so that a statement and its probe see different rows.
+    // Some writers hold their commits back, so that a statement and its key lookup see different rows.
     const racing = writers.map((writer) =>
       write(
         writer,

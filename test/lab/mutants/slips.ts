@@ -21,7 +21,7 @@ export const slips = {
   "one branch of an OR is enough": ["plan/Conditions.ts", '{ _tag: "Or", parts: any', '{ _tag: "And", parts: any'],
   "a null is distinct from a null": ["plan/Conditions.ts", "[operand, none]", "[operand]", /is not distinct from \$/],
   "a list's first member is enough": [
-    "derive/Values.ts",
+    "derive/EqualityValues.ts",
     "slice(slot[0], slot[1] + 1)",
     "slice(slot[0], slot[0] + 1)",
     /from \w t0 where t0.\w+ in \(\$\d+,\$\d+[,$\d]*\)/
@@ -44,15 +44,20 @@ export const slips = {
     /first_key/
   ],
   "a plan outlasts any change": ["derive/Planner.ts", "basis.hash === this.#basisOf(reach)", "reach", /some_rows/],
-  "a null in a subquery has no effect": ["derive/Values.ts", "countsNulls ? [null] : []", "[]", /not in.*tested/s],
+  "a null in a subquery has no effect": [
+    "derive/EqualityValues.ts",
+    "countsNulls ? [null] : []",
+    "[]",
+    /not in.*tested/s
+  ],
   "a null parameter has no effect on IN": [
-    "derive/Values.ts",
+    "derive/EqualityValues.ts",
     "one === null && countsNulls",
     "false",
     /::int .*sparse/
   ],
-  "a probed null has no effect on IN": [
-    "derive/ProbeQuery.ts",
+  "a looked-up null has no effect on IN": [
+    "derive/KeyLookupQuery.ts",
     "equality.countsNulls &&",
     "false &&",
     /t0.x \w* in.*sparse/
@@ -105,7 +110,7 @@ export const slips = {
   "functions read nothing": ["derive/Derive.ts", "of plan.hidden)", "of [])"],
   "the result gives values for any join": [
     "plan/Narrowing.ts",
-    "at >= 0 && decorates(target.scan, column.scan)",
+    "at >= 0 && onlyAddsColumns(target.scan, column.scan)",
     "at >= 0"
   ],
   "a join that decides only adds columns": [

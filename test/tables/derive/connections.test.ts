@@ -1,4 +1,4 @@
-/** Plans and probes work where a session is not the application's own. */
+/** Plans and key lookups work where a session is not the application's own. */
 
 import { assert, it } from "@effect/vitest"
 import { PGlite } from "@electric-sql/pglite"
@@ -13,7 +13,7 @@ import { base, open, processOn, rename, suite, wholeOf } from "./support.ts"
 
 const text = "select name from todos join users on users.id = author where org = $1"
 
-it.live("PGlite plans and probes", () =>
+it.live("PGlite plans, and looks keys up", () =>
   Effect.gen(function* () {
     const db = yield* Effect.acquireRelease(
       Effect.promise(() => PGlite.create()),

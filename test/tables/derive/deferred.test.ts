@@ -1,4 +1,4 @@
-/** `PgCache` probes the joins of an entry only once a joined table has changed. */
+/** `PgCache` looks up the joins of an entry only once a joined table has changed. */
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { assert } from "@effect/vitest"
@@ -7,7 +7,7 @@ import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { vi } from "vitest"
-import { Packed } from "../../../src/tables/derive/Probe.ts"
+import { Packed } from "../../../src/tables/derive/KeyLookup.ts"
 import { connect, Server, start } from "../../pgcache/support.ts"
 import { until } from "../../support/until.ts"
 import { open, rename, suite } from "./support.ts"
@@ -18,18 +18,18 @@ const deferred = Effect.gen(function* () {
   const t = yield* open()
   yield* t.read(joined, [3], { defers: true })
   const planned = t.calls.length
-  return { ...t, read: t.read(joined, [3], { defers: true }), probes: () => t.calls.length - planned }
+  return { ...t, read: t.read(joined, [3], { defers: true }), lookups: () => t.calls.length - planned }
 })
 
-/** Runs a write just before the next probe. */
-const beforeProbe = (t: Effect.Success<typeof deferred>, write: string) => {
+/** Runs a write just before the next key lookup. */
+const beforeLookup = (t: Effect.Success<typeof deferred>, write: string) => {
   const { run } = t.source
   Object.assign(t.source, {
     run: (...parts: Parameters<typeof run>) => Effect.andThen(t.sql(write), run(...parts))
   })
 }
 
-suite("a deferred probe", (test) => {
+suite("a deferred key lookup", (test) => {
   test("is not sent while the joined table is quiet, or for an entry that has ended anyway", function* () {
     const t = yield* deferred
     const read = yield* t.read
@@ -37,7 +37,7 @@ suite("a deferred probe", (test) => {
     assert.isTrue(yield* read.isKept)
     yield* t.sql(`${rename(2)}; delete from todos where id = 1`)
     assert.isFalse(yield* read.isKept)
-    assert.strictEqual(t.probes(), 0)
+    assert.strictEqual(t.lookups(), 0)
   })
 
   test("is sent once, for all callers and all later writes", function* () {
@@ -50,7 +50,7 @@ suite("a deferred probe", (test) => {
     }
     yield* t.sql(rename(1))
     assert.isFalse(yield* read.isKept)
-    assert.strictEqual(t.probes(), 1)
+    assert.strictEqual(t.lookups(), 1)
   })
 
   test("ends an entry whose joined row has changed before it", function* () {
@@ -65,7 +65,7 @@ suite("a deferred probe", (test) => {
       const t = yield* deferred
       const read = yield* t.read
       yield* t.sql(rename(1))
-      beforeProbe(t, write)
+      beforeLookup(t, write)
       assert.isFalse(yield* read.isKept)
     })
   }
@@ -74,10 +74,10 @@ suite("a deferred probe", (test) => {
     const t = yield* deferred
     const isKeptAfter = (write: string) => Effect.flatMap(t.read, (read) => Effect.andThen(t.sql(write), read.isKept))
     assert.deepStrictEqual(yield* Effect.forEach([1, 2, 1].map(rename), isKeptAfter), [false, true, false])
-    assert.strictEqual(t.probes(), 1)
+    assert.strictEqual(t.lookups(), 1)
     yield* t.sql("update todos set author = 2 where org = 3")
     assert.deepStrictEqual(yield* Effect.forEach([2, 1].map(rename), isKeptAfter), [false, true])
-    assert.strictEqual(t.probes(), 2)
+    assert.strictEqual(t.lookups(), 2)
   })
 
   test("is not remembered if its rows change before its answer comes", function* () {
@@ -96,7 +96,7 @@ suite("a deferred probe", (test) => {
     const t = yield* deferred
     const packed = yield* Effect.map(
       t.log.deriver.begin(true)([{ source: t.source, text: joined, parameters: [3], settings: [] }]),
-      ({ probes }) => probes[0]!.pack()
+      ({ lookups }) => lookups[0]!.pack()
     )
     const isCollected = Effect.sync(() => {
       setFlagsFromString("--expose-gc")
@@ -163,7 +163,7 @@ suite("a query with a join", (test) => {
     })
   }
 
-  test("is loaded again if the pool of its load has been closed before its probe", function* () {
+  test("is loaded again if the pool of its load has been closed before its key lookup", function* () {
     const [t, server, scope] = [yield* world, yield* Server, yield* Scope.make()]
     let sql = yield* Scope.provide(connect(server, t.database), scope)
     const names = PgCache.query("replaced", () => Effect.provideService(namesIn(3), SqlClient.SqlClient, sql))()

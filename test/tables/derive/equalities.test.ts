@@ -48,15 +48,15 @@ suite("the equalities of a scan", (test) => {
     })
   }
 
-  test("spare a probe while the other rows are quiet, and where they name a key", function* () {
+  test("spare a key lookup while the other rows are quiet, and where they name a key", function* () {
     const t = yield* open(`${people} analyze`, tables)
-    const probes = () => t.calls.filter(([, statement]) => statement === "{}").length
+    const lookups = () => t.calls.filter(([, statement]) => statement === "{}").length
     const text = "select note from posts join people on people.id = author where posts.id = $1 and people.org = $2"
     const read = yield* t.read(text, [1, 1], { defers: true })
     yield* t.sql(change("id = 41"))
     assert.isTrue(yield* read.isKept)
     yield* t.check(`${text} and login = $3`, [1, 1, "p1"], change("id = 2"), change("id = 1"))
-    assert.strictEqual(probes(), 0)
+    assert.strictEqual(lookups(), 0)
   })
 
   test("stand in for a join that has too many rows", function* () {
@@ -66,9 +66,9 @@ suite("the equalities of a scan", (test) => {
     for (const defers of [true, false]) yield* t.check(text, [1], change("id = 1"), change("id = 9"), { defers })
   })
 
-  test("cost no probe that something else can replace, if each load probes", function* () {
+  test("cost no key lookup that something else can replace, if each load looks keys up", function* () {
     const t = yield* open(`${people} analyze`, tables)
-    const make: typeof Derive.make = (options) => Derive.make({ ...options, probesEachLoad: true })
+    const make: typeof Derive.make = (options) => Derive.make({ ...options, looksUpEachLoad: true })
     const { calls, read } = yield* processOn(t, tablesOf(tables), t.app, { make })
     const texts = [
       "select note from posts join people on people.id = author where posts.id = $1 and status = 'active'",

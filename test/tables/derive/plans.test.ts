@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as Stamp from "../../../src/tables/catalog/Stamp.ts"
+import * as CatalogVersion from "../../../src/tables/catalog/CatalogVersion.ts"
 import { pool } from "../../pgcache/log/world.ts"
 import { until } from "../../support/until.ts"
 import { withPlanning } from "../../support/withLimits.ts"
@@ -18,7 +18,7 @@ suite("a plan", (test) => {
       create function next_id() returns int language sql immutable as 'select 1';
       create table staging (id int primary key default next_id() check (id >= next_id()), line text, mood mood, n serial);
       create materialized view sums as select 1 as n; create unique index on sums (n)`)
-    const before = yield* t.sql.value(Stamp.stamp)
+    const before = yield* t.sql.value(CatalogVersion.version)
     for (const job of [
       "truncate staging",
       "truncate staging restart identity",
@@ -34,7 +34,7 @@ suite("a plan", (test) => {
       "create temp view recent as select * from users"
     ]) {
       yield* t.sql(job)
-      assert.strictEqual(yield* t.sql.value(Stamp.stamp), before, job)
+      assert.strictEqual(yield* t.sql.value(CatalogVersion.version), before, job)
     }
   })
 

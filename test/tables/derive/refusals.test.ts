@@ -226,8 +226,8 @@ suite("planning", (test) => {
     yield* Effect.andThen(t.confirm, derive(joined))
     yield* withPlanning({ wait: 1 })
     const held = yield* Effect.promise(() => t.app.connect())
-    const unprobed = yield* derive(joined)
-    assert.deepStrictEqual([unprobed.refusal, wholeOf(unprobed)], [undefined, ['"users"']])
+    const withoutLookup = yield* derive(joined)
+    assert.deepStrictEqual([withoutLookup.refusal, wholeOf(withoutLookup)], [undefined, ['"users"']])
     const late = yield* Effect.forEach(
       Array.from({ length: 20 }, (_, at) => at),
       (at) => derive(`${joined} and ${at} >= 0`)
@@ -238,7 +238,7 @@ suite("planning", (test) => {
     yield* until(Effect.map(derive(`${joined} and 0 >= 0`), ({ refusal }) => refusal === undefined))
   })
 
-  test("does without a probe that waits for a connection, if the layer limits that", function* () {
+  test("does without a key lookup that waits for a connection, if the layer limits that", function* () {
     const [t, gate] = [yield* open("", undefined, { options: "-c jit=off" }), yield* Latch.make(true)]
     yield* Effect.andThen(t.confirm, withPlanning({ wait: 3_600_000 }))
     const run = (text: string, values: ReadonlyArray<unknown> = []) =>
@@ -256,7 +256,7 @@ suite("planning", (test) => {
     assert.deepStrictEqual(wholeOf(yield* Effect.andThen(gate.close, derive)), ['"users"'])
   })
 
-  test("sends no probe that gets its connection after its deadline", function* () {
+  test("sends no key lookup that gets its connection after its deadline", function* () {
     const sent: Array<string> = []
     const run = (text: string) => Effect.sync(() => sent.push(text)).pipe(Effect.as([]))
     const source = new Source(Effect.succeed({ run, abandon: () => "leave" as const }), () => 0, true)
@@ -265,14 +265,14 @@ suite("planning", (test) => {
     assert.deepStrictEqual(sent, ["timely"])
   })
 
-  test("does without a probe that the role may not run", function* () {
+  test("does without a key lookup that the role may not run", function* () {
     const t = yield* open(
       `create view titles as ${joined.replace("name", "org, name").replace(/ where.*/, "")}; grant select on titles to public`
     )
     const settings = [["role", yield* t.role("reader")]] as const
     for (let at = 0; at < 2; at++)
       yield* t.check("select name from titles where org = $1", [3], undefined, rename(1), { settings })
-    assert.strictEqual(t.calls.length, 2, "a plan, and one probe")
+    assert.strictEqual(t.calls.length, 2, "a plan, and one key lookup")
   })
 
   test("lets confirmations pass a lock behind a view, and goes on after it", function* () {

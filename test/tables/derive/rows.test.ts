@@ -133,7 +133,7 @@ suite("derived rows", (test) => {
     yield* t.check("select v from k where key = $1", ["ANN"], undefined, bump, { settings })
   })
 
-  test("follow joins and subqueries, by the result or by a probe", function* () {
+  test("follow joins and subqueries, by the result or by a key lookup", function* () {
     const t = yield* open("create view titles as select org, title, name from todos join users on users.id = author")
     for (const hasOutput of [true, false]) {
       for (const text of [
@@ -156,7 +156,7 @@ suite("derived rows", (test) => {
     const page = "select author, name from todos left join users on users.id = author order by todos.id limit 1"
     const before = t.calls.length
     assert.deepStrictEqual((yield* t.check(page, [], rename(2), rename(1))).whole, ['"todos"'])
-    assert.strictEqual(t.calls.length, before + 1, "a plan, and no probe")
+    assert.strictEqual(t.calls.length, before + 1, "a plan, and no key lookup")
   })
 
   test("take no values from the result for a join that has a say in its rows", function* () {
@@ -183,7 +183,7 @@ suite("derived rows", (test) => {
     yield* t.check(text, [3], undefined, rename(2))
   })
 
-  test("probe only by an index, and only up to a limit", function* () {
+  test("look keys up only by an index, and only up to a limit", function* () {
     const t = yield* open(
       "insert into todos select n, 5, 1 from generate_series(10, 1100) as n; insert into todos values (2000, 5, 3)",
       ["users", PgCache.table("todos", { org: "integer", title: "text" })]
@@ -192,7 +192,7 @@ suite("derived rows", (test) => {
     assert.deepStrictEqual((yield* t.check(`${text} org = $1`, [5], undefined, rename(3))).whole, ['"users"'])
     const before = t.calls.length
     assert.deepStrictEqual((yield* t.check(`${text} title = $1`, ["Tea"], undefined, rename(1))).whole, ['"users"'])
-    assert.strictEqual(t.calls.length, before + 1, "a plan, and no probe")
+    assert.strictEqual(t.calls.length, before + 1, "a plan, and no key lookup")
   })
 
   test("cover partitions, children, and the tables that functions name", function* () {
@@ -250,7 +250,7 @@ suite("derived rows", (test) => {
       ] as const
     })
     const joined = "select name from todos join users on users.id = author where org = $1"
-    // A policy would hide rows from a probe, but not from the tables' owner.
+    // A policy would hide rows from a key lookup, but not from the tables' owner.
     assert.deepStrictEqual((yield* t.check(joined, [3], undefined, rename(1), as(1))).whole, ['"users"'])
     yield* t.check(joined, [3], rename(2), rename(1))
     const [move, leave] = ["update members set org = org + 10 where who =", "delete from members where who ="]

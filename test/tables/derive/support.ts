@@ -9,8 +9,8 @@ import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
 import { plainOf } from "../../../src/pgcache/memory/Conditions.ts"
 import { isInDoubt } from "../../../src/pgcache/memory/Memory.ts"
 import { tablesOf } from "../../../src/pgcache/Options.ts"
+import * as DeferredLookups from "../../../src/pgcache/read/DeferredLookups.ts"
 import { Load } from "../../../src/pgcache/read/Load.ts"
-import * as Probing from "../../../src/pgcache/read/Probing.ts"
 import * as Tally from "../../../src/pgcache/read/Tally.ts"
 import * as Names from "../../../src/pgcache/sql/Names.ts"
 import type * as Derive from "../../../src/tables/derive/Derive.ts"
@@ -26,7 +26,7 @@ export interface Options {
   readonly settings?: Settings
   /** Whether the result's values are at hand. Default true. */
   readonly hasOutput?: boolean
-  /** Whether the probes wait until a joined table changes, as in `PgCache`. Otherwise they run at once, as in the outbox. */
+  /** Whether the key lookups wait until a joined table changes, as in `PgCache`. Otherwise they run at once, as in the outbox. */
   readonly defers?: boolean
 }
 
@@ -117,7 +117,7 @@ export const processOn = (
         for (const rows of derived.rows) load.follow(rows)
         const tags = [...load.tags, ...derived.definitions]
         const isStored = !load.isUnguarded && (derived.refusal ?? derived.time ?? derived.ignored) === undefined
-        for (const probe of derived.probes) load.join(probe)
+        for (const lookup of derived.lookups) load.join(lookup)
         const slot = `read ${++reads}`
         if (isStored && memory.history.isUnchangedSince(load.asOf, tags))
           memory.keep(
@@ -130,7 +130,7 @@ export const processOn = (
         const holds = Effect.gen(function* () {
           const entry = memory.find(slot)
           if (entry === undefined || entry.tags.changed !== undefined) return false
-          return !isInDoubt(entry) || (yield* Probing.narrow({ cache, slot, tally }, entry)) !== undefined
+          return !isInDoubt(entry) || (yield* DeferredLookups.narrow({ cache, slot, tally }, entry)) !== undefined
         })
         return {
           ...derived,

@@ -4,7 +4,7 @@ import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Logger } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { Source } from "../../../src/tables/observe/Source.ts"
-import * as Settings from "../../../src/tables/text/Settings.ts"
+import * as SessionChanges from "../../../src/tables/text/SessionChanges.ts"
 import * as Steps from "../../../src/tables/text/Steps.ts"
 import { bare, inWorld, isHit, withSql } from "../../pgcache/bare.ts"
 import { drivers, exec, promised, secondPool } from "../../pgcache/libraries.ts"
@@ -26,7 +26,7 @@ it.each([
   ["create table temp (temp int)", undefined],
   ["select 'into temp a', temp from b", undefined]
 ])("%s makes the temporary table %s", (text, name) => {
-  assert.strictEqual(Settings.of(text, []).changes[0]?.name, name)
+  assert.strictEqual(SessionChanges.of(text, []).changes[0]?.name, name)
 })
 
 describe("a pool whose server shows no temporary table", () => {

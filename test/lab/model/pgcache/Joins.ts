@@ -1,4 +1,4 @@
-/** A table whose rows each lead to the items of one organisation, and a gate before the plans and probes of all processes. */
+/** A table whose rows each lead to the items of one organisation, and a gate before the plans and key lookups of all processes. */
 import { Effect, Latch, Semaphore } from "effect"
 import type { SqlClient } from "effect/sql"
 import type { History, Value } from "./History.ts"
@@ -18,7 +18,7 @@ export class Joins {
   readonly #arrived = Latch.makeUnsafe()
   readonly #turn = Semaphore.makeUnsafe(1)
 
-  /** Only plans and probes reserve a connection of the application's client. */
+  /** Only plans and key lookups reserve a connection of the application's client. */
   constructor(sql: SqlClient.SqlClient, history: History) {
     this.#sql = sql
     this.#history = history
@@ -37,7 +37,7 @@ export class Joins {
     )
   }
 
-  /** Runs an effect while plans and probes wait. It gets an effect that ends when one of them does. */
+  /** Runs an effect while plans and key lookups wait. It gets an effect that ends when one of them does. */
   whileHeld<A, R>(use: (arrival: Effect.Effect<void>) => Effect.Effect<A, never, R>): Effect.Effect<A, never, R> {
     const hold = Effect.andThen(this.#arrived.close, this.#gate.close)
     return this.#turn.withPermit(Effect.ensuring(Effect.andThen(hold, use(this.#arrived.await)), this.#gate.open))

@@ -9,15 +9,15 @@ import { History } from "../../../../src/pgcache/memory/History.ts"
 import { Memory } from "../../../../src/pgcache/memory/Memory.ts"
 import { ReadersByTag } from "../../../../src/pgcache/memory/ReadersByTag.ts"
 import { Admission } from "../../../../src/pgcache/read/Admission.ts"
+import { lookupPrefix } from "../../../../src/pgcache/read/DeferredLookups.ts"
 import { Flight } from "../../../../src/pgcache/read/Flight.ts"
 import { Habits, limits } from "../../../../src/pgcache/read/Habits.ts"
 import { Load } from "../../../../src/pgcache/read/Load.ts"
-import { lookupPrefix } from "../../../../src/pgcache/read/Probing.ts"
 import { Services } from "../../../../src/pgcache/read/Services.ts"
 import { Caller } from "../../../../src/pgcache/read/Sharing.ts"
 import { Spy } from "../../../../src/pgcache/read/Spy.ts"
 import { Surroundings } from "../../../../src/pgcache/read/Surroundings.ts"
-import { Probe } from "../../../../src/tables/derive/Probe.ts"
+import { KeyLookup } from "../../../../src/tables/derive/KeyLookup.ts"
 import { OpenTransaction } from "../../../../src/tables/driver/OpenTransaction.ts"
 import { Recording } from "../../../../src/tables/observe/Recording.ts"
 
@@ -39,24 +39,24 @@ const replacing = <A extends object, Name extends keyof A>(
       })
   ).pipe(Effect.asVoid)
 
-const probers = new WeakSet<object>()
+const senders = new WeakSet<object>()
 
-/** Plants a fault for the fibers that have sent a probe. */
-const afterProbes = <R>(planted: Effect.Effect<void, never, R>) =>
+/** Plants a fault for the fibers that have sent a key lookup. */
+const afterLookups = <R>(planted: Effect.Effect<void, never, R>) =>
   Effect.andThen(
     replacing(
-      Probe.prototype,
+      KeyLookup.prototype,
       "run",
       (run) =>
-        function (this: Probe, ...parts) {
-          probers.add(Object(Fiber.getCurrent()))
+        function (this: KeyLookup, ...parts) {
+          senders.add(Object(Fiber.getCurrent()))
           return run.apply(this, parts)
         }
     ),
     planted
   )
 
-const hasProbed = () => probers.has(Object(Fiber.getCurrent()))
+const hasLookedUp = () => senders.has(Object(Fiber.getCurrent()))
 
 /** The marker of the declared tables has only a backend and a time, and that of all definitions many hashes too. */
 const mostWordsOfTables = 6
@@ -222,28 +222,28 @@ export const faults = {
     rule: "a value from before DDL",
     planted: trustingMarkers((words) => words > mostWordsOfTables)
   },
-  "no confirmation follows a probe": {
+  "no confirmation follows a key lookup": {
     rule: "an old value",
-    planted: afterProbes(
+    planted: afterLookups(
       replacing(
         Confirmations.prototype,
         "after",
         (after) =>
           function (this: Confirmations, since) {
-            return hasProbed() ? Effect.succeed(true) : after.call(this, since)
+            return hasLookedUp() ? Effect.succeed(true) : after.call(this, since)
           }
       )
     )
   },
-  "nobody asks whether the rows of a probe have changed": {
+  "nobody asks whether the rows of a key lookup have changed": {
     rule: "an old value",
-    planted: afterProbes(
+    planted: afterLookups(
       replacing(
         History.prototype,
         "isUnchangedSince",
         (isUnchanged) =>
           function (this: History, ticket, tags) {
-            return hasProbed() || isUnchanged.call(this, ticket, tags)
+            return hasLookedUp() || isUnchanged.call(this, ticket, tags)
           }
       )
     )
@@ -270,7 +270,7 @@ export const faults = {
   "a query in runPromise does not find its load": {
     rule: "an old value",
     planted: replacing(
-      perProcess("EnclosingLoads/1/carrier", (): { storage?: object } => ({})),
+      perProcess("EnclosingLoads/carrier", (): { storage?: object } => ({})),
       "storage",
       () => ({ run: (_: unknown, f: () => unknown) => f(), getStore: () => undefined })
     )

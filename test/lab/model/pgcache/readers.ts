@@ -231,7 +231,7 @@ export const make = (
       (org) => direct(org, allRows)
     ),
     batched: queryOf("batched", none, batched),
-    // Any write to the joined table may end it, as when its probe fails.
+    // Any write to the joined table may end it, as when its key lookup fails.
     joined: queryOf("joined", undefined, (key, _, argument) =>
       Effect.map(joins.select(key, argument - key), (cells) => ({ cells, declared: [allRows] }))
     ),
@@ -437,8 +437,8 @@ export const make = (
     yield* Fiber.join(yield* joins.whileHeld(() => both))
   })
 
-  /** Reads a join again after a write to its rows. Its pointer may move between that read's confirmation and its probe. */
-  const probing = Effect.gen(function* () {
+  /** Reads a join again after a write to its rows. Its pointer may move between that read's confirmation and its key lookup. */
+  const lookingUp = Effect.gen(function* () {
     const first = 10 * ++freshKeys
     const joined = (key: number) => Effect.suspend(() => read("joined", first + key, usual(), "succeeds", Effect.void))
     /** Loads some keys, and gives the first whose joined rows are written afterwards. */
@@ -483,7 +483,7 @@ export const make = (
     [namespace === "" ? 1 : 0, () => ofUsers],
     [namespace === "" ? 0.5 : 0, () => inOneBatch],
     [namespace === "" && !history.program.hasHungLoads ? 0.15 : 0, () => unplanned],
-    [namespace === "" ? 0.25 : 0, () => probing],
+    [namespace === "" ? 0.25 : 0, () => lookingUp],
     [namespace === "" ? 0.7 : 0, () => read("joined", pick(orgs), usual())],
     [
       namespace === "" ? 0.5 : 0,

@@ -4,7 +4,7 @@
  * filter only those, so the limit bounds what it reads.
  */
 import { identifier, literal } from "../declare/Quote.ts"
-import type { Equality, Known, Probed, Scan, Texts } from "./Scans.ts"
+import type { Equality, Known, LookedUp, Scan, Texts } from "./Scans.ts"
 import type { Settings } from "./Statement.ts"
 
 /** If a scan has more rows than this, its probe overflows, and narrows no table that is joined to it. */
@@ -23,7 +23,7 @@ export interface Answer {
   readonly overflows: ReadonlyArray<string>
 }
 
-export interface ProbeQuery {
+export interface KeyLookupQuery {
   readonly text: string
   readonly read: (answer: string) => Answer
 }
@@ -43,27 +43,27 @@ interface Step {
   readonly limit: number
   readonly columns: ReadonlyArray<string>
   /** The equalities by which it finds its rows. */
-  readonly lookups: ReadonlyArray<Equality>
+  readonly indexed: ReadonlyArray<Equality>
 }
 
 /** The column of a step that tells whether a row passes its filter. */
 const passes = "ghostdb_passes"
 
 /** There is no query if it has no step: if no value is certain that it could start from, or each would overflow. */
-export const make = (scans: ReadonlyArray<Scan>, known: Known, options: Options): ProbeQuery | undefined => {
+export const make = (scans: ReadonlyArray<Scan>, known: Known, options: Options): KeyLookupQuery | undefined => {
   const wanted = Map.groupBy(
-    scans.flatMap(({ equalities }) => equalities.flatMap(({ probed }) => probed)),
+    scans.flatMap(({ equalities }) => equalities.flatMap(({ lookedUp }) => lookedUp)),
     ({ scan }) => scan
   )
   const steps = new Map<Scan, Step>()
 
   const isUsable = (equality: Equality) =>
-    (known.get(equality)?.length ?? Infinity) <= maxRows && equality.probed.every(({ scan }) => steps.has(scan))
+    (known.get(equality)?.length ?? Infinity) <= maxRows && equality.lookedUp.every(({ scan }) => steps.has(scan))
   const conditionOf = (equality: Equality): string => {
     const [texts, column] = [known.get(equality) ?? [], identifier(equality.column)]
     // A string without a type takes that of the column, so the index serves.
     const members = texts.flatMap((text) => (text === null ? [] : `"${text.toWellFormed().replace(/["\\]/g, "\\$&")}"`))
-    const arrays = equality.probed.map(
+    const arrays = equality.lookedUp.map(
       (from) => `array(select ${identifier(from.column)} from ${steps.get(from.scan)?.name} where ${passes})`
     )
     if (members.length > 0) arrays.push(literal(`{${members}}`))
@@ -76,17 +76,17 @@ export const make = (scans: ReadonlyArray<Scan>, known: Known, options: Options)
   for (const scan of scans) {
     const [columns, terms] = [[...new Set(wanted.get(scan)?.map(({ column }) => column))], scan.terms]
     if (columns.length === 0 || terms === undefined) continue
-    const lookups = terms.map(({ lookup }) => lookup.slice(0, [...lookup.map(isUsable), false].indexOf(false)))
-    if (lookups.some((lookup) => lookup.length === 0)) continue
+    const indexed = terms.map(({ byIndex }) => byIndex.slice(0, [...byIndex.map(isUsable), false].indexOf(false)))
+    if (indexed.some((byIndex) => byIndex.length === 0)) continue
     const limit = scan.isPaged ? Math.min(options.maxPagedRows, maxRows) : maxRows
-    const rows = `from only ${scan.relation} where ${anyOf(lookups)} limit ${limit + 1}`
-    const sources = lookups.flat().flatMap(({ probed }) => probed.map((from) => steps.get(from.scan)?.query))
+    const rows = `from only ${scan.relation} where ${anyOf(indexed)} limit ${limit + 1}`
+    const sources = indexed.flat().flatMap(({ lookedUp }) => lookedUp.map((from) => steps.get(from.scan)?.query))
     const key = [rows, ...sources].join()
     if (options.overflows(key)) continue
     // The values of an earlier step may be incomplete, so they filter nothing.
-    const filter = anyOf(terms.map(({ all }) => all.filter((one) => one.probed.length === 0 && isUsable(one))))
+    const filter = anyOf(terms.map(({ all }) => all.filter((one) => one.lookedUp.length === 0 && isUsable(one))))
     const query = `select ${columns.map(identifier)}, ${filter} as ${passes} ${rows}`
-    steps.set(scan, { name: `step_${steps.size}`, query, key, limit, columns, lookups: lookups.flat() })
+    steps.set(scan, { name: `step_${steps.size}`, query, key, limit, columns, indexed: indexed.flat() })
   }
   if (steps.size === 0) return undefined
 
@@ -100,20 +100,20 @@ export const make = (scans: ReadonlyArray<Scan>, known: Known, options: Options)
     read: (answer) => {
       const results: ReadonlyArray<ReadonlyArray<ReadonlyArray<string | null> | null>> = JSON.parse(answer)
       const hasOverflowed = (step: Step) => (results[all.indexOf(step)]?.length ?? Infinity) > step.limit
-      const probedTexts = ({ column, scan }: Probed): Texts => {
+      const lookedUpTexts = ({ column, scan }: LookedUp): Texts => {
         const step = steps.get(scan)
-        if (step === undefined || hasOverflowed(step) || !step.lookups.every(textsOf)) return undefined
+        if (step === undefined || hasOverflowed(step) || !step.indexed.every(textsOf)) return undefined
         const at = step.columns.indexOf(column)
         return results[all.indexOf(step)]?.flatMap((row) => (row === null ? [] : [row[at] ?? null]))
       }
       const found = new Map<Equality, Texts>()
       const textsOf = (equality: Equality): Texts =>
         found.getOrInsertComputed(equality, () => {
-          const [own, lists] = [known.get(equality), equality.probed.map(probedTexts)]
+          const [own, lists] = [known.get(equality), equality.lookedUp.map(lookedUpTexts)]
           if (own === undefined || !lists.every((texts) => texts !== undefined)) return undefined
-          const probed = lists.flat()
-          if (equality.countsNulls && probed.includes(null)) return undefined
-          return [...new Set([...own, ...probed.filter((text) => text !== null)])]
+          const lookedUp = lists.flat()
+          if (equality.countsNulls && lookedUp.includes(null)) return undefined
+          return [...new Set([...own, ...lookedUp.filter((text) => text !== null)])]
         })
       return { textsOf, overflows: all.filter(hasOverflowed).map(({ key }) => key) }
     }

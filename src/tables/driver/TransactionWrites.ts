@@ -23,7 +23,7 @@ export interface BlockedCallers {
   readonly hasTransaction?: (() => boolean) | undefined
 }
 
-export class Writes implements HookedTransaction {
+export class TransactionWrites implements HookedTransaction {
   readonly #writer: Outboxes.Writer
   /** For each outbox that was running when the transaction began, the wait for the transaction's notes. */
   readonly #waits: ReadonlyMap<Outboxes.Outbox, Outboxes.WriteWait>
@@ -44,13 +44,13 @@ export class Writes implements HookedTransaction {
   }
 
   /** The writes of a transaction that begins after this call. */
-  static fromNow(writer: Outboxes.Writer): Writes {
-    return new Writes(writer, Outboxes.ofDriver(writer))
+  static fromNow(writer: Outboxes.Writer): TransactionWrites {
+    return new TransactionWrites(writer, Outboxes.ofDriver(writer))
   }
 
   /** The writes of a transaction whose beginning the hook has not seen, such as a prepared one. */
-  static unknown(writer: Outboxes.Writer): Writes {
-    return new Writes(writer, [], "")
+  static unknown(writer: Outboxes.Writer): TransactionWrites {
+    return new TransactionWrites(writer, [], "")
   }
 
   get hasWritten(): boolean {
@@ -77,8 +77,8 @@ export class Writes implements HookedTransaction {
     this.#appliedBy = appliedBy
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
       if (this.#isCertain) outbox.onWrite(this.#writer)
-      const { onUnapplied, wait: forNotes } = this.#waits.get(outbox) ?? Outboxes.waitOf(outbox, true)
-      const whole = outbox.forStatements([sample], forNotes) ?? forNotes
+      const { onUnapplied, wait: forRecords } = this.#waits.get(outbox) ?? Outboxes.waitOf(outbox, true)
+      const whole = outbox.forStatements([sample], forRecords) ?? forRecords
       const wait = blockedCallers
         ? outbox.givingWay(whole, blockedCallers.hasQueue, blockedCallers.hasTransaction)
         : whole

@@ -1,9 +1,9 @@
-/** A probe reads hardly more rows than its statement, and a page mostly needs none. */
+/** A key lookup reads hardly more rows than its statement, and a page mostly needs none. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as Probe from "../../../src/tables/derive/Probe.ts"
+import * as KeyLookup from "../../../src/tables/derive/KeyLookup.ts"
 import { pool } from "../../pgcache/log/world.ts"
 import { connect, Server, start } from "../../pgcache/support.ts"
 import { changing } from "../../support/withLimits.ts"
@@ -18,8 +18,8 @@ const tables = ["users", "messages"]
 
 const world = Effect.gen(function* () {
   const t = yield* open(schema, tables)
-  const probes = () => t.calls.filter(([, statement]) => statement === "{}")
-  /** How many messages PostgreSQL reads for the last probe. */
+  const lookups = () => t.calls.filter(([, statement]) => statement === "{}")
+  /** How many messages PostgreSQL reads for the last key lookup. */
   const rowsRead = Effect.promise(async () => {
     const client = await t.app.connect()
     const count = async () =>
@@ -30,19 +30,19 @@ const world = Effect.gen(function* () {
       ).rows[0].n
     await client.query("begin; set local enable_seqscan = off")
     const before = await count()
-    await client.query(JSON.parse(probes().at(-1)?.[2] ?? "")[0])
+    await client.query(JSON.parse(lookups().at(-1)?.[2] ?? "")[0])
     const rows: number = (await count()) - before
     await client.query("rollback").finally(() => client.release())
     return rows
   })
-  return { ...t, probes, rowsRead }
+  return { ...t, lookups, rowsRead }
 })
 
 const joined = "from messages join users on users.id = author"
 
 const page = (columns: string) => `select ${columns} ${joined} where room = $1 order by sent desc limit 20`
 
-suite("a probe", (test) => {
+suite("a key lookup", (test) => {
   test("that has overflowed is not repeated for its values until a pause has passed", function* () {
     const t = yield* world
     const count = `select count(name), max(name) ${joined} where room = $1`
@@ -52,10 +52,10 @@ suite("a probe", (test) => {
       assert.isFalse(yield* read.isKept)
     }
     yield* t.read(`select min(name) ${joined} where room = $1`, [1])
-    assert.lengthOf(t.probes(), 1)
+    assert.lengthOf(t.lookups(), 1)
     yield* t.check(count, [2], rename(2), rename(1))
 
-    yield* changing(Probe.limits, { pause: 0 })
+    yield* changing(KeyLookup.limits, { pause: 0 })
     yield* t.sql("update messages set room = 4 where room = 1")
     assert.deepStrictEqual((yield* t.read(count, [4])).whole, ['"users"'])
     yield* t.sql("delete from messages where sent <= 1000")
@@ -103,14 +103,14 @@ suite("a page", (test) => {
     const t = yield* world
     for (const columns of ["author, name", "users.id, name"])
       yield* t.check(page(columns), [1], rename(2), rename(1), { defers: true })
-    assert.isEmpty(t.probes())
+    assert.isEmpty(t.lookups())
     yield* t.sql("update messages set author = 9 where sent = 1500; update messages set author = 2 where sent = 1499")
     yield* t.check(page("author, name"), [1], rename(3), "insert into users values (9, 'Di')", { defers: true })
     const filtered = page("author, name").replace("where", "where name not like 'Bob%' and")
     yield* t.check(filtered, [1], undefined, "update users set name = 'Ed' where id = 2", { defers: true })
   })
 
-  test("needs no probe if its sort column is not selected, unless two of its columns have one name", function* () {
+  test("needs no key lookup if its sort column is not selected, unless two of its columns have one name", function* () {
     const t = yield* open(schema, tables)
     const client = Effect.provideService(SqlClient.SqlClient, yield* connect(yield* Server, t.database))
     const app = PgCache.driver(yield* pool(t.port, t.database))

@@ -32,7 +32,7 @@ describe("the hook on getStore", () => {
 
   it("passes arguments on, is shared by copies, and returns after another library has replaced it", async () => {
     const code = `prototype.getStore = function (...args) { return args[0] ?? original.call(this) }
-      const source = import.meta.resolve("effect-ghostdb/PgCache").replace("entry/PgCache", "tables/observe/Stores")
+      const source = import.meta.resolve("effect-ghostdb/PgCache").replace("entry/PgCache", "tables/observe/AsyncStorage")
       const [one, copy] = [await import(source), await import(source + "?copy")]
       one.hook()
       const first = prototype.getStore

@@ -19,16 +19,16 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
+import type { Memo, Packed } from "../../tables/derive/KeyLookup.ts"
 import { limits } from "../../tables/derive/Planner.ts"
-import type { Memo, Packed } from "../../tables/derive/Probe.ts"
 import { type Log, tagsOf } from "../log/Log.ts"
-import { type Entry, type Memory, tagsOfJoins, type Unprobed } from "../memory/Memory.ts"
+import { type DeferredJoins, type Entry, type Memory, tagsOfJoins } from "../memory/Memory.ts"
 import type { Call } from "./Call.ts"
 import type { Tally } from "./Tally.ts"
 
 type Tags = ReadonlyArray<string>
 
-const running = new WeakMap<Unprobed, Fiber.Fiber<Tags | undefined>>()
+const running = new WeakMap<DeferredJoins, Fiber.Fiber<Tags | undefined>>()
 
 /** No call's key begins with this, since a key escapes a percent sign. */
 export const lookupPrefix = "%!"
@@ -54,23 +54,23 @@ const lookUp = Effect.fnUntraced(function* (
   tally: Tally,
   slot: string,
   entry: Entry,
-  { asOf, joins }: Unprobed
+  { asOf, joins }: DeferredJoins
 ): Effect.fn.Return<Tags | undefined> {
   const [deadline, found] = [RealTime.now() + limits.wait, new Set<string>()]
   for (const join of joins) {
-    const lookup = join.probe.unpack()
+    const lookup = join.lookup.unpack()
     if (lookup === undefined) for (const tag of join.tags) found.add(tag)
     for (const rows of lookup === undefined
       ? []
-      : yield* lookup.run(deadline, undefined, memoOf(log, memory, join.probe))) {
+      : yield* lookup.run(deadline, undefined, memoOf(log, memory, join.lookup))) {
       tally.narrowed.addCause(rows)
       for (const tag of tagsOf(log, rows) ?? join.tags) found.add(tag)
     }
   }
-  const [probed, tags] = [[...found], [...found.union(new Set(entry.tags.keys))]]
-  tally.onProbed(tagsOfJoins(joins), tags)
+  const [lookedUp, tags] = [[...found], [...found.union(new Set(entry.tags.keys))]]
+  tally.onLookedUp(tagsOfJoins(joins), tags)
   const isUnchanged = () => {
-    const changed = probed.find((tag) => !memory.history.isUnchangedSince(asOf, [tag]))
+    const changed = lookedUp.find((tag) => !memory.history.isUnchangedSince(asOf, [tag]))
     tally.onEnded(changed)
     return changed === undefined && entry.tags.changed === undefined && memory.find(slot) === entry
   }
@@ -87,9 +87,9 @@ export const narrow = (
   { cache, slot, tally }: Pick<Call<unknown, unknown, unknown>, "cache" | "slot" | "tally">,
   entry: Entry
 ): Effect.Effect<Tags | undefined> => {
-  const [{ log, memory }, { unprobed }] = [cache, entry]
-  if (log === undefined || unprobed === undefined) return Effect.succeed(entry.tags.keys)
+  const [{ log, memory }, { deferred }] = [cache, entry]
+  if (log === undefined || deferred === undefined) return Effect.succeed(entry.tags.keys)
   return Fiber.join(
-    running.getOrInsertComputed(unprobed, () => Effect.runFork(lookUp(log, memory, tally, slot, entry, unprobed)))
+    running.getOrInsertComputed(deferred, () => Effect.runFork(lookUp(log, memory, tally, slot, entry, deferred)))
   )
 }

@@ -4,8 +4,8 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import * as RealTime from "../connection/RealTime.ts"
 import type { Rows } from "../declare/DeclaredTable.ts"
 import * as Causes from "../plan/Causes.ts"
+import * as KeyLookupQuery from "./KeyLookupQuery.ts"
 import * as PlanFunction from "./PlanFunction.ts"
-import * as ProbeQuery from "./ProbeQuery.ts"
 import type { Requests } from "./Requests.ts"
 import * as Scans from "./Scans.ts"
 import type { Settings, Source, Statement } from "./Statement.ts"
@@ -76,12 +76,12 @@ export class Packed {
   }
 
   /** Gives undefined if the plan or the pool is gone. */
-  unpack(): Probe | undefined {
+  unpack(): KeyLookup | undefined {
     const [scans, source] = [this.#shared.scans.deref(), this.#shared.source.deref()]
     if (scans === undefined || source === undefined) return undefined
     const [lists, settings, maxPagedRows]: [Array<Scans.Texts | null>, Settings, number | null] = JSON.parse(this.#text)
     const known = new Map(equalitiesOf(scans).map((equality, at) => [equality, lists[at] ?? undefined]))
-    return new Probe(this.#shared.requests, scans, known, { settings, source }, maxPagedRows ?? Infinity)
+    return new KeyLookup(this.#shared.requests, scans, known, { settings, source }, maxPagedRows ?? Infinity)
   }
 }
 
@@ -92,7 +92,7 @@ export interface Memo {
   readonly keep: (answer: string, readFrom: ReadonlyArray<Rows>) => void
 }
 
-export class Probe {
+export class KeyLookup {
   readonly #requests: Requests
   readonly #scans: ReadonlyArray<Scans.Scan>
   readonly #known: Scans.Known
@@ -116,8 +116,8 @@ export class Probe {
   }
 
   /** The joined tables as far as they are narrowed without the lookup, which may be not at all. */
-  get unprobed(): ReadonlyArray<Rows> {
-    return this.#rowsOf(Scans.withoutProbe(this.#known))
+  get fallbackRows(): ReadonlyArray<Rows> {
+    return this.#rowsOf(Scans.withoutLookup(this.#known))
   }
 
   pack(): Packed {
@@ -138,11 +138,11 @@ export class Probe {
    */
   run(deadline: number, connectedBy?: number, memo?: Memo): Effect.Effect<ReadonlyArray<Rows>> {
     const source = this.#source
-    const widened = (cause: string) => this.#rowsOf(Scans.withoutProbe(this.#known), cause)
+    const widened = (cause: string) => this.#rowsOf(Scans.withoutLookup(this.#known), cause)
     if (isRefused(this.#scans)) return Effect.succeed(widened(Causes.ofRefusal))
     const paused = overflows.getOrInsertComputed(source, noOverflows)
     let cause = Causes.ofValues
-    const query = ProbeQuery.make(this.#scans, this.#known, {
+    const query = KeyLookupQuery.make(this.#scans, this.#known, {
       maxPagedRows: this.#maxPagedRows,
       overflows: (key) => {
         const isPaused = (paused.use(key) ?? -Infinity) > RealTime.now()
@@ -155,7 +155,7 @@ export class Probe {
     const isWhole = cause === Causes.ofValues
     if (isWhole && memo?.answer !== undefined)
       return Effect.succeed(this.#rowsOf(query.read(memo.answer).textsOf, cause))
-    const call = { settings: [...this.#settings, ...ProbeQuery.settings], queries: [query.text], deadline }
+    const call = { settings: [...this.#settings, ...KeyLookupQuery.settings], queries: [query.text], deadline }
     const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, source, call), {
       onSuccess: ([text]) => text,
       onFailure: ({ code }) => {
@@ -175,11 +175,13 @@ export class Probe {
   /** The rows whose change may change the answer. The scan of a page may not count the column that leads to another. */
   #readFrom(textsOf: (equality: Scans.Equality) => Scans.Texts): ReadonlyArray<Rows> {
     const sources = Map.groupBy(
-      equalitiesOf(this.#scans).flatMap(({ probed }) => probed),
+      equalitiesOf(this.#scans).flatMap(({ lookedUp }) => lookedUp),
       ({ scan }) => scan
     )
-    return [...sources].flatMap(([scan, probed]) => {
-      const isCounted = [...probed, ...scan.equalities].every(({ column }) => scan.whole.reads?.names.includes(column))
+    return [...sources].flatMap(([scan, lookedUp]) => {
+      const isCounted = [...lookedUp, ...scan.equalities].every(({ column }) =>
+        scan.whole.reads?.names.includes(column)
+      )
       return Scans.rowsOf(scan, textsOf).map((rows) => (isCounted ? rows : { ...rows, reads: undefined }))
     })
   }
@@ -196,7 +198,7 @@ export const of = (
   known: Scans.Known,
   statement: Statement,
   columns: number
-): Probe => {
+): KeyLookup => {
   const maxPagedRows = scans.some(({ isPaged }) => isPaged) ? maxPagedRowsOf(statement, columns) : Infinity
-  return new Probe(requests, scans, known, statement, maxPagedRows)
+  return new KeyLookup(requests, scans, known, statement, maxPagedRows)
 }

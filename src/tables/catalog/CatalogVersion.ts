@@ -62,7 +62,7 @@ const lists = `select temporary, array(${watched} except select unnest(temporary
   from (select array(select oid from pg_class where relpersistence = 't') as temporary offset 0) as lists offset 0`
 
 /** An expression for the stamp. */
-export const stamp = `(select concat_ws(' ', ${[
+export const version = `(select concat_ws(' ', ${[
   unnamed,
   hashOf(`pg_rewrite where ${isOwn()} and ev_class <> all (temporary)`),
   ...["pg_policy", "pg_proc"].map((name) => hashOf(`${name} where ${isOwn()}`)),
@@ -90,7 +90,7 @@ export const stamp = `(select concat_ws(' ', ${[
  * the columns, indexes and triggers of relations, and PostgreSQL invalidates a relation's cached plans with each change
  * of those. `markerOf` gives an expression that changes then, or with the list of the relations' oids.
  */
-export const withMarker = (markerOf: (oids: string) => string): string =>
+export const ddlMarker = (markerOf: (oids: string) => string): string =>
   `concat_ws(' ', ${[
     markerOf(`array(select oid from pg_class where ${isOwn()} and (${isRelation} or relkind = 'c') order by 1)::text`),
     unnamed,

@@ -6,10 +6,10 @@ import { Effect } from "effect"
 import { vi } from "vitest"
 import * as DriverTransactions from "../../../src/cache/context/DriverTransactions.ts"
 import { InFlight } from "../../../src/tables/connection/InFlight.ts"
-import { Connection, inCallback } from "../../../src/tables/driver/Connection.ts"
+import { HookedConnection, inCallback } from "../../../src/tables/driver/HookedConnection.ts"
 import { Lender } from "../../../src/tables/driver/Lender.ts"
 import { Standstill } from "../../../src/tables/driver/Standstill.ts"
-import { Writes } from "../../../src/tables/driver/Writes.ts"
+import { TransactionWrites } from "../../../src/tables/driver/TransactionWrites.ts"
 import { turns } from "../../outbox/stoppedTime.ts"
 import { addOutbox } from "../../support/outboxes.ts"
 
@@ -35,7 +35,7 @@ const setUp = Effect.gen(function* () {
   const standstill = new Standstill(() => false)
   vi.spyOn(standstill, "onProgress")
   const activity = { transactions: new InFlight(), hasQueue: () => true, standstill }
-  const connection = new Connection(writer, { activity, lease, lender }).hold()
+  const connection = new HookedConnection(writer, { activity, lease, lender }).hold()
   yield* Effect.addFinalizer(() => Effect.sync(() => connection.onClosed()))
   const earlier = new Set(DriverTransactions.open)
   /** Sends a statement, and gives the function that answers it. */
@@ -131,7 +131,7 @@ describe("a transaction", () => {
   })
 
   test("counts as applied only by the wait of its last commit", async ({ step, apply, outbox, writer }) => {
-    const writes = Writes.fromNow(writer)
+    const writes = TransactionWrites.fromNow(writer)
     writes.observe(update)
     for (const hasFailed of [false, false]) await step(() => void writes.applied(hasFailed))
     await apply(0)

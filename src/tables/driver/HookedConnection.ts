@@ -28,7 +28,7 @@ import {
 } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 import { TransactionSteps } from "./TransactionSteps.ts"
-import { type BlockedCallers, mayWrite, Writes } from "./Writes.ts"
+import { type BlockedCallers, mayWrite, TransactionWrites } from "./TransactionWrites.ts"
 
 /** What the hook knows of a connection that a caller holds while it waits. */
 export interface CheckoutContext {
@@ -68,12 +68,12 @@ const stepsOf = ({ text }: Statement): ReadonlyArray<Steps.Step> =>
 const onlyRead = (writer: Writer, steps: ReadonlyArray<Steps.Step>): boolean =>
   steps.every((step) => step.control === undefined && !mayWrite(writer, step.text))
 
-export class Connection implements Sender, Lendable {
+export class HookedConnection implements Sender, Lendable {
   readonly #writer: Writer
   readonly #checkout: CheckoutContext | undefined
   readonly #steps: TransactionSteps
   #line: Line = { transaction: undefined }
-  #transaction: Writes | undefined
+  #transaction: TransactionWrites | undefined
   /** Takes the transaction out of the pool's count. */
   #uncount: (() => void) | undefined
   #order = new Order()
@@ -93,7 +93,7 @@ export class Connection implements Sender, Lendable {
     this.#steps = new TransactionSteps(writer, checkout?.activity?.standstill)
   }
 
-  get transaction(): Writes | undefined {
+  get transaction(): TransactionWrites | undefined {
     return this.#transaction
   }
 
@@ -222,7 +222,7 @@ export class Connection implements Sender, Lendable {
     })
   }
 
-  #setTransaction(writes: Writes | undefined): void {
+  #setTransaction(writes: TransactionWrites | undefined): void {
     if (writes === this.#transaction) return
     this.#transaction = writes
     this.#uncount?.()
@@ -233,23 +233,23 @@ export class Connection implements Sender, Lendable {
    * Updates `#transaction` for the steps of one query, and returns the writes that they commit, if any. If they commit
    * several times, it returns the first `Writes`, whose wait also covers the later commits.
    */
-  #commitsOf(steps: ReadonlyArray<Steps.Step>): Writes | undefined {
-    let committed: Writes | undefined
+  #commitsOf(steps: ReadonlyArray<Steps.Step>): TransactionWrites | undefined {
+    let committed: TransactionWrites | undefined
     /** The statements outside a transaction. They commit at the text's end, unless a `BEGIN` takes them in. */
-    let implicit: Writes | undefined
-    const commit = (writes: Writes | undefined) => {
+    let implicit: TransactionWrites | undefined
+    const commit = (writes: TransactionWrites | undefined) => {
       if (writes?.hasWritten === true) committed ??= writes
     }
     for (const step of steps) {
       const open = this.#transaction ?? implicit
       if (step.control === undefined || step.control === "begin") {
-        const writes = open ?? committed ?? Writes.fromNow(this.#writer)
+        const writes = open ?? committed ?? TransactionWrites.fromNow(this.#writer)
         if (step.control === undefined) writes.observe(step.text)
         else this.#setTransaction(writes)
         implicit = this.isInTransaction ? undefined : writes
       } else {
         const known = implicit?.hasWritten === true ? implicit : this.#transaction
-        if (step.control === "commit") commit(known ?? Writes.unknown(this.#writer))
+        if (step.control === "commit") commit(known ?? TransactionWrites.unknown(this.#writer))
         this.#setTransaction(undefined)
         implicit = undefined
       }
@@ -260,7 +260,7 @@ export class Connection implements Sender, Lendable {
 
   #await(
     checkout: CheckoutContext,
-    writes: Writes,
+    writes: TransactionWrites,
     hasFailed: boolean,
     blockedCallers: BlockedCallers,
     holder?: { waiting: number }
@@ -289,7 +289,9 @@ export class Connection implements Sender, Lendable {
 export const ofPool = (writer: Writer, activity: PoolActivity, hasWaited?: () => boolean): Sender =>
   directSender((statement) => {
     const steps = stepsOf(statement)
-    const hook = onlyRead(writer, steps) ? undefined : new Connection(writer).follow(steps, blockedCallersOf(activity))
+    const hook = onlyRead(writer, steps)
+      ? undefined
+      : new HookedConnection(writer).follow(steps, blockedCallersOf(activity))
     const once: CompletionHook | undefined = hook && ((hasFailed) => (hasWaited?.() ? undefined : hook(hasFailed)))
     return Observed.follow(writer, { transaction: undefined }, statement, steps, once)
   })
@@ -304,7 +306,7 @@ export const inCallback = <A>(
   begin: (sender: Sender, open: OpenTransaction) => Promise<A>,
   activity?: PoolActivity
 ): Promise<A> => {
-  const [writes, blockedCallers] = [Writes.fromNow(writer), activity && blockedCallersOf(activity)]
+  const [writes, blockedCallers] = [TransactionWrites.fromNow(writer), activity && blockedCallersOf(activity)]
   const open = new OpenTransaction(writer, standstill)
   // A fiber may take the transaction out of its callback, and go on with it.
   if (Fiber.getCurrent() !== undefined) open.enter()
