@@ -1,4 +1,7 @@
-/** What is known of the functions and keywords of PostgreSQL and its own extensions that are not immutable. */
+/**
+ * Lists the built-in functions and keywords of PostgreSQL that are not immutable, by whether a query that uses one can
+ * be cached: those that give the time, those that are harmless, and system columns that change without a write.
+ */
 
 const oneOf = (...names: ReadonlyArray<string>) => new RegExp(`^(?:${names.join(" ").replaceAll(" ", "|")})$`)
 
@@ -8,7 +11,7 @@ export const timeKeyword = oneOf("current_date current_time current_timestamp lo
 /** The functions that do. `age` does with one argument. */
 export const timeFunction = oneOf("now age timeofday (?:clock|statement|transaction)_timestamp")
 
-/** The functions that depend only on their arguments, the session's settings and what the stamp covers. */
+/** The functions that depend only on their arguments, the session's settings and what the catalog version covers. */
 export const harmless = oneOf(
   "jsonb?_(?:agg|object_agg|build|to|populate|path)\\w* (?:row|array)_to_json to_jsonb?",
   "to_(?:char|date|number|timestamp|tsvector) \\w*to_tsquery ts_headline",

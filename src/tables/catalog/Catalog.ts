@@ -1,9 +1,9 @@
 /**
- * What PostgreSQL's catalog has said at one moment, by the words through which a statement finds it.
+ * A snapshot of PostgreSQL's system catalog, indexed by the names (**words**) under which a statement finds things.
  *
- * Each word that names a user's relation, function or domain has a tag, which changes with their definitions. A result
- * has the tags of the words that its statements reach. So a replaced view drops only its own readers, and processes can
- * judge each other's results.
+ * Each name of a user's relation, function or domain has a **tag**, a hash that changes with its definition. A cached
+ * result has the tags of all names that its statements use, also through views and functions. So `create or replace
+ * view recent` invalidates only the readers of `recent`, and a process can check a result that another has stored.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { keyOf } from "../text/Words.ts"

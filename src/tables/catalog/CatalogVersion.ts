@@ -1,6 +1,7 @@
 /**
- * The SQL for the stamp, which changes with each definition that a plan or a result may depend on. It needs no right
- * and no event trigger, and is the same for every role. A row's `xmin` also shows a change that was undone.
+ * The SQL for the **catalog version**, a hash of each definition that a plan or a cached result may depend on.
+ * Comparing it detects DDL without any privilege or event trigger, and it is the same for every role. It mostly hashes
+ * the `xmin` of catalog rows, which also shows a change that was undone.
  */
 
 /** The condition that an object was made after `initdb`. */
@@ -57,11 +58,13 @@ const watched = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union
 export const versionOfRelation = `case when c.relkind = 'c' or c.relkind <> 'm' and c.oid in (${watched}) then c.xmin::text
   else concat_ws(' ', c.oid, relname, relnamespace, relnatts, relowner, relacl, relrowsecurity) end`
 
-/** Lists of oids that the stamp uses several times. Temporary relations come and go, and no stored result reads one. */
+/**
+ * Lists of oids that the version uses several times. Temporary relations come and go, and no stored result reads one.
+ */
 const lists = `select temporary, array(${watched} except select unnest(temporary)) as watched
   from (select array(select oid from pg_class where relpersistence = 't') as temporary offset 0) as lists offset 0`
 
-/** An expression for the stamp. */
+/** An expression for the catalog version. */
 export const version = `(select concat_ws(' ', ${[
   unnamed,
   hashOf(`pg_rewrite where ${isOwn()} and ev_class <> all (temporary)`),
@@ -86,9 +89,10 @@ export const version = `(select concat_ws(' ', ${[
 ].join(",\n  ")}) from (${lists}) as lists)`
 
 /**
- * A cheap substitute for the stamp, which changes at least as often as a definition does. Most of the stamp's rows are
- * the columns, indexes and triggers of relations, and PostgreSQL invalidates a relation's cached plans with each change
- * of those. `markerOf` gives an expression that changes then, or with the list of the relations' oids.
+ * The **DDL marker**, a cheap substitute for the version that changes at least as often as a definition does. Most of
+ * the version's rows are the columns, indexes and triggers of relations, and PostgreSQL invalidates a relation's cached
+ * plans with each change of those. `markerOf` gives an expression that changes then, or with the list of the relations'
+ * oids.
  */
 export const ddlMarker = (markerOf: (oids: string) => string): string =>
   `concat_ws(' ', ${[

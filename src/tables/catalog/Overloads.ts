@@ -1,5 +1,6 @@
 /**
- * Rules out the overloads, casts and comparisons that a statement cannot reach, since it has no value of their types.
+ * Rules out the overloads, casts and comparisons that a statement cannot call, since it has no value of their types.
+ * Otherwise one volatile overload would keep every query with a function of that name out of the cache.
  *
  * PostGIS has an immutable `ST_SRID(geometry)`, a volatile `ST_SRID(topogeometry)`, and a volatile implicit cast from
  * `topogeometry`. No plan tells which of them runs. But a value of a user's type must come from somewhere: a table with
@@ -20,6 +21,7 @@ export interface Origin {
   readonly oid: number
   /** The type itself, and the arrays, domains, ranges and rows that hold it. */
   readonly holders: ReadonlyArray<number>
+  /** What can produce a value of it, and what can consume one. */
   readonly givers: Spellings
   readonly takers: Spellings
   /** Whether an implicit cast makes it of another type. */

@@ -1,6 +1,10 @@
 /**
- * Follows the words of a statement through views, policies, operators and functions. A plan shows the tables of views
- * and policies, but not those of functions. So each table that a function names counts as a whole.
+ * Computes a statement's **reach**: every table, view and function that it may use, found by looking its words up in
+ * the catalog and following the definitions of views, policies, operators and functions.
+ *
+ * Take `select total(id) from orders`, where the function `total` reads `items`. The plan shows only `orders`. So
+ * `items` is **hidden**, and any change of it invalidates the result. If `total` were volatile, or ran dynamic SQL, the
+ * reach would have a **refusal**: a reason not to cache the result.
  */
 import * as Refusal from "../Refusal.ts"
 import * as SessionChanges from "../text/SessionChanges.ts"
@@ -17,7 +21,7 @@ export interface Reach {
   readonly words: Set<string>
   /** Those of them that stand before a parenthesis. */
   readonly calls: Set<string>
-  /** Those that name a relation, a called function, or a type with a trait. */
+  /** Those that name a relation, a called function, or a type with a trait (see `Types.ts`). */
   readonly definitions: Set<string>
   /** The tables and views that its words may name. */
   readonly relations: Set<Relation>

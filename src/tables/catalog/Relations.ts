@@ -1,4 +1,8 @@
-/** The query that reads relations and functions from PostgreSQL's catalog, and its answer. */
+/**
+ * The query that reads the relations and functions of PostgreSQL's system catalog as one JSON value, and the types of
+ * that answer. A **listed** table is one that the user has given to the cache's layer, so that triggers record its
+ * changes.
+ */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import {
   constraintsOf,

@@ -1,4 +1,7 @@
-/** The query that reads from the catalog what the write of a table sets off, and its answer. */
+/**
+ * The catalog query for what a write to a table sets off: cascading foreign keys, and the code of triggers, rules,
+ * defaults, constraints and policies. `Written.ts` follows these to the further tables that a statement may change.
+ */
 import { isOwn } from "./CatalogVersion.ts"
 
 /** A foreign key by which a change of one table changes another. */

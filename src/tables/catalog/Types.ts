@@ -1,6 +1,7 @@
 /**
- * The SQL that finds the types whose effect on a comparison no plan prints. A plan shows `$1::text::zip` as `($1)::text`,
- * although that domain may cut the text, or give it a collation that ignores case.
+ * The catalog query for the types that change a comparison without a sign in the plan. A plan shows `$1::text::zip` as
+ * `($1)::text`, although the domain `zip` may cut the text, or give it a collation that ignores case. A statement with
+ * such a type may match other rows than its plan's equalities say, so the cache must not rely on those.
  */
 import { isOwn, looseCollations } from "./CatalogVersion.ts"
 

@@ -1,6 +1,6 @@
 /**
- * The basis of a plan is a hash of all in the catalog that it may depend on. A plan outlasts a change of the catalog if
- * its basis stays the same. So after `alter table users add age int`, only the statements that reach `users` are planned
+ * The **basis** of a cached plan is a hash of all in the catalog that the plan may depend on. After DDL, a plan is kept
+ * if its basis is the same. So after `alter table users add age int`, only the statements that use `users` are planned
  * again.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
@@ -17,7 +17,7 @@ const hashOf = (value: unknown) =>
     )
   )
 
-/** Gives the basis of a statement from its reach. It holds while the catalog and the noted columns stay the same. */
+/** Gives the basis of a statement from its reach. It holds while the catalog and the recorded columns stay the same. */
 export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => string) => {
   const families = new Map<Relation, string>()
   const ofMember = (one: Relation) => [one, catalog.isHeir(one), catalog.looseColumnsOf(one), listed.recordedOf(one)]

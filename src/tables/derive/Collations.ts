@@ -1,7 +1,7 @@
 /**
- * Tells whether a plan may compare texts under a collation that calls different ones equal, which it never prints. With
- * `users.email` of such a collation, `orders.email = users.email and users.email = $1` gives the plan the condition
- * `orders.email = $1`, which looks exact and is not.
+ * Tells whether a plan may compare texts under a nondeterministic (**loose**) collation, such as one that ignores case.
+ * No plan prints that. If `users.email` has one, `orders.email = users.email and users.email = $1` gives the plan the
+ * condition `orders.email = $1`. That looks exact, but `ann` also finds `Ann`, so the cache must not rely on it.
  */
 import type { Catalog } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"

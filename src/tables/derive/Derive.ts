@@ -1,9 +1,14 @@
 /**
- * Turns the statements of a load into the rows that they have read, or into a refusal.
+ * Derives which rows a **load**, the computation of a cached value, depends on, from the plans of its SQL statements.
+ * If that is impossible, it gives a **refusal**: the reason not to cache the value.
  *
- * **For each scan of a statement, it names a whole table, or the rows where some columns have given values. A change whose
- * old and new rows are all outside these cannot change the result.** A function that depends only on its key and its
- * statements' results then sends the same statements, and returns the same value. `../README.md` has the rules.
+ * **For each scan of a statement, it names a whole table, or the rows where some columns have given values. A change
+ * whose old and new rows are all outside these cannot change the result.** A function that depends only on its key and
+ * its statements' results then sends the same statements, and returns the same value.
+ *
+ * Take `select name from todos join users on users.id = author where org = $1`, with 7. Its plan **narrows** `todos` to
+ * the rows with `org = 7`. A further query, the **key lookup**, finds that their authors are 1 and 2, which narrows
+ * `users` to those ids. Only **listed** tables, those given to the layer, have triggers. `../README.md` has the rules.
  */
 
 import * as Effect from "effect/Effect"
@@ -53,7 +58,7 @@ export interface Derived {
    * `definitions` needs none of them, since those change with the constraint.
    */
   readonly omitted: ReadonlyArray<Rows>
-  /** The probes that were deferred, whose rows belong to it too. */
+  /** The key lookups that were deferred, whose rows belong to it too. */
   readonly lookups: ReadonlyArray<KeyLookup.KeyLookup>
   /** The scans of each statement, which tell by which columns it is narrowed. */
   readonly narrowings: ReadonlyArray<ReadonlyArray<Scans.Scan>>
@@ -75,7 +80,7 @@ export interface Derived {
 
 export interface Options {
   readonly tables: ReadonlyArray<Table>
-  /** The columns that a table's triggers note, by its quoted name, as `Rows.tagsFor` takes them. */
+  /** The columns that a table's triggers record, by its quoted name, as `Rows.tagsFor` takes them. */
   readonly columnsOf: (table: string) => ReadonlySet<string> | undefined
   /**
    * Runs a query on the layer's own pool, and gives the column `answer` of its only row. One with parameters needs `jit`
@@ -84,22 +89,24 @@ export interface Options {
   readonly ask: (text: string, ...parameters: ReadonlyArray<string>) => Session.Query<string>
   /** The quoted name under which the migration has installed `PlanFunction.ts`. */
   readonly planFunction: string
-  /** How long a probe may wait for a connection, in milliseconds. After that, the joined tables count as a whole. */
+  /**
+   * How long a key lookup may wait for a connection, in milliseconds. After that, the joined tables count as a whole.
+   */
   readonly queueTime?: number | undefined
-  /** Whether its loads never defer their probes. A scan is then probed only if nothing else narrows it. */
+  /** Whether key lookups are never deferred. A scan then gets one only if nothing else narrows it. */
   readonly looksUpEachLoad?: boolean | undefined
 }
 
 /**
  * Derives the rows of a load's statements. The caller needs no rows of the tables in `covered`, so these count as a
- * whole where that saves a probe.
+ * whole where that saves a key lookup.
  */
 export type Finish = (statements: ReadonlyArray<Statement>, covered?: ReadonlySet<string>) => Effect.Effect<Derived>
 
 export interface Deriver {
   /**
-   * Call it when a load begins, and call its result with the load's statements afterwards. That starts at once, and waits
-   * a second at most. If it `defers` the probes and knows all plans, it gives an `Exit`.
+   * Call it when a load begins, and call its result with the load's statements afterwards. That starts at once, and
+   * waits a second at most. If it `defers` the key lookups and knows all plans, it gives an `Exit`.
    */
   readonly begin: (defers?: boolean) => Finish
   /** What the routines that a statement calls may change in its session beyond the transaction. */
@@ -108,7 +115,7 @@ export interface Deriver {
   readonly followWrites: Effect.Effect<void, never, Scope.Scope>
   /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
   readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
-  /** Compares the stamp, and reads the catalog if that has changed. A load that begins before the first call is refused. */
+  /** Reads the catalog if its version has changed. A load that begins before the first call is refused. */
   readonly refresh: Session.Query<void>
   /** The version of the catalog that it has read, if it has. */
   readonly version: () => string | undefined
@@ -162,7 +169,7 @@ interface Load {
 const rankOf = (refusal: Refusal.Refusal | undefined): number =>
   refusal === undefined ? 0 : refusal.reason === "unmigrated" ? 1 : refusal.reason === "changed" ? 2 : 3
 
-/** Fills the plans of a load's statements with their values. It leaves the probes to its caller. */
+/** Fills the plans of a load's statements with their values. It leaves the key lookups to its caller. */
 const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): Derived => {
   const rows: Array<Rows> = []
   const omitted: Array<Rows> = []
@@ -226,7 +233,7 @@ export const make = ({
   const setters = byText<ReadonlyArray<Change>>()
   const writes = byText<{ readonly tables: ReadonlyArray<string> | undefined }>()
   let planner: Planner | undefined
-  /** When the last query has left that has found the catalog up to date. */
+  /** When the last query was sent that found the catalog up to date. */
   let checkedAt = -Infinity
   let outdatedTags: Array<string> = []
 
@@ -317,7 +324,7 @@ export const make = ({
     return Effect.succeed(all)
   }
 
-  /** Runs the probes at once, and adds their rows. */
+  /** Runs the key lookups at once, and adds their rows. */
   const withLookups = (derived: Derived, deadline: number): Effect.Effect<Derived> =>
     Effect.map(
       Effect.forEach(derived.lookups, (lookup) => lookup.run(deadline, RealTime.now() + queueTime)),

@@ -1,4 +1,8 @@
-/** Fills the equalities of some scans with the values of one statement, as the texts that the triggers note. */
+/**
+ * Fills the equalities of a plan with the values of one run of its statement: `org = $1` with the parameter 7 becomes
+ * the text `"7"`. Triggers record a changed row's values as texts, so the spelling must be exactly theirs. If that is
+ * uncertain, as for `"007"`, the equality gets no values, and does not restrict the rows that the result depends on.
+ */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import type { Shape } from "../text/Shape.ts"
 import type { Equality, Known, Scan, Texts } from "./Scans.ts"

@@ -1,4 +1,11 @@
-/** A key lookup, which finds the rows that the joins of one statement lead to. An entry may hold it for later. */
+/**
+ * A **key lookup** is a further query that finds which rows a statement's joins lead to. For `todos join users on
+ * users.id = author where org = 7`, it reads the authors of those todos, so that the cached result depends on these
+ * users, and not on all. If it fails or finds too many rows (**overflows**), the join restricts nothing.
+ *
+ * It may be deferred until a joined table changes. The cache's entry then holds it in a compact form, as {@link
+ * Packed}.
+ */
 import * as Effect from "effect/Effect"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as RealTime from "../connection/RealTime.ts"
@@ -115,7 +122,7 @@ export class KeyLookup {
     this.#source = source
   }
 
-  /** The joined tables as far as they are narrowed without the lookup, which may be not at all. */
+  /** The rows of the joined tables that count without the lookup, which may be all of them. */
   get fallbackRows(): ReadonlyArray<Rows> {
     return this.#rowsOf(Scans.withoutLookup(this.#known))
   }

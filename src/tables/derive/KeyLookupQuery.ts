@@ -1,23 +1,25 @@
 /**
- * The one query that reads the values by which a statement's joins go from narrowed rows to further tables. It has a step
- * for each scan that leads to another. A step's limit applies to the rows that an index finds, and its other equalities
- * filter only those, so the limit bounds what it reads.
+ * Builds the SQL of a **key lookup**, which reads the keys that a statement joins by, and parses its answer. It has a
+ * **step** for each scan that leads to another. For `todos join users on users.id = author where org = 7 and kind =
+ * 'a'`, the one step is roughly `select author, kind = 'a' as passes from todos where org = 7 limit 1001`.
+ *
+ * Only the equalities that an index serves stand in the `where`, so the limit bounds the rows that a step reads.
  */
 import { identifier, literal } from "../declare/Quote.ts"
 import type { Equality, Known, LookedUp, Scan, Texts } from "./Scans.ts"
 import type { Settings } from "./Statement.ts"
 
-/** If a scan has more rows than this, its probe overflows, and narrows no table that is joined to it. */
+/** A step with more rows than this **overflows**, and narrows no table that is joined to it. */
 export const maxRows = 1000
 
-/** A probe goes by indexes. With row security off, a policy that would hide rows from it is an error. */
+/** A key lookup goes by indexes. With row security off, a policy that would hide rows from it is an error. */
 export const settings: Settings = [
   ["enable_seqscan", "off"],
   ["row_security", "off"]
 ]
 
 export interface Answer {
-  /** All texts of an equality, with those that were probed. */
+  /** All texts of an equality, with those that were looked up. */
   readonly textsOf: (equality: Equality) => Texts
   /** The keys of the steps that have overflowed. */
   readonly overflows: ReadonlyArray<string>

@@ -1,4 +1,8 @@
-/** The layer's tables, as the derivation needs them: which of them a relation belongs to, and its rows by a column. */
+/**
+ * The **listed** tables: those that the user has given to the layer, whose triggers record each change with the values
+ * of some columns. It finds a relation's declarations, and makes the dependency on the rows with given values in a
+ * column.
+ */
 import type { Relation } from "../catalog/Relations.ts"
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import type { Rows, Table } from "../declare/DeclaredTable.ts"
@@ -9,23 +13,23 @@ export class Listed {
   readonly #tables: ReadonlyArray<Table>
   readonly #columnsOf: (table: string) => ReadonlySet<string> | undefined
 
-  /** `columnsOf` gives the columns that a table's triggers note, as `Rows.tagsFor` takes them. */
+  /** `columnsOf` gives the columns that a table's triggers record, as `Rows.tagsFor` takes them. */
   constructor(tables: ReadonlyArray<Table>, columnsOf: (table: string) => ReadonlySet<string> | undefined) {
     this.#tables = tables
     this.#columnsOf = columnsOf
   }
 
-  /** The declarations whose triggers note the changes of a relation. */
+  /** The declarations whose triggers record the changes of a relation. */
   declarationsOf({ listed }: Relation): ReadonlyArray<Table> {
     return (listed ?? []).flatMap((at) => this.#tables[at] ?? [])
   }
 
-  /** The columns that the triggers of a relation's declarations note. */
+  /** The columns that the triggers of a relation's declarations record. */
   recordedOf(relation: Relation): ReadonlyArray<ReadonlySet<string> | undefined> {
     return this.declarationsOf(relation).map(({ all }) => this.#columnsOf(all.table))
   }
 
-  /** The function that gives the rows with some texts in a column, if one of these declarations notes that column. */
+  /** The function that gives the rows with some texts in a column, if one of these declarations records that column. */
   whereOf(
     tables: ReadonlyArray<Table>,
     { kind, name }: Column

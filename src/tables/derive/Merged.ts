@@ -1,8 +1,11 @@
-/** Merges the scans that name the same rows, as those of a table's partitions do. Each load then fills only one of them. */
+/**
+ * Removes duplicates among the scans of a plan. A table with 100 partitions has 100 scans that all say "the rows where
+ * `org = $1`", and one is enough to fill with each statement's values.
+ */
 import type { Scan } from "./Scans.ts"
 
 export const of = (scans: ReadonlyArray<Scan>): ReadonlyArray<Scan> => {
-  // A probe reads these scans by their own relations, so none stands for another.
+  // A key lookup queries these scans by their own relations, so none stands for another.
   const lookedUp = new Map<unknown, number>()
   const describe = (field: string, value: unknown) => {
     if (field === "scan") return lookedUp.getOrInsert(value, lookedUp.size)

@@ -1,9 +1,9 @@
 /**
- * Tells a text such as `today` that becomes a time from one that stays a text, as a slug or a search does. There are
- * three ways from a text to a time:
+ * Tells whether a text such as `today` becomes a time, so that the query's result changes without a write, or stays a
+ * text, as a slug or a search term does. There are three ways from a text to a time:
  *
- * - The parser turns a literal into a constant, which the plan shows without its word. So PostgreSQL is asked to prepare
- *   the statement with other words, and refuses if one of them has to be a time.
+ * - The parser turns a literal into a constant, which the plan shows without its word. So PostgreSQL is asked to
+ *   prepare the statement with other words, and refuses if one of them has to be a time.
  * - A placeholder has a type that holds times.
  * - The statement converts a text as it runs: by a cast that the plan shows, or by a function or a type that hides it.
  */

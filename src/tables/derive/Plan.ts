@@ -1,4 +1,11 @@
-/** What is kept of a statement's plan: how each of its scans is narrowed, and what else it depends on. */
+/**
+ * Reduces a statement's `EXPLAIN` output to a `Plan`, which says what its results depend on, for any parameters. For
+ * `select name from users where id = $1`, that is the column `name` of the rows whose `id` is the first parameter, and
+ * the definition of `users`. A scan is **narrowed** if equalities describe its rows in this way.
+ *
+ * Only **listed** tables, those given to the layer, have triggers. Reading another is a **refusal**: a reason not to
+ * cache.
+ */
 
 import { type Catalog, constraintsOf } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"
@@ -24,7 +31,9 @@ import type { Root } from "./Roots.ts"
 import * as Scans from "./Scans.ts"
 
 export interface Plan {
-  /** Its scans of listed tables, as narrowed with values from the result, and without. */
+  /**
+   * Its scans of listed tables, twice: for when the result's rows can give the keys of joins, and for when they cannot.
+   */
   readonly narrowings: readonly [ReadonlyArray<Scans.Scan>, ReadonlyArray<Scans.Scan>]
   /** How many columns the result has. */
   readonly columns: number
@@ -52,7 +61,7 @@ export interface Explained extends Root {
   readonly areTexts: NamedTimes.Parameters["areTexts"]
   /** The oids of the tables whose policies apply to its role. */
   readonly secured: ReadonlyArray<number>
-  /** Whether a scan is probed only if nothing else narrows it, and never for the test of a subquery. */
+  /** Whether a scan gets a key lookup only if nothing else narrows it, and never for the test of a subquery. */
   readonly avoidsLookups: boolean
 }
 
@@ -98,7 +107,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     else if (name.startsWith("pg_temp")) refusal ??= Refusal.make("untracked", `the temporary table ${name}`)
     else if (all.length === 0) refusal ??= Refusal.make("unlisted", name)
     if (all.length === 0) unlisted.add(name)
-    // An update that leaves no note changes `xmin` too.
+    // An update that leaves no change record changes `xmin` too.
     const missed = all.map(
       ({ ignoredColumns }) => ignoredColumns && (reach.words.has("xmin") ? "xmin" : ignoredColumns.find(isRead))
     )

@@ -1,7 +1,8 @@
 /**
- * The function by which plans and probes run on the application's own connections. It is one statement without `BEGIN`,
- * so it suits a pooler in transaction mode. Its block is read-only and always rolled back, with its settings and locks,
- * and an error is a value. So it cannot end or change a transaction that it happens to run in.
+ * The PL/pgSQL function by which the cache runs `EXPLAIN` and its key lookups (queries for the keys of a join) on the
+ * application's own connections. A call is one statement without `BEGIN`, so it suits a pooler in transaction mode. Its
+ * block is read-only and always rolled back, with its settings and locks, and an error is a value. So it cannot end or
+ * change a transaction that it happens to run in.
  *
  * It runs with its caller's rights and `search_path`, so everybody may call it. Its parameters have no names, which
  * keeps it out of the APIs that tools such as PostgREST make of a schema. Its signature and answer are a stored format.
@@ -75,7 +76,10 @@ export interface Failure {
   readonly message: string
 }
 
-/** Those of a load's settings that a plan or a probe needs. The others may differ in each request, or cannot be made here. */
+/**
+ * Those of a load's settings that a plan or a key lookup needs. The others may differ in each request, or cannot be
+ * made here.
+ */
 export const needed = (settings: Settings): Settings =>
   settings.filter(([name]) => !/^(?:\w+_timeout|transaction_\w+|application_name)$/i.test(name))
 

@@ -1,4 +1,9 @@
-/** Asks PostgreSQL for the generic plan of each shape of statement, once for as long as its basis stays the same. */
+/**
+ * Asks PostgreSQL for a statement's generic plan, which holds for all parameters and shows which rows it reads, and
+ * caches what follows from it. The key is the statement's normalized text (`Shape.ts`). After DDL, a plan is kept if
+ * all that it uses is unchanged (`Basis.ts`). A failure is cached for a short time as a refusal, a reason not to cache
+ * results.
+ */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
@@ -24,12 +29,12 @@ import type { Statement } from "./Statement.ts"
 
 /** Only this package's tests change these limits. Times are in milliseconds. */
 export const limits = {
-  /** How long a load waits for all its plans and probes. */
+  /** How long a load waits for all its plans and key lookups. */
   wait: 1000,
   /** How long a statement is not planned again after a failure that passes, such as a lock, and after any other. */
   shortPause: 1000,
   longPause: 10_000,
-  /** How long a plan is kept whose constants may depend on the server's settings, which no stamp covers. */
+  /** How long a plan is kept whose constants may depend on the server's settings, which the catalog version lacks. */
   foldedLife: 60_000,
   /** The estimated memory for plans, in bytes. */
   bytes: 16_000_000,
@@ -140,7 +145,7 @@ const late = Plan.refused(Refusal.make("unplanned", "its pool has not answered i
 
 let planners = 0
 
-/** Plans for one state of the catalog, and of the columns that the triggers note. */
+/** Plans for one state of the catalog, and of the columns that the triggers record. */
 export class Planner {
   readonly catalog: Catalog
   readonly #listed: Listed

@@ -1,4 +1,7 @@
-/** The columns of its table that a scan reads. In doubt, they are unknown, and each update of its rows counts. */
+/**
+ * Lists the columns of its table that a scan reads, so that an update of other columns leaves the cached result alone.
+ * In doubt, the list is undefined, and each update of the scan's rows counts.
+ */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import type { Catalog } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"

@@ -1,4 +1,7 @@
-/** Gets the plans of a statement. That is usually one, and a second only if the first hides the test of a subquery. */
+/**
+ * Gets the root node of a statement's plan. Before PostgreSQL 17, a plan may not print the comparison of an `IN` or an
+ * `EXISTS`. An equivalent statement that shows it is then planned too, which gives a second root.
+ */
 import * as Effect from "effect/Effect"
 import type { Node } from "../plan/Nodes.ts"
 import * as Subqueries from "../plan/Subqueries.ts"

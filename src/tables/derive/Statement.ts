@@ -1,4 +1,6 @@
-/** What the derivation needs to know of a statement that a load has sent. */
+/**
+ * The input from which a cached value's dependencies are derived: an SQL statement, and the pool that it was sent to.
+ */
 import type * as Effect from "effect/Effect"
 
 /** A client or a pool of the application. Plans are kept for each such object, so make it once. */
@@ -29,7 +31,7 @@ export interface Statement {
   readonly settings: Settings
   /**
    * The values of the result's column at a position, from 0. It gives undefined if they are unknown, or if a parser may
-   * have changed them. A join's values then come from a probe. The result has at most `columns` columns.
+   * have changed them. A join's values then come from a key lookup. The result has at most `columns` columns.
    */
   readonly output?: ((at: number, columns: number) => ReadonlyArray<unknown> | undefined) | undefined
 }

@@ -1,4 +1,4 @@
-/** What the hook of each driver gives to `Driver.ts`. */
+/** The interface that the wrapper, or **hook**, of each database driver implements for `Driver.ts`. */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import type { Lender } from "./Lender.ts"
 

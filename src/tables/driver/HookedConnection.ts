@@ -1,6 +1,11 @@
 /**
- * Follows the statements of one connection, so that a commit returns only when its notes are applied. If a layer shares
- * the driver, it may borrow the connection meanwhile: see `Lender.ts`.
+ * The state of one connection of a wrapped driver. It follows `BEGIN`, writes and `COMMIT`, so that a commit returns
+ * only when the cache is invalidated:
+ *
+ * 1. The application commits a write, for which a trigger has put a change record into the outbox table.
+ * 2. The driver's answer is held back, while the outbox reads that record and invalidates the cache.
+ * 3. If the outbox shares the application's pool and finds it full, it borrows this waiting connection (`Lender.ts`).
+ *    The application's further statements are queued until the loan ends.
  */
 
 import * as Fiber from "effect/Fiber"
@@ -37,7 +42,7 @@ export interface CheckoutContext {
   readonly lease: () => Promise<Lease>
   /** The callers of its pool. It is absent for a connection outside a pool. */
   readonly activity?: PoolActivity
-  /** Is told of each wait for notes. */
+  /** Is told of each wait for the outbox. */
   readonly onWait?: (wait: Promise<void>) => void
 }
 
@@ -82,7 +87,7 @@ export class HookedConnection implements Sender, Lendable {
   /** Resolves when the outbox has returned the connection. It is set only once the outbox has got its lease. */
   #returned: Promise<void> | undefined
   /**
-   * The present holder, with the number of its commits that wait for their notes. It is undefined while the connection
+   * The present holder, with the number of its commits that wait for the outbox. It is undefined while the connection
    * is in its pool, where it is in nobody's way, and where the hook must not lend it.
    */
   #holder: { waiting: number } | undefined
@@ -137,7 +142,7 @@ export class HookedConnection implements Sender, Lendable {
     const hasTransaction = this.#checkout?.activity?.transactions.watchEarlier()
     return (hasFailed) => {
       // If the query that begins a transaction fails, the transaction counts as not open. Should it be open after all,
-      // its writes only wait for their notes needlessly.
+      // its writes only wait for the outbox needlessly.
       if (hasFailed && begun !== undefined && this.#transaction === begun) {
         this.#setTransaction(undefined)
         lender?.serve()
@@ -284,7 +289,7 @@ export class HookedConnection implements Sender, Lendable {
 
 /**
  * The sender of a pool, each of whose statements may get another connection. `hasWaited` says that the hook of that
- * connection has waited for the notes already.
+ * connection has waited for the outbox already.
  */
 export const ofPool = (writer: Writer, activity: PoolActivity, hasWaited?: () => boolean): Sender =>
   directSender((statement) => {

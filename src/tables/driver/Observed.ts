@@ -1,4 +1,7 @@
-/** Gives the statements of a wrapped driver to the loads that have sent them, and to the state of its pool. */
+/**
+ * Records the statements of a wrapped driver for the loads (computations of cached values) that have sent them. It also
+ * passes each to the pool's `Source`, which tracks session changes such as `SET`.
+ */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Callers from "../observe/Callers.ts"
 import { type Line, record } from "../observe/Recording.ts"

@@ -1,7 +1,10 @@
 /**
- * One transaction of a wrapped driver, as far as it concerns the reads that may run inside it. Its code has a flag in
- * its async context. Each statement checks that: if its sender lacks the flag, so may the code that reads the cache
- * next, and from then on any caller may be inside.
+ * One open transaction of a wrapped driver. A cached read inside it must see its uncommitted writes, and must not share
+ * them with other callers. So this tracks which tables it has written, and which code runs inside it.
+ *
+ * That code has a **flag** in its async context. If a statement of the transaction comes from code without the flag,
+ * the flag has not reached all of that code, and from then on any caller may be inside (`isOfAll`). A **tracked**
+ * transaction is one that the package's `Transactions` module knows of, which handles its reads itself.
  */
 
 import * as Deferred from "effect/Deferred"

@@ -1,5 +1,6 @@
 /**
- * Keeps the outcomes of one connection's statements in their order wherever an error is among them.
+ * Keeps the results and errors of one connection's statements in order. A write's result is held back until the cache
+ * is invalidated, so later statements could overtake it:
  *
  * - An error must not overtake a waiting write. A caller who awaits the two in their order has no handler for the
  *   second yet, so the error would end the process.

@@ -1,4 +1,7 @@
-/** The hook for a `Pool` or a `Client` of node-postgres. */
+/**
+ * Wraps a `Pool` or a `Client` of node-postgres in a proxy, the **hook**. It records the statements of loads for the
+ * cache, and holds back a commit's result until the outbox has invalidated the cache (see `HookedConnection.ts`).
+ */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
@@ -73,9 +76,9 @@ const withClient = (pool: Pool, use: ConnectCallback): undefined => {
 }
 
 /**
- * Makes the function that listens to a client's errors during a wait for notes. Without the hook, the caller might have
- * released or ended the client by then, so it has no listener of its own, and a lost connection would end the process.
- * After an error the listener stays, since pg reports a lost connection twice.
+ * Makes the function that listens to a client's errors during a wait for the outbox. Without the hook, the caller might
+ * have released or ended the client by then, so it has no listener of its own, and a lost connection would end the
+ * process. After an error the listener stays, since pg reports a lost connection twice.
  */
 const listeningTo = (client: Client) => {
   let [waits, hasFailed] = [0, false]

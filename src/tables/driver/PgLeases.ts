@@ -1,4 +1,6 @@
-/** Runs the outbox's own queries on a client of node-postgres. */
+/**
+ * Runs the outbox's own queries on a client of node-postgres. A `Lease` is a connection that the outbox has to itself.
+ */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { inline } from "../text/Tokens.ts"
 import { type Lease, outsideTransactionOnly } from "./Lender.ts"

@@ -1,4 +1,7 @@
-/** Follows the state of each connection of a pool of pg, also by the statements that `pool.query` and listeners send. */
+/**
+ * Tracks the session changes on each connection of a pg pool, such as a `SET` or a transaction that was left open,
+ * since they stop caching for that pool. It also sees the statements of `pool.query` and of event listeners.
+ */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import { openTransaction } from "../observe/Source.ts"
 import * as Parsed from "../text/Parsed.ts"

@@ -1,4 +1,7 @@
-/** The hook for postgres.js, whose client is a function for tagged templates. */
+/**
+ * Wraps a client of postgres.js, which is a function for tagged templates, in a proxy, the **hook**. It records the
+ * statements of loads for the cache, and holds back a commit's result until the outbox has invalidated the cache.
+ */
 import * as Predicate from "effect/Predicate"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"

@@ -1,7 +1,7 @@
 /**
- * Hooks a query of postgres.js, so that it goes through a `Sender`. Such a query is a promise that is sent only when
- * somebody awaits it, and until then it may become a fragment of another query. So it is not wrapped: it stays the
- * driver's object, and gets a prototype whose methods shadow those of its class.
+ * Hooks a query of postgres.js, so that a `Sender` sees its statement and can hold its result back. Such a query is a
+ * promise that is sent only when somebody awaits it, and until then it may become a fragment of another query. So it is
+ * not wrapped: it stays the driver's object, and gets a prototype whose methods shadow those of its class.
  */
 import * as Predicate from "effect/Predicate"
 import * as Callers from "../observe/Callers.ts"

@@ -1,4 +1,7 @@
-/** Counts what the application asks of a pool of postgres.js, since version 3 does not tell. */
+/**
+ * Counts the queries and checkouts that occupy a pool of postgres.js, since version 3 does not tell. The outbox needs
+ * to know whether the pool is full, and whether a writer that waits for it holds up other callers.
+ */
 
 import { InFlight } from "../connection/InFlight.ts"
 import type { PoolActivity } from "./HookedConnection.ts"

@@ -1,7 +1,8 @@
 /**
- * Notices that a wrapped pool is stuck: it is full, an untracked transaction on it is idle, and none of its connections
- * has been returned or has answered for half a second. A pool that is merely busy is not reported, since sharing loads
- * matters most then.
+ * Detects a deadlock between a pool and the cache: a transaction holds a connection while it waits for another caller's
+ * load, and that load waits for a connection. The sign is a full pool with an idle transaction that the `Transactions`
+ * module does not track, and no answer or returned connection for half a second. `StuckPools` then ends such waits. A
+ * pool that is merely busy is not reported, since sharing loads matters most then.
  */
 import type { Open } from "../../cache/context/DriverTransactions.ts"
 import * as StuckPools from "../../cache/flight/StuckPools.ts"

@@ -1,4 +1,7 @@
-/** Gives each transaction that a connection's statements begin an `OpenTransaction`, and keeps that up to date. */
+/**
+ * Follows `BEGIN`, `COMMIT` and `ROLLBACK` on one connection, and keeps an `OpenTransaction` for the current
+ * transaction, by which the cache knows whether a read runs inside it. A step is one statement of a query's text.
+ */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Callers from "../observe/Callers.ts"
 import type { Step } from "../text/Steps.ts"

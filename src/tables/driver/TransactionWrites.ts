@@ -1,6 +1,7 @@
 /**
- * Tracks whether a transaction on a wrapped driver has written, and waits until the outbox has applied the notes of
- * those writes. A statement outside a transaction is its own transaction.
+ * Tracks whether a transaction on a wrapped driver has written. If so, its commit waits until the outbox has applied
+ * the triggers' change records, that is, has invalidated the cache. A statement outside a transaction is its own
+ * transaction.
  */
 import * as Effect from "effect/Effect"
 import * as Outboxes from "../../cache/transactions/Outboxes.ts"
@@ -25,7 +26,7 @@ export interface BlockedCallers {
 
 export class TransactionWrites implements HookedTransaction {
   readonly #writer: Outboxes.Writer
-  /** For each outbox that was running when the transaction began, the wait for the transaction's notes. */
+  /** For each outbox that was running when the transaction began, the wait for its change records. */
   readonly #waits: ReadonlyMap<Outboxes.Outbox, Outboxes.WriteWait>
   /**
    * The statement from which an outbox decides how to wait: the transaction's first write, or a later statement that
@@ -34,7 +35,7 @@ export class TransactionWrites implements HookedTransaction {
   #sample: string | undefined
   /** Whether a statement writes by itself. A function that may write is also called on replicas. */
   #isCertain = false
-  /** The outboxes that have applied the notes of the last commit. */
+  /** The outboxes that have applied the records of the last commit. */
   #appliedBy: ReadonlyArray<Outboxes.Outbox> = []
 
   private constructor(writer: Outboxes.Writer, outboxes: ReadonlyArray<Outboxes.Outbox>, sample?: string) {
@@ -67,8 +68,8 @@ export class TransactionWrites implements HookedTransaction {
   }
 
   /**
-   * Waits until each running outbox has applied the notes, or gives undefined if there is nothing to wait for. It never
-   * fails: an outbox that gives up logs the reason.
+   * Waits until each running outbox has applied the records, or gives undefined if there is nothing to wait for. It
+   * never fails: an outbox that gives up logs the reason.
    */
   applied(hasFailed: boolean, blockedCallers?: BlockedCallers): Promise<void> | undefined {
     const sample = this.#sample

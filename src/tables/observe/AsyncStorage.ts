@@ -1,6 +1,7 @@
 /**
- * Tells the loads which `AsyncLocalStorage` they read, since a program may keep its user there. The hook is on `getStore`
- * of that class, so it serves every runtime, all subclasses, and the storages that were made before it.
+ * Tells a load (a computation of a cached value) which `AsyncLocalStorage` it reads. A program may keep its current
+ * user there, and the result is then not right for other callers. The hook is on `getStore` of that class, so it serves
+ * every runtime, all subclasses, and the storages that were made before it. A "store" here is what `getStore` returns.
  *
  * A `getStore` that was bound before the hook goes around it. On Node.js, even that asks the async context frame, so the
  * frame's `has` gets the same hook. Other runtimes have no such place, which is why `PgCache` hooks as it is imported.

@@ -1,4 +1,7 @@
-/** Finds the recordings of the loads that the calling code works for, be that a fiber or a promise. */
+/**
+ * Finds the `Recording` of each load (a computation of a cached value) that the calling code is a part of, so that a
+ * statement is recorded for the right loads. Loads nest, and the caller may be a fiber or a promise.
+ */
 import * as Fiber from "effect/Fiber"
 import * as Watched from "../../cache/context/Watched.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"

@@ -1,6 +1,7 @@
 /**
- * The tables that one transaction may have changed so far. It only collects the statements, and asks the catalogs of the
- * running layers when a read wants to know. A transaction does not tell its database, so each catalog counts.
+ * The tables that an open transaction may have written so far. A read inside it must bypass the cache for these, in
+ * order to see its own writes. Statements are only collected, and are resolved to tables when a read asks. Each running
+ * layer resolves them by its copy of PostgreSQL's catalog, since a transaction does not tell which database it is on.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -8,8 +9,8 @@ import { perProcess } from "../../core/model/perProcess.ts"
 import * as SessionChanges from "../text/SessionChanges.ts"
 
 /**
- * The tables that a statement may write, as their tags spell them, or undefined if that may be any. `hasWritten` is what
- * the words of its transaction say.
+ * The tables that a statement may write, as their tags spell them, or undefined if that may be any. `hasWritten` says
+ * whether its transaction has sent a statement that looks like a write.
  */
 export type WrittenBy = (text: string, hasWritten: boolean) => ReadonlyArray<string> | undefined
 

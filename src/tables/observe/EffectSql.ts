@@ -1,7 +1,13 @@
 /**
- * Observes the statements that a load sends through an SQL client of Effect. The hook for transforming statements gives
- * the text and the parameters, and the end of the statement's span gives its rows or its failure. A tracer tells of the
- * waits of a transaction. Where either is replaced or changes, the waits have no excuse, which only costs hits.
+ * Records the statements that a load (a computation of a cached value) sends through Effect's `SqlClient`. It uses
+ * three hooks:
+ *
+ * - A statement transformer in the load's context gives each statement's text and parameters.
+ * - A tracer there sees the spans: a statement's span ends with its rows or its failure, and others cover `BEGIN` and
+ *   `COMMIT`. While one is open, the fiber's wait is **excused**: known to be for the database (see `Waits.ts`).
+ * - A patch of the client's compiler sees the statements outside loads too, such as a `SET` that changes a connection.
+ *
+ * If a hook is replaced or stops working, the load has an unexplained wait, and its result is not cached.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -50,8 +56,8 @@ const sourceOf = (sql: SqlClient.SqlClient): Source =>
   )
 
 /**
- * Records a statement that a load sends without the instruments of its context, as by `runPromise`. Nothing tells of its
- * end or its failure, so its wait has no excuse.
+ * Records a statement that a load sends without the transformer and tracer of its context, as by `runPromise`. Nothing
+ * tells of its end or its failure, so its wait has no excuse.
  */
 const onUninstrumented = ([text, parameters]: Compiled, sql: SqlClient.SqlClient, source: Source): void => {
   const [fiber, recordings] = [Fiber.getCurrent(), Callers.recordings()]

@@ -1,4 +1,7 @@
-/** Runs the effect of a load so that its statements are recorded. No statement is changed, held back or failed. */
+/**
+ * Runs a **load**, the user's effect that computes a value for the cache, so that its SQL statements go into a
+ * `Recording`. They later tell which rows the value depends on. No statement is changed, held back or failed.
+ */
 
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -19,7 +22,10 @@ export const instrumented = <R>(context: Context.Context<R>): Context.Context<R>
 
 const microtask = Effect.callback<void>((resume) => EventLoop.inMicrotask(() => resume(Effect.void)))
 
-/** A batch answers its requests in one step, and its first load may end within that. The others need its recording. */
+/**
+ * Closes a recording, a microtask late if its load has begun a resolver's batch. That batch answers all its requests in
+ * one step, within which this load may end, and the other loads still need the recording.
+ */
 const close = (load: EnclosingLoads.Load, recording: Recording) =>
   Effect.suspend(() => {
     const closeNow = () => {

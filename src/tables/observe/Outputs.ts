@@ -1,4 +1,7 @@
-/** Keeps the columns of a result as they have arrived, since the load may go on to change its rows. */
+/**
+ * Copies the columns of a query's result as it arrives, since the program may go on to change its rows. The values of a
+ * join column later tell which rows of the joined table the result depends on, without a further query.
+ */
 import type { Output } from "./Recording.ts"
 
 /** A larger result is not kept. Its values would mostly be too many to name rows by. */

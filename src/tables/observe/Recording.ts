@@ -1,4 +1,9 @@
-/** What one run of a load has been seen to do: the statements that it has sent, and whatever casts doubt on its result. */
+/**
+ * The log of one **load**, which is one run of the user's effect that computes a cached value. It has the SQL
+ * statements that the load has sent, from which its dependencies are derived afterwards. It also has the first
+ * **refusal**, a reason not to cache the result, such as a failed statement, and the first wait for something that was
+ * not observed.
+ */
 import type * as Context from "effect/Context"
 import * as Fiber from "effect/Fiber"
 import * as Watched from "../../cache/context/Watched.ts"
@@ -18,7 +23,7 @@ export interface Sent {
   parameters: ReadonlyArray<unknown>
   /** The local settings of its transaction. */
   readonly settings: ReadonlyArray<readonly [name: string, value: string]>
-  /** The source's `version` by then. */
+  /** The source's `version` when it was sent. */
   readonly since: number
   output: Output | undefined
   /** The recent and future times in its rows, in milliseconds since 1970. */
@@ -55,7 +60,7 @@ export class Transaction {
 export interface Batch {
   readonly statements: number
   readonly clockReads: number
-  /** The tick at which it has first asked for something. */
+  /** The sequence number at which it has first waited for something. */
   beganAt: number | undefined
 }
 
@@ -75,11 +80,11 @@ export class Recording {
   /** Those of the loads that this one is a part of. */
   readonly outer: ReadonlyArray<Recording>
   readonly statements: Array<Sent> = []
-  /** The tick at which its load has begun. */
+  /** The sequence number at which its load has begun. */
   readonly beganAt = ReadGroups.tick()
   /** The context in which the load has begun, until it ends. */
   context: Context.Context<never> | undefined
-  /** Counts the begin and the end of what explains a wait, if its waits are watched. */
+  /** Is told when a statement begins and ends, if `Waits.ts` watches this load. */
   waits: { count(by: 1 | -1): void } | undefined
   /** Is told of each read of an `AsyncLocalStorage`, if those are watched. */
   onStore: ((storage: { readonly getStore: () => unknown }) => void) | undefined
@@ -101,7 +106,7 @@ export class Recording {
   hasBatch = false
   /** Whether a resolver's batch runs with its context, and may serve other loads too. */
   hasBegunBatch = false
-  /** True if a batch has answered it that may have run with another caller's services or stores. */
+  /** True if a batch has answered it that may have run with another caller's services or `AsyncLocalStorage` values. */
   hasForeignAnswer = false
   /** True if it has run in a transaction of an outer load, whose settings are not those of its other callers. */
   isInOuterTransaction = false
@@ -178,7 +183,9 @@ export class Recording {
     this.context = undefined
   }
 
-  /** Whether it is one of a transaction's owners, or inside one. It marks the loads in between. */
+  /**
+   * Whether it is one of a transaction's owners, or inside one. It sets `isInOuterTransaction` on the loads in between.
+   */
   #isUnder(owners: ReadonlyArray<Recording>): boolean {
     if (owners.includes(this)) return true
     const isInside = this.outer.some((outer) => outer.#isUnder(owners))
@@ -187,7 +194,7 @@ export class Recording {
   }
 }
 
-/** One connection, as far as its statements are known to share it. */
+/** The open transaction of the statements that are known to share one connection. */
 export interface Line {
   transaction: Transaction | undefined
 }

@@ -1,4 +1,7 @@
-/** Follows the state of the connections that a program takes by `sql.reserve`, whose statements pass no compiler. */
+/**
+ * Wraps the connections of Effect's `sql.reserve`, to notice statements such as `SET` that change their sessions. These
+ * statements bypass the client's compiler, where all others are seen.
+ */
 import * as Effect from "effect/Effect"
 import type * as SqlConnection from "effect/sql/SqlConnection"
 import { markerComment } from "../connection/Pool.ts"

@@ -1,8 +1,10 @@
 /**
- * Follows the batches that answer the loads of an outbox, whose waits are not watched. Effect runs a resolver's batch with
- * the context of its first caller, so only that caller's load records the statements. Each other load takes them on with
- * its answer. It is not stored if they were not recorded, or if the batch has had other services than the request: nothing
- * shows which of them it has read.
+ * Attributes the statements of a `RequestResolver`'s batch to every load that the batch answers. It serves the outbox's
+ * loads: `Waits.ts` does the same for those of `PgCache`.
+ *
+ * Say loads A and B each request a user, and one batch fetches both. Effect runs it with A's context, so only A records
+ * its statement. When B gets its answer, it copies A's statements. B's result is not cached if A's recording is
+ * incomplete, or if the two have different services, since nothing shows which of those the batch has read.
  */
 import * as Fiber from "effect/Fiber"
 import * as Watched from "../../cache/context/Watched.ts"

@@ -1,6 +1,9 @@
 /**
- * A client or a pool of the application, with what its statements have done to its connections. A hit takes no
- * connection, so while one of them differs from the others, no result of the whole pool is right for every caller.
+ * A **source** is a client or a pool through which the application sends statements. It tracks the session state of
+ * each connection: settings, the role, temporary tables, and a transaction that was left open.
+ *
+ * After `set role admin` on one connection, a query's result depends on which connection it gets. A hit takes none, so
+ * no result of that pool is cached until the change is reset or the connection closes.
  */
 
 import * as Cause from "effect/Cause"
@@ -52,14 +55,16 @@ export class Source {
   readonly typeOf: (value: unknown) => number
   /** Whether it is a wrapped driver, which a program may wrap only in its tests. */
   readonly isDriver: boolean
-  /** How many changes have been undone. */
+  /** Counts the changes that were undone. A statement from an earlier version may have run under such a change. */
   version = 0
   /** How many calls of `run` are waiting for a connection. */
   queued = 0
   /** The prefixes of its extensions' settings, as far as its plans have shown them. */
   readonly extensions = new Set<string>()
   readonly #pool: Pool
-  /** What differs on each connection. This object stands for one that is unknown, on which nothing is undone. */
+  /**
+   * The names of what differs on each connection. The key `this` stands for an unknown one, where nothing is undone.
+   */
   readonly #changes = new Map<object, Set<string>>()
   /** The settings that the pool has made on a connection before it first lent that. */
   readonly #initial = new WeakMap<object, Set<string>>()
@@ -100,8 +105,8 @@ export class Source {
     )
 
   /**
-   * Refuses a statement from the version `since`, which reaches these `names`, if a change may concern it. Custom settings
-   * count only if it `readsSettings`.
+   * Why the result of a statement must not be cached, if a session change may concern it. It was sent at the version
+   * `since`, and uses the relations `names`. Custom settings count only if it `readsSettings`.
    */
   refusalOf(names: ReadonlyArray<string>, since: number, readsSettings: boolean): Refusal.Refusal | undefined {
     const change = this.#changeFor(since, readsSettings)

@@ -1,6 +1,6 @@
 /**
- * The temporary tables of a pool. Each hides the other relations of its name on its own connection, so a statement with
- * that name may have read other rows than its plan says. Statements without the name are not concerned.
+ * Tracks the temporary tables on a pool's connections. A temporary `users` hides the real one on its own connection, so
+ * a statement with that name may have read other rows than its plan says, and its result is not cached.
  *
  * Only the texts of statements are seen, and a `DROP` may fail or be rolled back. So a table counts as gone when each
  * connection that has made one seems to have dropped it, and PostgreSQL has then confirmed that none exists. Its answer
@@ -81,7 +81,7 @@ export class TemporaryTables {
     }
   }
 
-  /** Says that a connection may have lost all that it had. With an `heir`, they pass to that. */
+  /** Says that a connection may have lost all that it had. With an `heir`, that holds them from now on. */
   releaseAll(connection: object, heir?: object): void {
     for (const name of this.#byConnection.get(connection) ?? []) {
       if (heir !== undefined) this.#byName.get(name)?.holders.push(heir)

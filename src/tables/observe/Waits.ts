@@ -1,17 +1,19 @@
 /**
- * Finds the waits of a load that nothing explains. **Whatever a load learns from outside, it waits for.** So its
- * statements are all of its sources if each wait of its fibers is for one of these:
+ * Checks that a **load**, which computes a cached value, has no input but its recorded SQL statements. Otherwise, as
+ * after a `fetch`, no change in the database would invalidate the value. **Whatever a load learns from outside, it
+ * waits for.** So a supervisor checks that each wait of its fibers is for one of these:
  *
  * - Another of its fibers.
- * - Something that is **excused**: a statement of Effect's SQL client, another query, or a sleep.
- * - A promise that has had a statement on a wrapped driver under way all the time, apart from ticks and microtasks.
+ * - Something that is **excused**: a statement of Effect's SQL client, another cached query, or a sleep.
+ * - A promise during which a statement on a wrapped driver was always under way, apart from ticks and microtasks.
  * - A request that a resolver's batch answers, if a load has begun that batch, and has seen all that it has done.
  *
- * Suppose that one promise asks a wrapped pool, and then a bare one. After the first answer, the ticks run out while no
- * statement is under way and the promise still waits, which gives it away. Only a faster one beside a seen one escapes.
+ * Any other wait is **unseen**. Suppose that one promise queries a wrapped pool, and then calls `fetch`. After the
+ * pool's answer, the ticks and microtasks run out while the promise still waits and no statement is under way, which
+ * gives it away. Only a `fetch` that runs beside a statement, and ends before it, escapes.
  *
- * The option `reads` makes up for a wait that nothing explains, since it names the rows. It does not make up for a batch
- * that may have run with another caller's services or stores, so such an answer is a refusal.
+ * The option `reads` makes up for an unseen wait, since the user names the rows. It does not make up for a batch that
+ * may have run with another caller's services or `AsyncLocalStorage` values, so such a result is never cached.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -41,7 +43,7 @@ export interface BatchContext {
   readonly readers: ReadonlyArray<Reader | undefined>
 }
 
-/** What notes the services that a load reads. */
+/** What records the services that a load reads. */
 export interface Reader {
   /** Whether a context has the services of its load. */
   sees(context: Context.Context<never>): boolean
@@ -119,7 +121,7 @@ interface Runner {
   /** The load's `events` when it last woke. */
   events: number
   awaitsPromise: boolean
-  /** The tick at which that wait began, and whether it is known to be for a request. */
+  /** The sequence number at which that wait began, and whether it is known to be for a request. */
   blockedAt: number
   awaitsRequest: boolean
   /** The batch for which it works. */

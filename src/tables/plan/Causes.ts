@@ -1,4 +1,7 @@
-/** Says why a scan counts as a whole, in words that complete "all rows, because". */
+/**
+ * The texts by which `dependsOn` tells a user why a query depends on all rows of a table, and not just on those with
+ * given values. Each completes "all rows, because". `of` finds the most useful one for a scan of the query's plan.
+ */
 import type { Condition, Equals } from "./Conditions.ts"
 import type { Narrowing, Options } from "./Narrowing.ts"
 import { isUnion, type Scan, treeOf } from "./Nodes.ts"

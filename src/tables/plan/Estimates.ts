@@ -1,4 +1,8 @@
-/** Guesses how many rows some terms name, from the catalog's statistics. A wrong guess only costs hits or probes. */
+/**
+ * Estimates the selectivity of equalities from the catalog's statistics, to choose which of them describe the rows that
+ * a scan reads. A **term** is a conjunction of equalities, and a list of terms is their disjunction. A wrong estimate
+ * costs only hits or extra queries, and never a wrong result.
+ */
 import { isNull } from "./Conditions.ts"
 import type { Column } from "./Nodes.ts"
 import type { Equality, Term, Value } from "./Terms.ts"
@@ -41,7 +45,7 @@ const keysOf = (term: Term): number =>
     })
   )
 
-/** The share of their table. */
+/** The fraction of their table's rows that match one of the terms. */
 export const shareOf = (terms: ReadonlyArray<Term>): number =>
   sum(
     terms.map((term) =>
@@ -62,7 +66,7 @@ export interface IndexPath {
   readonly order: string | null | undefined
 }
 
-/** The lookups of a term, with the one that reads the fewest rows first. */
+/** The indexes that can find a term's rows, with the one that reads the fewest rows first. */
 export const indexPathsOf = (term: Term): ReadonlyArray<IndexPath> => {
   const costOf = ({ equalities }: IndexPath) =>
     equalities.reduce((all, one) => all * Math.min(valuesIn(one) / Math.max(one.column.distinct, 1), 0.9), 1)

@@ -1,6 +1,8 @@
 /**
- * Finds the conditions without which a row of a scan has no effect on the result: its own filter, and those of the joins
- * above it, and the test of its subquery. In `a left join b on b.id = a.x`, a row of `b` without a partner has none, but such a row of `a` has.
+ * Collects the conditions that a row of a scan must meet to affect the query's result: the scan's own filter, the
+ * conditions of the joins above it in the plan, and the comparison of its subquery. A change of any other row need not
+ * invalidate the result. In `a left join b on b.id = a.x`, a row of `b` without a partner has no effect, so `b` gets
+ * the join's condition. Such a row of `a` is still returned, so `a` does not.
  */
 import * as Conditions from "./Conditions.ts"
 import { type Column, isUnion, type Node, type Scan, sideOf } from "./Nodes.ts"

@@ -1,9 +1,10 @@
 /**
- * Chooses for each scan the rows that can change the result: those where some columns have given values.
+ * **Narrows** each scan of a plan: chooses the equalities that describe the rows which can change the result, so that a
+ * write to other rows leaves the cached result alone. A scan without any depends on its whole table.
  *
- * Take `todos join users on users.id = todos.author where todos.org = $1 and users.status = 'active'`. The scan with the
- * most selective condition comes first, so `todos` is narrowed by `org`. Then `users` is narrowed by its status and by
- * the authors of those todos, which a probe reads. A scan that nothing narrows counts as a whole.
+ * Take `todos join users on users.id = todos.author where todos.org = $1 and users.status = 'active'`. The scan with
+ * the most selective condition comes first, so `todos` is narrowed by `org`. Then `users` is narrowed by its status and
+ * by the authors of those todos. Those are read by a further query, a **key lookup**.
  */
 import * as Conditions from "./Conditions.ts"
 import * as Estimates from "./Estimates.ts"
@@ -11,7 +12,10 @@ import type { Column, Node, Scan } from "./Nodes.ts"
 import * as Pages from "./Pages.ts"
 import { type Equality, isLookedUp, type Term, type Value } from "./Terms.ts"
 
-/** The narrowed scans, each after those that it probes. A scan's rows are those that match one of its terms. */
+/**
+ * The narrowed scans, each after those from which it looks keys up. A scan's rows are those that match one of its
+ * terms.
+ */
 export type Narrowing = ReadonlyMap<Scan, ReadonlyArray<Term>>
 
 export interface Options {
@@ -20,11 +24,11 @@ export interface Options {
   readonly scope: Conditions.Scope
   /** The expressions of the result's columns. It is empty if their values are not at hand. */
   readonly output: ReadonlyArray<string>
-  /** Whether the triggers note a column's values. */
+  /** Whether the triggers record a column's values. */
   readonly isRecorded: (column: Column) => boolean
-  /** Whether a policy may hide rows of a scan from a probe. */
+  /** Whether a policy may hide rows of a scan from a key lookup. */
   readonly isSecured: (scan: Scan) => boolean
-  /** Whether each load pays for its probes. A scan is then probed only if nothing else narrows it. */
+  /** Whether key lookups are never deferred. A scan then gets one only if nothing else narrows it. */
   readonly avoidsLookups: boolean
 }
 
@@ -62,7 +66,7 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     const at = output.indexOf(column.text)
     if (at >= 0 && onlyAddsColumns(target.scan, column.scan)) return [{ _tag: "Output", at }]
     const terms = narrowed.get(column.scan)
-    // If the result has chosen those rows, the target only adds columns too, or else their branch would decide.
+    // A source that the result narrows only adds columns. So does the target then, or the source would affect the rows.
     if (terms === undefined) return undefined
     const same = terms.map((term) => term.find((one) => one.column.name === column.name))
     if (same.every((one) => one !== undefined)) {
@@ -87,7 +91,7 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     return parts.every((terms) => terms !== undefined) ? parts.flat() : undefined
   }
 
-  /** A probe is a query, so it must at least halve the rows. */
+  /** A key lookup costs a query, so it must at least halve the rows. */
   const choose = (condition: Conditions.Condition) => {
     const [direct, joined] = [termsOf(condition, false), termsOf(condition, true)]
     if (direct === undefined || joined === undefined) return joined

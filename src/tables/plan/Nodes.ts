@@ -24,7 +24,7 @@ export interface Node {
   readonly "Subplan Name"?: string
 }
 
-/** A node that reads a listed table. */
+/** A node that reads a table whose changes the triggers record. */
 export interface Scan {
   readonly node: Node
   /** The nodes from the root down to it. */

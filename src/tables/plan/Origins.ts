@@ -1,5 +1,7 @@
 /**
- * Follows a column of a union, or of a subquery in `FROM`, to the expressions that may give its values.
+ * Follows a column of a union, or of a subquery in `FROM`, to its **origins**: the expressions that may give its
+ * values. In `(select a from x union all select b from y) as u`, those of `u.a` are `x.a` and `y.b`, and a join with it
+ * needs both.
  *
  * A plan calls a union's column by the name that it has in the first branch, and the other branches have it at the same
  * position. It does not say which output of a subquery a name such as `page.id` stands for, so each of them counts.

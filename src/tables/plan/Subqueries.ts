@@ -1,6 +1,7 @@
 /**
- * Reads how a plan tests its subqueries, as in `org in (select org from members)`. The test is an equality between the
- * two scans, which the plan prints with a reference in place of the subquery's column:
+ * Finds a subquery's **test** in a plan: the comparison with its rows, as in `org in (select org from members)`. Like a
+ * join's condition, it tells which rows of the two tables can affect the result. The plan prints it with a reference in
+ * place of the subquery's column:
  *
  * | the statement has         | from PostgreSQL 17 on                          | before                            |
  * | ------------------------- | ---------------------------------------------- | --------------------------------- |

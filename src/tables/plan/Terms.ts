@@ -1,4 +1,7 @@
-/** The form in which a scan is narrowed: its rows match one of some terms, and a term is a list of equalities. */
+/**
+ * Describes the rows that a scan depends on, in disjunctive normal form: they match one of some **terms**, and a term
+ * is a list of equalities. `org = $1 and (a = 1 or b = 2)` has the terms `[org, a]` and `[org, b]`.
+ */
 import type { Given } from "./Conditions.ts"
 import type { Column } from "./Nodes.ts"
 
@@ -6,7 +9,7 @@ export type Value =
   | Given
   /** The values of a column of the result. */
   | { readonly _tag: "Output"; readonly at: number }
-  /** The values of a column in the narrowed rows of its scan, with a guess at their number. */
+  /** The values of a column in another scan's rows, which a further query reads, with an estimate of their number. */
   | { readonly _tag: "LookedUp"; readonly column: Column; readonly count: number }
 
 /** The rows in which a column has one of some values. */

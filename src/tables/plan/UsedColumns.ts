@@ -1,6 +1,7 @@
 /**
- * Tells which columns of a scan a plan may use. An update that keeps them all cannot change the result. The plan prints
- * nearly each use. Where it may hide one, the words of the statement count too.
+ * Tells which columns of a scanned table a query may use, so that an update of other columns leaves its cached result
+ * alone. `EXPLAIN VERBOSE` prints nearly each use. Where it may hide one, each column that the SQL text names counts
+ * too.
  */
 import type { Reach } from "../catalog/Reach.ts"
 import { keyOf } from "../text/Words.ts"

@@ -1,6 +1,6 @@
 /**
- * What follows from the text of a query alone. A program sends the same texts again and again, so each fact is computed
- * at its first use, and kept while the text is among the recent ones.
+ * Memoizes the facts that follow from a query's text alone, such as its statements and whether it writes. A program
+ * sends the same texts again and again, so each fact is computed at its first use, and kept in an LRU cache.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as SessionChanges from "./SessionChanges.ts"
@@ -61,7 +61,7 @@ class Parsed {
   }
 }
 
-/** The room for the texts, in characters. A statement with a list has one text for each length of that list. */
+/** The LRU cache's capacity, in characters. A statement with a list has one text for each length of that list. */
 export const room = 2_000_000
 
 /** A longer text, such as a bulk insert, is seldom sent twice, and would push out many others. */

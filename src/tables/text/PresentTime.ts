@@ -1,4 +1,7 @@
-/** Tells whether a parameter is the present time, which a function has read from a clock that cannot be observed. */
+/**
+ * Tells whether a query's parameter is the present time, as in `where expires_at > $1` with `new Date()`. Reads of the
+ * system's clock cannot be observed, so this is the only sign that such a result changes without a write.
+ */
 import { Scanner } from "./Times.ts"
 
 /** Whether a value has a time between `from` and `to`, perhaps cut to its second. */

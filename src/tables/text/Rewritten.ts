@@ -1,4 +1,7 @@
-/** Other texts for a statement, which give the same result and a plan that shows more. They are planned, and never run. */
+/**
+ * Rewrites a query into an equivalent one whose `EXPLAIN` output shows more of what it reads. The rewritten text is
+ * only planned, and never run.
+ */
 import * as Tokens from "./Tokens.ts"
 
 /** The alias of the subqueries that these texts add. */
@@ -27,8 +30,9 @@ const bracket = new RegExp(
 )
 
 /**
- * Before PostgreSQL 17, a plan does not print the test of an `IN`, or of an `EXISTS` that it hashes, and no setting
- * forbids that. It does print a comparison with an array, and never hashes an `EXISTS` with an offset.
+ * Turns `x in (select …)` into `x = any (array(select …))`, and adds `offset 0` to each `EXISTS`. Before PostgreSQL 17,
+ * a plan does not print the comparison of an `IN`, or of an `EXISTS` that it hashes, and no setting forbids that. It
+ * does print a comparison with an array, and never hashes an `EXISTS` with an offset.
  */
 export const withPrintedTests = (text: string): { readonly text: string; readonly hasIn: boolean } => {
   const closers: Array<string> = []

@@ -1,4 +1,7 @@
-/** Tells by its words what a statement does to the state of its connection. */
+/**
+ * Recognizes the statements that change a connection's session: `SET`, `RESET`, `DISCARD`, `set_config`, savepoints and
+ * temporary tables. After `set search_path = other`, the same query gives other rows, which a cache has to know.
+ */
 import { codeOf, commentEnd } from "./Tokens.ts"
 import * as Words from "./Words.ts"
 import { firstWordOf } from "./WriteDetection.ts"

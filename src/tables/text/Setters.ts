@@ -1,6 +1,8 @@
 /**
- * Tells what the code of a routine or of a `DO` block may do to its session for longer than a transaction. It names each
- * setting if it can, so that a migration's timeout or temporary table costs no hits.
+ * Finds the session changes, such as `SET ROLE` or `CREATE TEMP TABLE`, in the code of a function, a procedure or a
+ * `DO` block. They outlast the transaction, and may make a connection answer differently from the rest of its pool,
+ * which stops caching for that pool. So it names each setting if it can: a harmless one, such as a timeout, then costs
+ * no hits.
  */
 import * as SessionChanges from "./SessionChanges.ts"
 import { codeOf, scan, split } from "./Tokens.ts"

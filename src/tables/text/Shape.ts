@@ -1,7 +1,8 @@
 /**
- * The shape of a statement, which is what gets planned. All lengths of `in ($1, $2, …)` have one shape, in which two
- * placeholders each stand for the whole list. With only one, PostgreSQL would plan for an equality. A shape has no
- * comments, since a tracer may put the id of each request into one.
+ * Normalizes a statement into its **shape**, the text for which a plan is made and cached. `id in ($1, $2, $3)` becomes
+ * `id in ($1001, $1002)`, as does a list of any other length. Each of the two placeholders stands for the whole list:
+ * with only one, PostgreSQL would plan for an equality. Comments are removed, since a tracer may put a request's id
+ * there.
  */
 import * as Tokens from "./Tokens.ts"
 

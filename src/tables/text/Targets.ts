@@ -1,4 +1,7 @@
-/** Finds the tables that a text of SQL or PL/pgSQL writes or locks by name. It has no grammar, and errs towards more. */
+/**
+ * Finds the tables that SQL or PL/pgSQL writes or locks by name, from keywords such as `insert into` and `update`. It
+ * has no grammar, and in doubt reports too many.
+ */
 import { codeOf } from "./Tokens.ts"
 import * as Words from "./Words.ts"
 
@@ -46,7 +49,7 @@ export const of = (text: string): ReadonlyArray<Target> | undefined => {
     else if (next !== "set") targets.push({ name: nameAfter(at), assigned: assignedAfter(at) })
     else if (before === "do") targets.push({ name: inserted, assigned: assignedAfter(at) })
   }
-  // Code locks a row in order to read its latest value, which a store's entry may not have yet.
+  // Code locks a row in order to read its latest value, which the cache may lack. So a lock counts as a write.
   if (locksRows.test(codeOf(text)))
     for (const { mayBeTable, text: name } of words) if (mayBeTable) targets.push({ name, assigned: noColumns })
   return targets

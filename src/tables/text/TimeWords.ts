@@ -1,4 +1,7 @@
-/** The words `now`, `today`, `tomorrow` and `yesterday`, which PostgreSQL reads as a time that follows the clock. */
+/**
+ * Finds `now`, `today`, `tomorrow` and `yesterday` in a text. PostgreSQL reads these as times that follow the clock, so
+ * the result of `where day = 'today'` changes without a write.
+ */
 import * as Tokens from "./Tokens.ts"
 
 const word = "(?<![a-z])(?:now|today|tomorrow|yesterday)(?![a-z])"
@@ -14,7 +17,7 @@ export const hasOne = (text: string): boolean => text.search(anywhere) >= 0
 /** Whether a text may be such a time as it is, or be a range, a list or JSON with one. That is not so for `buy-now`. */
 export const mayBeOne = (text: string): boolean => hasOne(text) && apart.test(text)
 
-/** A statement whose strings have other words in the place of these, which no time accepts. */
+/** Puts an `x` before each such word in a statement's strings. It then fails to parse if one of them was a time. */
 export const spoiled = (statement: string): string => {
   let [result, at] = ["", 0]
   Tokens.scan(statement, (open, start, end) => {

@@ -1,4 +1,7 @@
-/** Finds the times in a row or a parameter, in whichever form a driver, an ORM or a program keeps them. */
+/**
+ * Finds the timestamps in a row or a parameter, in any form: a `Date`, a Temporal object, an ISO text, or seconds or
+ * milliseconds since 1970. A result that is compared with the clock may change at these times without any write.
+ */
 
 /**
  * Is told of a time, in milliseconds since 1970. A text without a zone has two meanings: `time` in UTC, and `local` in

@@ -1,4 +1,8 @@
-/** The names and operators in a text of SQL or PL/pgSQL. They tell what it may reach, without any grammar. */
+/**
+ * Lists the names, keywords and operators in SQL or PL/pgSQL, with hints at each name's role. It is a tokenizer without
+ * a grammar: in `select f(x) from app.todos`, `f` is a call, and `todos` may be a table and has the qualifier `app`.
+ * Callers look these words up in the catalog, to find every table and function that a statement may use.
+ */
 import * as TimeWords from "./TimeWords.ts"
 import * as Tokens from "./Tokens.ts"
 

@@ -1,6 +1,6 @@
 /**
  * Tells statements that may write from statements that only read, by their words. An uncertain statement counts as a
- * write, which costs one query.
+ * write, which only costs a needless query for its change records.
  */
 import { codeOf, commentEnd } from "./Tokens.ts"
 
