@@ -7,7 +7,7 @@ import { tenants } from "../src/cache/context/Namespaces.ts"
 import * as StorePrefixes from "../src/core/backend/StorePrefixes.ts"
 import * as Patience from "../src/pgcache/log/Patience.ts"
 import * as Account from "../src/pgcache/memory/Account.ts"
-import { registry } from "../src/pgcache/read/Namesakes.ts"
+import { registry } from "../src/pgcache/read/DuplicateNames.ts"
 
 // Files share their process, and a query whose name an earlier file has taken would not be shared.
 registry.byName = new Map()

@@ -2,7 +2,7 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { limits } from "../../src/pgcache/read/Habits.ts"
+import { limits } from "../../src/pgcache/read/LoadTiming.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { withLimits } from "../support/withLimits.ts"
 import type { Body } from "./log/world.ts"

@@ -6,9 +6,9 @@ import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Fiber, Schema } from "effect"
 import type { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { Conditions } from "../../src/pgcache/memory/Conditions.ts"
 import { History } from "../../src/pgcache/memory/History.ts"
 import * as Snapshot from "../../src/pgcache/memory/Snapshot.ts"
+import { Conditions } from "../../src/pgcache/memory/TagConditions.ts"
 import * as TableTags from "../../src/tables/declare/TableTags.ts"
 import { isInstalled } from "../support/postgres.ts"
 import type { AnySchema } from "../support/schemas.ts"
@@ -149,13 +149,16 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 })
 
 it("a history that has forgotten a change accepts nothing from before it", () => {
-  const at = (ticket: number) => ({ ticket, snapshot: Snapshot.parse(`${ticket}:${ticket}:`) })
+  const at = (sequenceNumber: number) => ({
+    sequenceNumber,
+    snapshot: Snapshot.parse(`${sequenceNumber}:${sequenceNumber}:`)
+  })
   const history = new History(2000, new Conditions())
   history.restart(at(1))
   history.add("first", [1], at(2))
-  const accepts = (ticket: number, tag: string) => [
-    history.isUnchangedSince(ticket, [tag]),
-    history.isSeenBy(at(ticket).snapshot, [tag])
+  const accepts = (sequenceNumber: number, tag: string) => [
+    history.isUnchangedSince(sequenceNumber, [tag]),
+    history.isSeenBy(at(sequenceNumber).snapshot, [tag])
   ]
   assert.deepStrictEqual([accepts(1, "first"), accepts(1, "other"), accepts(2, "first")].flat(), [
     false,
@@ -165,17 +168,22 @@ it("a history that has forgotten a change accepts nothing from before it", () =>
     true,
     true
   ])
-  for (let ticket = 3; ticket < 20; ticket++) history.add(`tag ${ticket}`, [ticket - 1], at(ticket))
+  for (let sequenceNumber = 3; sequenceNumber < 20; sequenceNumber++)
+    history.add(`tag ${sequenceNumber}`, [sequenceNumber - 1], at(sequenceNumber))
   assert.deepStrictEqual([accepts(1, "first"), accepts(19, "first")].flat(), [false, false, true, true])
 })
 
 it("a job on one table makes the history forget nothing of another", () => {
-  const at = (ticket: number) => ({ ticket, snapshot: Snapshot.parse(`${ticket}:${ticket}:`) })
+  const at = (sequenceNumber: number) => ({
+    sequenceNumber,
+    snapshot: Snapshot.parse(`${sequenceNumber}:${sequenceNumber}:`)
+  })
   const row = (table: string, id: number) => `${TableTags.ofTable(undefined, table)}/id=${id}`
   const history = new History(5000, new Conditions())
   history.restart(at(1))
   history.add(row("items", 1), [1], at(2))
-  for (let ticket = 3; ticket < 200; ticket++) history.add(row("events", ticket), [ticket - 1], at(ticket))
+  for (let sequenceNumber = 3; sequenceNumber < 200; sequenceNumber++)
+    history.add(row("events", sequenceNumber), [sequenceNumber - 1], at(sequenceNumber))
   const accepted = [row("items", 1), row("items", 2), row("quiet", 1), row("events", 1)].map((tag) => [
     history.isUnchangedSince(1, [tag]),
     history.isSeenBy(at(1).snapshot, [tag])

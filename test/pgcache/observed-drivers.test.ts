@@ -6,7 +6,7 @@ import { Effect, Fiber, Logger } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { Kysely, PostgresDialect } from "kysely"
-import * as Habits from "../../src/pgcache/read/Habits.ts"
+import * as LoadTiming from "../../src/pgcache/read/LoadTiming.ts"
 import { limits } from "../../src/pgcache/read/Sources.ts"
 import * as Planner from "../../src/tables/derive/Planner.ts"
 import { isInstalled } from "../support/postgres.ts"
@@ -40,9 +40,12 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     it.effect(
       "answers its caller while the plan waits for a connection, and is stored afterwards",
       on(drivers.pg, function* (_, raw) {
-        const [{ longestDelay }, { wait }] = [Habits.limits, Planner.limits]
+        const [{ longestDelay }, { wait }] = [LoadTiming.limits, Planner.limits]
         const setLimits = (longestDelay, wait) =>
-          Effect.sync(() => [Object.assign(Habits.limits, { longestDelay }), Object.assign(Planner.limits, { wait })])
+          Effect.sync(() => [
+            Object.assign(LoadTiming.limits, { longestDelay }),
+            Object.assign(Planner.limits, { wait })
+          ])
         yield* Effect.acquireRelease(setLimits(1, 3_600_000), () => setLimits(longestDelay, wait))
         const unwrapped = yield* pgPool(raw.options.connectionString, { max: 1 })
         const pool = PgCache.driver(unwrapped)

@@ -3,7 +3,7 @@
 import { Effect, Layer, Logger, Schema, type Scope } from "effect"
 import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { limits } from "../../src/pgcache/read/Habits.ts"
+import { limits } from "../../src/pgcache/read/LoadTiming.ts"
 import { connect, run, Server } from "../outbox/support.ts"
 
 export { connect, run, Server, serverLayer, session } from "../outbox/support.ts"

@@ -1,6 +1,6 @@
 import { Effect } from "effect"
 import * as Patience from "../../src/pgcache/log/Patience.ts"
-import * as Habits from "../../src/pgcache/read/Habits.ts"
+import * as LoadTiming from "../../src/pgcache/read/LoadTiming.ts"
 import * as Planner from "../../src/tables/derive/Planner.ts"
 
 /** Changes some limits until the scope closes. */
@@ -15,7 +15,7 @@ export const changing = <Limits extends object>(limits: Limits, changed: Partial
   )
 
 /** Changes the limits of `PgCache`'s shared loads until the scope closes. */
-export const withLimits = (changed: Partial<typeof Habits.limits>) => changing(Habits.limits, changed)
+export const withLimits = (changed: Partial<typeof LoadTiming.limits>) => changing(LoadTiming.limits, changed)
 
 /** Lets a connection of its layers count as silent after so many milliseconds, until the scope closes. */
 export const withSilence = (silence: number) => changing(Patience.limits, { silence })

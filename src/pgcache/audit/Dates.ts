@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Callers from "../../tables/observe/Callers.ts"
-import type { Load } from "../read/Load.ts"
+import type { Load } from "../read/QueryLoad.ts"
 
 const watched = new Set<unknown>()
 const readers = new WeakSet<object>()

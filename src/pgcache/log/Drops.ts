@@ -13,8 +13,8 @@ import type { Rule } from "../../tables/declare/Rule.ts"
 import type { Position } from "../memory/History.ts"
 import type { Memory } from "../memory/Memory.ts"
 import * as Snapshot from "../memory/Snapshot.ts"
-import type { Catalog } from "./Catalog.ts"
 import type { Declarations } from "./Declarations.ts"
+import type { Catalog } from "./InspectedCatalog.ts"
 import type { Cause, Meter } from "./Meter.ts"
 import type { Answer } from "./Queries.ts"
 
@@ -32,7 +32,7 @@ export class Drops {
   private readonly memory: Memory
   private readonly meter: Meter
   /** The suspects that are still open, by a table's first declaration. Those of all tables have none. */
-  readonly #suspects = new Map<Rule | undefined, ReadonlyArray<number>>()
+  readonly #inDoubt = new Map<Rule | undefined, ReadonlyArray<number>>()
 
   constructor(declarations: Declarations, memory: Memory, meter: Meter) {
     this.declarations = declarations
@@ -56,10 +56,10 @@ export class Drops {
       const table = this.declarations.withUnknownRows(tag)
       if (table !== undefined) causes.set(table, "unknown_rows")
     }
-    for (const [table, xids] of this.#suspects) {
+    for (const [table, xids] of this.#inDoubt) {
       const open = xids.filter((xid) => !Snapshot.sees(position.snapshot, xid))
       if (open.length < xids.length) causes.set(table, "open_transaction")
-      this.#suspect(table, open)
+      this.#holdInDoubt(table, open)
     }
     if (notes === null) causes.set(undefined, "missed_notes")
     if (catalog !== undefined && catalog !== before) {
@@ -68,12 +68,12 @@ export class Drops {
         for (const rule of catalog.changedSince(before)) {
           const [table = rule] = this.declarations.ofTable(rule)
           causes.set(table, "ddl")
-          this.#suspect(table, open)
+          this.#holdInDoubt(table, open)
         }
       } else {
         causes.set(undefined, serverOf(before?.inspected.epoch ?? "") === serverOf(epoch) ? "lost_note" : "restart")
-        this.#suspects.clear()
-        this.#suspect(undefined, open)
+        this.#inDoubt.clear()
+        this.#holdInDoubt(undefined, open)
       }
     }
 
@@ -95,8 +95,8 @@ export class Drops {
     if (isRedefined && !causes.values().some((cause) => cause === "ddl")) this.meter.dropped("definition")
   }
 
-  #suspect(table: Rule | undefined, xids: ReadonlyArray<number>): void {
-    if (xids.length === 0) this.#suspects.delete(table)
-    else this.#suspects.set(table, xids)
+  #holdInDoubt(table: Rule | undefined, xids: ReadonlyArray<number>): void {
+    if (xids.length === 0) this.#inDoubt.delete(table)
+    else this.#inDoubt.set(table, xids)
   }
 }

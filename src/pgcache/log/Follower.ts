@@ -12,18 +12,18 @@ import * as RealTime from "../../tables/connection/RealTime.ts"
 import type * as Session from "../../tables/connection/Session.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
 import type { Deriver } from "../../tables/derive/Derive.ts"
-import { type ChangedRow, plainOf } from "../memory/Conditions.ts"
 import type { Position } from "../memory/History.ts"
 import type { Memory } from "../memory/Memory.ts"
 import * as Snapshot from "../memory/Snapshot.ts"
-import { Catalog } from "./Catalog.ts"
+import { type ChangedRow, plainOf } from "../memory/TagConditions.ts"
 import type { Declarations } from "./Declarations.ts"
 import { Drops } from "./Drops.ts"
+import { Catalog } from "./InspectedCatalog.ts"
 import type { Meter } from "./Meter.ts"
-import type { Answer, Inspected, Note, Queries, Stamped } from "./Queries.ts"
+import type { Answer, ChangeRecord, Inspected, Queries, Stamped } from "./Queries.ts"
 
 /** Whether a change record may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
-const isOfNote = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
+const isOfRecord = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
 
 /** What the change records of one confirmation say of a tag. */
 interface Changed {
@@ -64,21 +64,21 @@ export class Follower {
   }
 
   /** Sends a confirmation and applies its answer. A failure changes nothing, so the next one covers the gap (rule 8). */
-  advance(ticket: number): Session.Query<Answer> {
+  advance(sequenceNumber: number): Session.Query<Answer> {
     const [sentAt, { catalog, deriver }] = [RealTime.now(), this]
-    if (sentAt - this.#checkedAt < this.checkInterval) return this.#advance(ticket, sentAt, false)
+    if (sentAt - this.#checkedAt < this.checkInterval) return this.#advance(sequenceNumber, sentAt, false)
     const version = deriver.version()
     if (catalog === undefined || version === undefined || !this.mayWatch || this.#checkedAt === -Infinity)
-      return this.#advance(ticket, sentAt, true)
+      return this.#advance(sequenceNumber, sentAt, true)
     return Effect.flatMap(this.queries.markerOfAll(), (marker) => {
       // A definition may return to an earlier state, so a marker counts only beside the version that it was checked for.
       const checked = `${version} ${marker}`
       if (catalog.trusts(checked)) {
         this.#checkedAt = sentAt
         deriver.renew(sentAt)
-        return this.#advance(ticket, sentAt, false)
+        return this.#advance(sequenceNumber, sentAt, false)
       }
-      return Effect.map(this.#advance(ticket, sentAt, true), (answer) => {
+      return Effect.map(this.#advance(sequenceNumber, sentAt, true), (answer) => {
         if (marker !== undefined && deriver.version() === version) catalog.trust(checked)
         return answer
       })
@@ -86,15 +86,17 @@ export class Follower {
   }
 
   /** If it `checksAll`, it reads the catalog versions whatever the marker is, and then checks the views and functions. */
-  #advance(ticket: number, sentAt: number, checksAll: boolean): Session.Query<Answer> {
+  #advance(sequenceNumber: number, sentAt: number, checksAll: boolean): Session.Query<Answer> {
     return Effect.matchEffect(this.#ask(checksAll), {
-      onSuccess: (answer) => this.#finish(answer, ticket, sentAt, checksAll),
+      onSuccess: (answer) => this.#finish(answer, sequenceNumber, sentAt, checksAll),
       onFailure: (error) => {
         // The function for markers may be gone. And an answered marker would make the session drop the server's timeout.
         this.#checkedAt = -Infinity
-        if (!isOfNote(error)) return Effect.fail(error)
+        if (!isOfRecord(error)) return Effect.fail(error)
         // Such a record would fail each later confirmation too. Without a snapshot there are none, and all is dropped.
-        return Effect.flatMap(this.queries.inspect(undefined), (answer) => this.#finish(answer, ticket, sentAt, true))
+        return Effect.flatMap(this.queries.inspect(undefined), (answer) =>
+          this.#finish(answer, sequenceNumber, sentAt, true)
+        )
       }
     })
   }
@@ -121,10 +123,18 @@ export class Follower {
     })
   }
 
-  #finish(answer: Answer | Inspected, ticket: number, sentAt: number, checksAll: boolean): Session.Query<Answer> {
+  #finish(
+    answer: Answer | Inspected,
+    sequenceNumber: number,
+    sentAt: number,
+    checksAll: boolean
+  ): Session.Query<Answer> {
     const apply = () => {
       const last = this.position?.snapshot
-      this.#apply(answer, { ticket, snapshot: last?.text === answer.snapshot ? last : Snapshot.parse(answer.snapshot) })
+      this.#apply(answer, {
+        sequenceNumber,
+        snapshot: last?.text === answer.snapshot ? last : Snapshot.parse(answer.snapshot)
+      })
       return answer
     }
     if (!checksAll && !("working" in answer)) return Effect.succeed(apply())
@@ -160,9 +170,9 @@ export class Follower {
   }
 
   /** The plain tags that some change records expire. Those of other declarations concern no entry here. */
-  #tagsOf(notes: ReadonlyArray<Note>): ReadonlyMap<string, Changed> {
+  #tagsOf(records: ReadonlyArray<ChangeRecord>): ReadonlyMap<string, Changed> {
     const changed = new Map<string, Changed>()
-    for (const [rule, xid, data] of notes) {
+    for (const [rule, xid, data] of records) {
       for (const table of this.declarations.tablesOf(rule)) {
         for (const json of Array.isArray(data) ? data : [data]) {
           const tags = TableTags.expired(table, json, []).map((tag) => tag.toWellFormed())

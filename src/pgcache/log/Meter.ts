@@ -81,7 +81,7 @@ export const showBytes = (registry: Registry, memory: Sized): Effect.Effect<void
   Effect.suspend(() => {
     const attributes = JSON.stringify(Context.get(registry, Metric.CurrentMetricAttributes))
     const all = memories(Context.get(registry, Metric.MetricRegistry)).getOrInsertComputed(attributes, () => new Set())
-    const gauge = Instrument.gauge("ghostdb.pgcache.bytes", "The estimated memory for entries and notes", {})
+    const gauge = Instrument.gauge("ghostdb.pgcache.bytes", "The estimated memory for entries and change records", {})
     const get = () => ({ value: all.values().reduce((sum, { bytes }) => sum + bytes, 0) })
     all.add(memory)
     Metric.registerUnsafe(gauge, registry, { get, update: constVoid, modify: constVoid })

@@ -23,8 +23,8 @@ import * as RealTime from "../../tables/connection/RealTime.ts"
 import * as Session from "../../tables/connection/Session.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import { describe, type Rule } from "../../tables/declare/Rule.ts"
-import * as Migration from "../sql/Migration.ts"
-import type { Names } from "../sql/Names.ts"
+import * as Migration from "../sql/LogMigration.ts"
+import type { Names } from "../sql/LogNames.ts"
 import * as Survey from "../sql/Survey.ts"
 
 /** In milliseconds. Tests change them. */
@@ -129,9 +129,9 @@ class Migrator {
   }
 
   /** Runs a pass as {@link passWithin} does, and says whether these declarations are migrated, or only wait for that. */
-  mends(broken: ReadonlyArray<Rule>, millis: number): Effect.Effect<boolean> {
-    const isMended = (progress: Progress | undefined) => progress?.isStuck === false && !progress.hasFailed
-    return Effect.map(this.passWithin(millis), () => broken.every(({ name }) => isMended(this.#progress.get(name))))
+  fixes(broken: ReadonlyArray<Rule>, millis: number): Effect.Effect<boolean> {
+    const isFixed = (progress: Progress | undefined) => progress?.isStuck === false && !progress.hasFailed
+    return Effect.map(this.passWithin(millis), () => broken.every(({ name }) => isFixed(this.#progress.get(name))))
   }
 
   /** Gets the declarations whose triggers do not work. The list is another one whenever the catalog is. */

@@ -5,12 +5,12 @@
  */
 import { tableOf } from "../../cache/tags/TableTagPrefix.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import { type Conditions, type Kept, plainOf } from "./Conditions.ts"
 import * as Snapshot from "./Snapshot.ts"
+import { type Conditions, type Kept, plainOf } from "./TagConditions.ts"
 
 /** One confirmation. Its `ticket` is the tick of `ReadGroups` at which it was sent. */
 export interface Position {
-  readonly ticket: number
+  readonly sequenceNumber: number
   readonly snapshot: Snapshot.Snapshot
 }
 
@@ -75,8 +75,8 @@ export class History {
   add(tag: string, xids: ReadonlyArray<number>, position: Position, kept?: Kept): void {
     const table = this.#tables.getOrInsertComputed(tableOf(tag), () => new Table())
     const before = table.changes.total
-    table.changedAt = position.ticket
-    this.#changedAt = position.ticket
+    table.changedAt = position.sequenceNumber
+    this.#changedAt = position.sequenceNumber
     table.changes.set(tag, withChange(table.changes.get(tag) ?? table.forgotten, { position, xids, kept }))
     this.#bytes += table.changes.total - before
     while (this.#bytes > this.#maxBytes) this.#forgetOne()
@@ -93,20 +93,20 @@ export class History {
   restartTable(tag: string, position: Position): void {
     const table = new Table()
     table.forgotten = [{ position, xids: undefined, kept: undefined }]
-    table.changedAt = position.ticket
-    this.#changedAt = position.ticket
+    table.changedAt = position.sequenceNumber
+    this.#changedAt = position.sequenceNumber
     this.#bytes -= this.#tables.get(tableOf(tag))?.changes.total ?? 0
     this.#tables.set(tableOf(tag), table)
   }
 
   /** Rule 5: whether none of these tags has changed after the confirmation with this ticket. */
-  isUnchangedSince(ticket: number, tags: ReadonlyArray<string>): boolean {
-    if (this.#start === undefined || ticket < this.#start.ticket) return false
-    if (this.#changedAt <= ticket) return true
+  isUnchangedSince(sequenceNumber: number, tags: ReadonlyArray<string>): boolean {
+    if (this.#start === undefined || sequenceNumber < this.#start.sequenceNumber) return false
+    if (this.#changedAt <= sequenceNumber) return true
     return tags.every((tag) => {
       const table = this.#tables.get(tableOf(tag))
-      if (table === undefined || table.changedAt <= ticket) return true
-      return (this.#lastChange(table, tag)?.position.ticket ?? ticket) <= ticket
+      if (table === undefined || table.changedAt <= sequenceNumber) return true
+      return (this.#lastChange(table, tag)?.position.sequenceNumber ?? sequenceNumber) <= sequenceNumber
     })
   }
 

@@ -11,7 +11,7 @@
  * get a `Map` or a `Set` only with the second, since either is larger than all the rest of a tag.
  */
 import * as DecodedSize from "../../near/DecodedSize.ts"
-import { conditionOf, plainOf, withCondition } from "./Conditions.ts"
+import { conditionOf, plainOf, withCondition } from "./TagConditions.ts"
 
 /** A tag, of which all its readers share one record. */
 interface Tag {
@@ -30,16 +30,16 @@ const sizeOf = ({ plain }: Tag) => sizes.tag + plain.length
 export class Reader {
   /** The first of its plain tags that has changed. It is kept up to date only until the reader is removed. */
   changed: string | undefined = undefined
-  records: ReadonlyArray<Tag> = []
+  tags: ReadonlyArray<Tag> = []
 
   /** Its tags with their conditions. Only a load asks for them, so they are put together each time. */
   get keys(): ReadonlyArray<string> {
-    return this.records.map(({ condition, plain }) => withCondition(plain, condition))
+    return this.tags.map(({ condition, plain }) => withCondition(plain, condition))
   }
 
   /** The bytes that it would take if it shared no tag. */
   get bytesAlone(): number {
-    return this.records.reduce((sum, tag) => sum + sizes.reference + sizeOf(tag), sizes.reader)
+    return this.tags.reduce((sum, tag) => sum + sizes.reference + sizeOf(tag), sizes.reader)
   }
 }
 
@@ -51,8 +51,7 @@ const sizeOfConditions = (tags: ReadonlyArray<Tag>): number =>
     0
   )
 
-const sizeOfReader = ({ records }: Reader) =>
-  sizes.reader + sizes.reference * records.length + sizeOfConditions(records)
+const sizeOfReader = ({ tags }: Reader) => sizes.reader + sizes.reference * tags.length + sizeOfConditions(tags)
 
 export class ReadersByTag {
   /** An estimate of its memory and that of its readers. A tag counts once, for as long as it has a reader. */
@@ -63,7 +62,7 @@ export class ReadersByTag {
   add(tags: ReadonlyArray<string>): Reader {
     const reader = new Reader()
     let condition = ""
-    reader.records = tags.map((text) => {
+    reader.tags = tags.map((text) => {
       const own = conditionOf(text)
       if (own !== condition) condition = DecodedSize.detached(own)
       return this.#subscribe(reader, own === "" ? text : plainOf(text), condition)
@@ -76,7 +75,7 @@ export class ReadersByTag {
   remove(reader: Reader): void {
     this.bytes -= sizeOfReader(reader)
     // A list may name a tag twice.
-    for (const tag of new Set(reader.records)) {
+    for (const tag of new Set(reader.tags)) {
       if (tag.readers instanceof Set) {
         tag.readers.delete(reader)
         this.bytes -= sizes.member

@@ -19,9 +19,9 @@ import * as Refusal from "../../tables/Refusal.ts"
 import { Account, limits, priceOf, Stake } from "../memory/Account.ts"
 import { hashOf, KeyHistory } from "../memory/KeyHistory.ts"
 import type { Content } from "../memory/Memory.ts"
-import type { Call } from "./Call.ts"
 import { KeyDiagnosis } from "./KeyDiagnosis.ts"
-import type { Load } from "./Load.ts"
+import type { Call } from "./QueryCall.ts"
+import type { Load } from "./QueryLoad.ts"
 import * as Services from "./Services.ts"
 
 /** Where calls of a key have overlapped without sharing a load, it takes so many running ones to count as a burst. */
@@ -115,7 +115,7 @@ export class Admission {
   /** Counts a load that has ended, other than by an interruption. A failure has no `content`. */
   onLoaded<A, E, R>(call: Call<A, E, R>, load: Load, content?: Content): void {
     const { hasPosition, stake } = call
-    this.#noteWaits(load)
+    this.#recordWaits(load)
     // An early return says nothing of the query's other keys.
     const isEarlyReturn = load.refusal?.reason === "no_statement"
     if (isEarlyReturn && call.tally.hasShownStatement) return
@@ -131,7 +131,7 @@ export class Admission {
     else if (stake.account === this.#ofNew) this.diagnosis.onLoaded(call, load, content)
   }
 
-  #noteWaits(load: Load): void {
+  #recordWaits(load: Load): void {
     const [common, { recording, refusal }] = [this.#common, load]
     this.hasInner ||= load.hasInner
     if (recording === undefined) return

@@ -9,9 +9,9 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import type { Sent } from "../../tables/observe/Recording.ts"
 import * as Parsed from "../../tables/text/Parsed.ts"
 import { day, Scanner } from "../../tables/text/Times.ts"
-import type { Call } from "./Call.ts"
-import type { Load } from "./Load.ts"
-import { isClient } from "./Prints.ts"
+import { isClient } from "./Fingerprints.ts"
+import type { Call } from "./QueryCall.ts"
+import type { Load } from "./QueryLoad.ts"
 import type { Tally } from "./Tally.ts"
 
 const [second, minute, quarterHour, hour] = [1000, 60_000, 900_000, 3_600_000]

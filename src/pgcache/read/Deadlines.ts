@@ -13,10 +13,10 @@ import * as Exit from "effect/Exit"
 import type { Recording } from "../../tables/observe/Recording.ts"
 import * as RowTimes from "../../tables/observe/RowTimes.ts"
 import * as Refusal from "../../tables/Refusal.ts"
-import type { Call } from "./Call.ts"
 import * as ClockParameters from "./ClockParameters.ts"
-import type { Load } from "./Load.ts"
 import * as Moments from "./Moments.ts"
+import type { Call } from "./QueryCall.ts"
+import type { Load } from "./QueryLoad.ts"
 
 /** Call it before a load's function runs. */
 export const begin = <A, E, R>({ clock }: Call<A, E, R>, load: Load, recording: Recording): void => {

@@ -23,7 +23,7 @@ import type { Memo, Packed } from "../../tables/derive/KeyLookup.ts"
 import { limits } from "../../tables/derive/Planner.ts"
 import { type Log, tagsOf } from "../log/Log.ts"
 import { type DeferredJoins, type Entry, type Memory, tagsOfJoins } from "../memory/Memory.ts"
-import type { Call } from "./Call.ts"
+import type { Call } from "./QueryCall.ts"
 import type { Tally } from "./Tally.ts"
 
 type Tags = ReadonlyArray<string>
@@ -34,7 +34,7 @@ const running = new WeakMap<DeferredJoins, Fiber.Fiber<Tags | undefined>>()
 export const lookupPrefix = "%!"
 
 const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
-  const [slot, asOf] = [lookupPrefix + key, log.follower.position?.ticket ?? 0]
+  const [slot, asOf] = [lookupPrefix + key, log.follower.position?.sequenceNumber ?? 0]
   const known = memory.find(slot)
   return {
     answer: known?.tags.changed === undefined ? known?.content.text : undefined,

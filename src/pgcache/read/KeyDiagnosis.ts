@@ -13,9 +13,9 @@ import { shown } from "../../core/model/shown.ts"
 import * as Refusal from "../../tables/Refusal.ts"
 import type { Account } from "../memory/Account.ts"
 import type { Content } from "../memory/Memory.ts"
-import type { Call } from "./Call.ts"
-import type { Load } from "./Load.ts"
-import * as Prints from "./Prints.ts"
+import * as Fingerprints from "./Fingerprints.ts"
+import type { Call } from "./QueryCall.ts"
+import type { Load } from "./QueryLoad.ts"
 import * as Services from "./Services.ts"
 import * as StoreReads from "./StoreReads.ts"
 
@@ -62,9 +62,12 @@ const partsOf = <A, E, R>({ context, id, query }: Call<A, E, R>): ReadonlyArray<
     words: `its argument ${at + 1}`,
     omit: "leave that argument out",
     narrow: onlyData,
-    text: Prints.ofArgument(arg)
+    text: Fingerprints.ofArgument(arg)
   })),
-  ...query.services.known.map(({ key }) => ({ ...ofService(query, key.key), text: Services.printOf(context, key) }))
+  ...query.services.known.map(({ key }) => ({
+    ...ofService(query, key.key),
+    text: Services.fingerprintOf(context, key)
+  }))
 ]
 
 /** Whether a text has a time within a minute of the present, as milliseconds or in ISO 8601. */
@@ -107,7 +110,7 @@ class Comparison {
         areTimes: true
       })
       values.hashes.add(Hash.string(text))
-      values.areObjects &&= Prints.isOfIdentity(text)
+      values.areObjects &&= Fingerprints.isOfIdentity(text)
       values.areTimes &&= hasPresentTime(text, now)
     }
     return parts
@@ -118,9 +121,9 @@ class Comparison {
     const sent = [...(recording?.statements ?? []).map((one) => [one.text, one.parameters]), ...innerArguments]
     if (sent.length === 0) return
     const own = { parts: parts.map((part) => Hash.string(part.text)), result: undefined }
-    const original = this.#originals.getOrInsert(Hash.string(Prints.ofService(sent)), own)
+    const original = this.#originals.getOrInsert(Hash.string(Fingerprints.ofService(sent)), own)
     if (original === own) return
-    const result = Hash.string(text || Prints.of(shared?.value, () => ""))
+    const result = Hash.string(text || Fingerprints.of(shared?.value, () => ""))
     original.result ??= result
     this.#resultsDiffer ||= result !== original.result
     for (const [at, { words }] of parts.entries())

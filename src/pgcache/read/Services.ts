@@ -10,7 +10,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { Storage } from "../../tables/observe/AsyncStorage.ts"
 import * as AsyncStorage from "../../tables/observe/AsyncStorage.ts"
 import * as EffectSql from "../../tables/observe/EffectSql.ts"
-import * as Prints from "./Prints.ts"
+import * as Fingerprints from "./Fingerprints.ts"
 import * as TracerData from "./TracerData.ts"
 
 /** Stands for the whole context, if a load may have read any service unseen. */
@@ -67,12 +67,12 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
 }
 
 /** The text of a caller's service. A load around that caller reads the service by this. */
-export const printOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
+export const fingerprintOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
   const value = valueOf(context, key)
-  if (key.key !== all) return Prints.ofService(value)
+  if (key.key !== all) return Fingerprints.ofService(value)
   const isThere = (name: string) => !isPlumbing(name) && valueOf(context, keyOf(name)) !== undefined
   const names = [...Fibers.mapOf(context).keys()].filter(isThere).sort()
-  return names.map((name) => `${JSON.stringify(name)}=${printOf(context, keyOf(name))}`).join()
+  return names.map((name) => `${JSON.stringify(name)}=${fingerprintOf(context, keyOf(name))}`).join()
 }
 
 /** With more, as if a program makes a key for each request, the whole context counts. */
@@ -86,7 +86,7 @@ export class Services {
     for (const given of names) {
       const isKnown = (name: string) => this.known.some(({ key }) => key.key === name)
       const name = this.known.length < most || isKnown(given) ? given : all
-      if (!isKnown(name)) this.known.push({ key: keyOf(name), usual: printOf(context, keyOf(name)) })
+      if (!isKnown(name)) this.known.push({ key: keyOf(name), usual: fingerprintOf(context, keyOf(name)) })
     }
   }
 
@@ -95,8 +95,8 @@ export class Services {
     let text = ""
     for (let at = 0; at < this.known.length; at++) {
       const one = this.known[at]
-      const print = one && printOf(context, one.key)
-      if (print !== one?.usual) text += `${at}=${print};`
+      const fingerprint = one && fingerprintOf(context, one.key)
+      if (fingerprint !== one?.usual) text += `${at}=${fingerprint};`
     }
     return text === "" ? text : `%@${text.length}:${text}`
   }

@@ -11,7 +11,7 @@ import * as Schema from "effect/Schema"
 import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import * as Sha256 from "../../core/model/Sha256.ts"
 import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
-import * as Prints from "./Prints.ts"
+import * as Fingerprints from "./Fingerprints.ts"
 import * as Services from "./Services.ts"
 
 /** Hashes, since services hold personal data. */
@@ -78,15 +78,15 @@ export class SharedKeys {
       const value = Services.valueOf(context, Services.keyOf(name))
       if (value === undefined) continue
       let [hasClient, isOpaque] = [false, false]
-      const identify: Prints.Identify = (part) => {
+      const identify: Fingerprints.Identify = (part) => {
         if (isDataClass(part)) return part.name
         const client = ofClient(part)
         hasClient ||= client !== undefined
         isOpaque ||= client === undefined
         // Two processes may have built one service for two tenants.
-        return client ?? Prints.of(part === value ? Object.entries(part) : [], () => "")
+        return client ?? Fingerprints.of(part === value ? Object.entries(part) : [], () => "")
       }
-      const text = JSON.stringify([name, Prints.of(value, identify)])
+      const text = JSON.stringify([name, Fingerprints.of(value, identify)])
       if (isOpaque && !this.#isCommon(name, Object(value))) return name
       all.push(text)
       if (!isOpaque && !hasClient) data.push(text)

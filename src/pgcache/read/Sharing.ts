@@ -4,7 +4,7 @@
  *
  * A flight runs in a fiber of its own, with the context of its first caller, its **leader**. Each other caller has a
  * **claim** on the flights that may serve it. Whenever a flight ends, all callers of the key wake up, and each takes a
- * result, looks into memory again, or goes on waiting. `Habits.ts` has the times. These are the races:
+ * result, looks into memory again, or goes on waiting. `LoadTiming.ts` has the times. These are the races:
  *
  * - **The leader leaves.** A leads, B claims, and A times out. If B has each service that the load has read, those are
  *   still open, and the load goes on for B. Otherwise it could fail on a closed service, or return a fallback. So it is
@@ -40,11 +40,11 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { admissionOf } from "./Admission.ts"
-import type { Call } from "./Call.ts"
-import { Flight, isLasting, knownTags, type Outcome, type Tags } from "./Flight.ts"
-import { habitsOf } from "./Habits.ts"
+import { CallerResources } from "./CallerResources.ts"
+import { timingOf } from "./LoadTiming.ts"
 import * as Miss from "./Miss.ts"
-import { Surroundings } from "./Surroundings.ts"
+import type { Call } from "./QueryCall.ts"
+import { Flight, isLasting, knownTags, type Outcome, type Tags } from "./QueryFlight.ts"
 import * as Values from "./Values.ts"
 
 /** A key, while any caller has missed it, or a flight that has answered goes on. */
@@ -61,12 +61,12 @@ interface Key {
 
 /** What the others know of a caller. */
 interface Waiting {
-  readonly call: { readonly since: number; readonly context: Context.Context<never>; isBacked(): boolean }
-  readonly surroundings: Surroundings
-  readonly claims: ReadonlyMap<Flight, Tags>
+  readonly call: { readonly since: number; readonly context: Context.Context<never>; hasOwner(): boolean }
+  readonly resources: CallerResources
+  readonly joined: ReadonlyMap<Flight, Tags>
   wake(): void
   /** For a leader: interrupts its flight, unless that is still backed. */
-  checkBacking(): void
+  checkOwner(): void
 }
 
 /** A layer's keys, by their slots. */
@@ -117,8 +117,8 @@ const departed = new WeakMap<Flight, Waiting>()
 /** A call, from its miss to its answer. */
 export class Caller<A, E, R> implements Waiting {
   readonly call: Call<A, E, R>
-  readonly surroundings: Surroundings
-  readonly claims = new Map<Flight, Tags>()
+  readonly resources: CallerResources
+  readonly joined = new Map<Flight, Tags>()
   readonly #slot: string
   readonly #key: Key
   readonly #find: Find
@@ -141,7 +141,7 @@ export class Caller<A, E, R> implements Waiting {
   constructor(call: Call<A, E, R>, reason: MissReason, find: Find) {
     const { context, memory } = call.cache
     this.call = call
-    this.surroundings = new Surroundings(call.fiber.context)
+    this.resources = new CallerResources(call.fiber.context)
     this.#reason = reason
     this.#find = find
     this.#slot = call.slot
@@ -155,9 +155,9 @@ export class Caller<A, E, R> implements Waiting {
 
   /** Waits for the flights that may serve it, or else leads one as soon as the key may have another. */
   decide(): Effect.Effect<A, E, R> {
-    const { call, claims } = this
+    const { call, joined } = this
     const { expected, running } = this.#key
-    if (running.length === 0 || call.isAhead || this.#hasWaitedInVain || !admissionOf(call).isShareable)
+    if (running.length === 0 || call.skipsConfirmation || this.#hasWaitedInVain || !admissionOf(call).isShareable)
       return this.#lead()
     const [now, frame, deadline] = [
       RealTime.now(),
@@ -167,7 +167,7 @@ export class Caller<A, E, R> implements Waiting {
     // If all loads hang, the callers would otherwise get their turns one per timeout.
     if (now >= deadline) return Miss.alone(call, this.#reason)
     const isOverdue = running.some(({ dueAt }) => dueAt <= now)
-    if (isOverdue && this.surroundings.lackCommon(running.map(({ surroundings }) => surroundings))) return this.#lead()
+    if (isOverdue && this.resources.lackCommon(running.map(({ resources }) => resources))) return this.#lead()
     const others = running.filter((flight) => !Frames.waitsFor(flight, frame))
     let until = now
     for (const flight of others) {
@@ -175,12 +175,12 @@ export class Caller<A, E, R> implements Waiting {
         until = Math.max(until, flight.dueAt)
         continue
       }
-      const tags = flight.dueAt > now ? (claims.get(flight) ?? flight.claim(call, expected)) : undefined
+      const tags = flight.dueAt > now ? (joined.get(flight) ?? flight.join(call, expected)) : undefined
       if (tags === undefined) continue
-      claims.set(flight, tags)
+      joined.set(flight, tags)
       until = Math.max(until, flight.dueAt)
     }
-    if (until === now && others.length === running.length) until = habitsOf(call).nextStart(running, now)
+    if (until === now && others.length === running.length) until = timingOf(call).nextStart(running, now)
     if (until <= now) return this.#lead()
     const isRecursive = call.outer.some(({ holder }) => holder.name === call.query.name)
     const waited = Resolvers.waitUnlessAsked(this.#wait(others, Math.min(until, deadline) - now), isRecursive)
@@ -213,23 +213,23 @@ export class Caller<A, E, R> implements Waiting {
   }
 
   #lookAgain(): Effect.Effect<A, E, R> {
-    const { call, claims } = this
+    const { call, joined } = this
     // A read group goes on after a server's reply, which tells of no write.
     if (this.#exit !== undefined) return this.#own?.load ? this.#exit : ReadGroups.reading(call.fiber, this.#exit)
     this.#seenEnds = this.#key.ends
-    for (const [flight, tags] of claims) {
+    for (const [flight, tags] of joined) {
       if (!flight.hasEnded) continue
-      claims.delete(flight)
+      joined.delete(flight)
       const { outcome } = flight
       this.#hasWaitedInVain ||= flight.load?.isPrivate === true
       if (outcome === undefined || outcome.slot !== call.slot) continue
       if ("failure" in outcome.result) {
         if (!this.mayTakeFailure()) continue
-        this.#hasWaitedInVain = !this.surroundings.hasSameStores(flight.surroundings)
+        this.#hasWaitedInVain = !this.resources.hasSameStores(flight.resources)
         if (this.#hasWaitedInVain) continue
       }
       if (flight.serves(call, tags)) return this.#take(flight, outcome)
-      habitsOf(call).onChange()
+      timingOf(call).onChange()
     }
     if (this.#own !== undefined) return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
     return this.#find(call, (_, reason) => {
@@ -265,9 +265,9 @@ export class Caller<A, E, R> implements Waiting {
   }
 
   #lead(): Effect.Effect<A, E, R> {
-    const [{ call }, key, habits, now] = [this, this.#key, habitsOf(this.call), RealTime.now()]
-    const dueAt = now + Math.min(habits.patience(key.running, now), call.cache.timeout)
-    const flight = new Flight(call.hasPosition, this.surroundings, now, dueAt, () => this.isBacked())
+    const [{ call }, key, timing, now] = [this, this.#key, timingOf(this.call), RealTime.now()]
+    const dueAt = now + Math.min(timing.patience(key.running, now), call.cache.timeout)
+    const flight = new Flight(call.hasPosition, this.resources, now, dueAt, () => this.hasOwner())
     flight.answer = shortLived((value) => {
       if (this.#hasLeft || flight.hasEnded) return
       flight.hasAnswered = true
@@ -278,7 +278,7 @@ export class Caller<A, E, R> implements Waiting {
     flight.stake = call.stake
     this.#own = flight
     key.running = [...key.running, flight]
-    habits.onStart(call.isConfirmed, now)
+    timing.onStart(call.isConfirmed, now)
     // The group begins afresh now if it has waited, since the wait for a server will not count.
     if (call.cache.servers !== undefined) ReadGroups.sinceOf(call.fiber)
     const work = Effect.withFiber((fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<A, E, R> => {
@@ -289,7 +289,7 @@ export class Caller<A, E, R> implements Waiting {
         this.#exit = exit as Exit.Exit<A, E>
         this.#end(flight)
       })
-      return this.surroundings.inOwnScope(Miss.inFlight(call, flight, this.#reason))
+      return this.resources.inOwnScope(Miss.inFlight(call, flight, this.#reason))
     })
     return Effect.flatMap(Fibers.forkNow(work), () => this.#lookAgain())
   }
@@ -303,7 +303,7 @@ export class Caller<A, E, R> implements Waiting {
     const isHung = ({ dueAt, startedAt }: Flight) => hasValue && dueAt <= now && startedAt < flight.startedAt
     key.running = key.running.filter((other) => other !== flight && !isHung(other))
     if (hasValue) key.expected = isLasting(this.call, outcome) ? outcome.tags : undefined
-    if (hasValue && load !== undefined) habitsOf(this.call).onLoaded(now - flight.startedAt)
+    if (hasValue && load !== undefined) timingOf(this.call).onLoaded(now - flight.startedAt)
     if (!hasValue && this.#hasLeft) flight.outcome = undefined
     this.#forgetKey()
     wakeAll(key, this.call.since)
@@ -316,28 +316,28 @@ export class Caller<A, E, R> implements Waiting {
   }
 
   /** Whether its flight may go on, and its result be used. */
-  isBacked(): boolean {
+  hasOwner(): boolean {
     const own = this.#own
     if (own === undefined || own.hasEnded) return !this.#hasDropped
     // The leader may go on to change a service, which the slot would then misstate.
     if (own.hasAnswered) return own.load?.spy?.differenceTo(this.call.context) === undefined
-    if (!this.#hasLeft) return this.call.isBacked()
+    if (!this.#hasLeft) return this.call.hasOwner()
     // Two flights whose leaders have left may have claims on each other, which back neither.
     if (own.fiber === undefined || this.#isAsking) return false
     this.#isAsking = true
-    const backs = ({ call, claims, surroundings }: Waiting) =>
-      claims.has(own) &&
-      this.surroundings.storesAreHeldBy(surroundings, own.load?.spy?.storages ?? []) &&
+    const owns = ({ call, joined, resources }: Waiting) =>
+      joined.has(own) &&
+      this.resources.storesAreHeldBy(resources, own.load?.spy?.storages ?? []) &&
       own.load?.spy?.differenceTo(call.context) === undefined &&
-      call.isBacked()
-    const isBacked = this.#key.callers.values().some(backs)
+      call.hasOwner()
+    const hasOwner = this.#key.callers.values().some(owns)
     this.#isAsking = false
-    return isBacked
+    return hasOwner
   }
 
-  checkBacking(): void {
+  checkOwner(): void {
     const own = this.#own
-    if (own === undefined || own.hasEnded || this.isBacked()) return
+    if (own === undefined || own.hasEnded || this.hasOwner()) return
     this.#hasDropped = true
     // A load that cannot be interrupted runs on, but nobody waits for it, and its result is not used.
     own.fiber?.interruptUnsafe(this.call.fiber.id)
@@ -346,17 +346,17 @@ export class Caller<A, E, R> implements Waiting {
 
   /** Ends the flights that have run only for this caller. It waits for the end of its own, before its services close. */
   leave(): Effect.Effect<void> {
-    const [{ call, claims }, key, own] = [this, this.#key, this.#own]
+    const [{ call, joined }, key, own] = [this, this.#key, this.#own]
     if (!key.callers.delete(this)) return Effect.void
     this.#forgetKey()
-    for (const flight of claims.keys()) departed.get(flight)?.checkBacking()
+    for (const flight of joined.keys()) departed.get(flight)?.checkOwner()
     if (own === undefined || own.hasEnded) return Effect.void
     // The loads around the call may make a value of its timeout.
     if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load)
     this.#hasLeft = true
     departed.set(own, this)
-    own.onRead = shortLived(() => EventLoop.inMicrotask(() => this.checkBacking()))
-    this.checkBacking()
+    own.onRead = shortLived(() => EventLoop.inMicrotask(() => this.checkOwner()))
+    this.checkOwner()
     return this.#hasDropped && own.fiber !== undefined ? Effect.asVoid(Fiber.await(own.fiber)) : Effect.void
   }
 }

@@ -48,7 +48,7 @@ export class Sources implements Watcher {
     const [tag, { position }] = [this.#log.deriver.tagOf(name), this.#log.follower]
     if (tag === undefined || position === undefined || !this.#bySource.has(source)) return
     this.#count()
-    this.#memory.expire(tag, [], { ...position, ticket: ReadGroups.tick() })
+    this.#memory.expire(tag, [], { ...position, sequenceNumber: ReadGroups.tick() })
   }
 
   /** Says that a result of this source is about to be stored. */
@@ -90,7 +90,7 @@ export class Sources implements Watcher {
     this.#bySource = new WeakMap()
     this.#uses.clear()
     // With a new ticket, no running load is stored either.
-    if (position !== undefined) this.#memory.dropAll({ ...position, ticket: ReadGroups.tick() })
+    if (position !== undefined) this.#memory.dropAll({ ...position, sequenceNumber: ReadGroups.tick() })
   }
 }
 

@@ -178,7 +178,7 @@ export class Spy implements Waits.Reader {
     this.#share(name)
     if (this.read.has(name)) return
     const callers = from === this.#caller ? value : this.#ofCallerQuietly(key)
-    if (callers === undefined || Object.is(callers, value)) this.#note(key)
+    if (callers === undefined || Object.is(callers, value)) this.#record(key)
   }
 
   #ofCallerQuietly(key: Context.Key<never, unknown>): unknown {
@@ -194,15 +194,15 @@ export class Spy implements Waits.Reader {
   watchStores(query: object): void {
     const { recording } = this.#waits
     // The load may have entered a store of its own by the time of a read, and only its caller's belongs in the key.
-    const note = AsyncContext.bind((name: string) => quietly(() => this.#note(Services.keyOf(name))))
+    const record = AsyncContext.bind((name: string) => quietly(() => this.#record(Services.keyOf(name))))
     AsyncStorage.watch(recording, (storage) => {
       if (muted > 0) return
       for (const outer of recording.outer) if (outer.isOpen) outer.onStore?.(storage)
       this.storeReads++
       const name = Services.nameOfStorage(storage)
       this.#share(name)
-      if (!this.read.has(name)) note(name)
-      StoreReads.note(query, name, this.read.get(name) ?? "")
+      if (!this.read.has(name)) record(name)
+      StoreReads.record(query, name, this.read.get(name) ?? "")
     })
   }
 
@@ -213,7 +213,7 @@ export class Spy implements Waits.Reader {
     if (this.#copy !== undefined && !this.#isCopying()) this.readAll()
     const fiber = Fiber.getCurrent()
     this.#copy = { fiber, step: fiber?.currentOpCount }
-    if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.sees(fiber.context))) this.#followGuest(fiber)
+    if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.sees(fiber.context))) this.#followOutsider(fiber)
     if (this.#waits.onFiber !== undefined) return
     for (const one of this.#waits.fibers) this.#follow(one)
     this.#waits.onFiber = shortLived((one) => {
@@ -223,7 +223,7 @@ export class Spy implements Waits.Reader {
   }
 
   readAll(): void {
-    if (!this.read.has(Services.all)) this.#note(Services.keyOf(Services.all))
+    if (!this.read.has(Services.all)) this.#record(Services.keyOf(Services.all))
   }
 
   /** Says that the load has ended, and gives the name of a service whose data has changed since it was read. */
@@ -235,7 +235,8 @@ export class Spy implements Waits.Reader {
 
   /** The name of a service that the load has read, and that is another in this context. */
   differenceTo(context: Context.Context<never>): string | undefined {
-    for (const [name, print] of this.read) if (Services.printOf(context, Services.keyOf(name)) !== print) return name
+    for (const [name, fingerprint] of this.read)
+      if (Services.fingerprintOf(context, Services.keyOf(name)) !== fingerprint) return name
     return undefined
   }
 
@@ -253,8 +254,9 @@ export class Spy implements Waits.Reader {
     // A load that has ended is told of no further store.
     const compared = other.#waits.recording.isOpen ? storages : Services.allStorages()
     for (const storage of compared) {
-      const print = () => quietly(() => Services.printOf(own, Services.keyOf(Services.nameOfStorage(storage))))
-      if (within(print) !== print()) return false
+      const fingerprint = () =>
+        quietly(() => Services.fingerprintOf(own, Services.keyOf(Services.nameOfStorage(storage))))
+      if (within(fingerprint) !== fingerprint()) return false
     }
     if (other !== this && !this.#joinServices(other, context, own)) return false
     for (const storage of storages) this.#waits.recording.onStore?.(storage)
@@ -271,14 +273,15 @@ export class Spy implements Waits.Reader {
     // A transaction may have settings of its own, and an old snapshot.
     if ((SqlTransaction.of(theirs) ?? SqlTransaction.of(own)) !== undefined) return false
     const provided = [...other.#providedIn(theirs), ...this.#providedIn(own)].map(Services.keyOf)
-    const isSame = (key: Context.Key<never, unknown>) => Services.printOf(theirs, key) === Services.printOf(own, key)
+    const isSame = (key: Context.Key<never, unknown>) =>
+      Services.fingerprintOf(theirs, key) === Services.fingerprintOf(own, key)
     const read = other.#readByBatches()
-    const isOfCaller = ([name, print]: readonly [string, string]) =>
-      Services.printOf(this.#caller, Services.keyOf(name)) === print
+    const isOfCaller = ([name, fingerprint]: readonly [string, string]) =>
+      Services.fingerprintOf(this.#caller, Services.keyOf(name)) === fingerprint
     if (!quietly(() => provided.every(isSame) && read.every(isOfCaller))) return false
     // Nothing shows whether the batch has read these, and this load may have them from its caller.
     for (const key of provided) Context.getOrUndefined(own, key)
-    for (const [name] of read) if (!this.read.has(name)) this.#note(Services.keyOf(name))
+    for (const [name] of read) if (!this.read.has(name)) this.#record(Services.keyOf(name))
     this.readsRandom ||= other.readsRandom
     return true
   }
@@ -290,7 +293,7 @@ export class Spy implements Waits.Reader {
   }
 
   /** The part of `read` that the other callers of its batches depend on. */
-  #readByBatches(): ReadonlyArray<readonly [name: string, print: string]> {
+  #readByBatches(): ReadonlyArray<readonly [name: string, fingerprint: string]> {
     return [...this.read].filter(([name]) => name === Services.all || this.#shared?.has(name))
   }
 
@@ -301,8 +304,8 @@ export class Spy implements Waits.Reader {
     return [...names].filter((name) => !Object.is(all.get(name), given.get(name)) && !Services.isPlumbing(name))
   }
 
-  #note(key: Context.Key<never, unknown>): void {
-    this.read.set(key.key, Services.printOf(this.#caller, key))
+  #record(key: Context.Key<never, unknown>): void {
+    this.read.set(key.key, Services.fingerprintOf(this.#caller, key))
     this.onRead?.(key.key)
   }
 
@@ -312,10 +315,10 @@ export class Spy implements Waits.Reader {
   }
 
   /** A fiber from outside may run with the load's context, as for a part of a batch. It is the guest of one load at most. */
-  #followGuest(fiber: AnyFiber): void {
+  #followOutsider(fiber: AnyFiber): void {
     const onFork = (fork: AnyFiber) => {
       if (!this.#waits.recording.isOpen) return
-      this.#followGuest(fork)
+      this.#followOutsider(fork)
       fork.setContext(fork.context)
     }
     if (!this.#waits.fibers.has(fiber) && Waits.onForks(fiber, onFork)) this.#follow(fiber)

@@ -11,7 +11,7 @@ import * as Services from "./Services.ts"
 
 /** The last store that a load has read from one storage. Times are ticks. */
 interface Last {
-  readonly print: string
+  readonly fingerprint: string
   readonly at: number
   /** When a load last read any other store. */
   readonly otherAt: number
@@ -22,11 +22,16 @@ interface Last {
 const byQuery = new WeakMap<object, Map<string, Last>>()
 
 /** Notes that a load of a query has read the storage with this name. */
-export const note = (query: object, name: string, print: string): void => {
+export const record = (query: object, name: string, fingerprint: string): void => {
   const all = byQuery.getOrInsertComputed(query, () => new Map())
   const last = all.get(name)
-  const otherAt = last?.print === print ? last.otherAt : (last?.at ?? -Infinity)
-  all.set(name, { print, at: ReadGroups.tick(), otherAt, place: last === undefined ? Readers.place() : last.place })
+  const otherAt = last?.fingerprint === fingerprint ? last.otherAt : (last?.at ?? -Infinity)
+  all.set(name, {
+    fingerprint,
+    at: ReadGroups.tick(),
+    otherAt,
+    place: last === undefined ? Readers.place() : last.place
+  })
 }
 
 export const placeOf = (query: object, name: string): string | undefined => byQuery.get(query)?.get(name)?.place
@@ -43,6 +48,7 @@ export const hasForeign = (
   caller: Context.Context<never>
 ): boolean =>
   [...(byQuery.get(query) ?? [])].some(
-    ([name, { at, otherAt, print }]) =>
-      !read.has(name) && (otherAt > since || (at > since && print !== Services.printOf(caller, Services.keyOf(name))))
+    ([name, { at, otherAt, fingerprint }]) =>
+      !read.has(name) &&
+      (otherAt > since || (at > since && fingerprint !== Services.fingerprintOf(caller, Services.keyOf(name))))
   )

@@ -7,8 +7,8 @@ import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import { shown } from "../../core/model/shown.ts"
 import type * as Refusal from "../../tables/Refusal.ts"
-import { plainOf } from "../memory/Conditions.ts"
-import * as Namesakes from "./Namesakes.ts"
+import { plainOf } from "../memory/TagConditions.ts"
+import * as DuplicateNames from "./DuplicateNames.ts"
 import { Narrowed } from "./Narrowed.ts"
 
 /**
@@ -112,7 +112,7 @@ export class Tally {
     if (isGuess || silent.includes(reason) || this.#warned.has(reason)) return undefined
     if (mayPass.includes(reason) && (this.#notStored[reason] ?? 0) < 2) return undefined
     this.#warned.add(reason)
-    const place = Namesakes.placeOf(query)
+    const place = DuplicateNames.placeOf(query)
     const text = `GhostDB PgCache: a result of the query ${shown(query)} is not cached, because ${message}`
     return warnOnce(context, place === undefined ? text : `${text}. The query is defined at ${place}`)
   }

@@ -16,8 +16,8 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import { keptKey } from "../../tables/declare/TableTags.ts"
 import { membersOf } from "../../tables/triggers/Triggers.ts"
 import * as Format from "./Format.ts"
+import type { Names } from "./LogNames.ts"
 import type { Routine } from "./LogSql.ts"
-import type { Names } from "./Names.ts"
 
 /** An aggregate over `pg_attribute`, for the most rows of an update that is compared. Each value costs about a microsecond. */
 const maxRows = "least(100, greatest(10, 2000 / greatest(count(*), 1)))"

@@ -12,7 +12,7 @@ import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
 import * as FoundColumns from "../../tables/triggers/FoundColumns.ts"
-import { functionPrefix, type Names } from "./Names.ts"
+import { functionPrefix, type Names } from "./LogNames.ts"
 
 /** The `QUEUE` of a table's declarations without the option `cache`. */
 const queueOf = ({ schema, table }: Rule) =>

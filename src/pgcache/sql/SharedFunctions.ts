@@ -20,8 +20,8 @@ import { keptKey, unknownRows } from "../../tables/declare/TableTags.ts"
 import * as ChangedRows from "../../tables/triggers/ChangedRows.ts"
 import * as Format from "./Format.ts"
 import * as KeptColumns from "./KeptColumns.ts"
+import type { Names } from "./LogNames.ts"
 import { limits, microseconds, type Routine, writeSignature } from "./LogSql.ts"
-import type { Names } from "./Names.ts"
 
 /**
  * How long a first note waits for its lock on the log, and how long for any other lock. The other lock is usually the

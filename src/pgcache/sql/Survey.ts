@@ -4,7 +4,7 @@ import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
 import { advisoryKey } from "../../tables/triggers/LockRetries.ts"
 import * as Triggers from "../../tables/triggers/Triggers.ts"
-import { functionPrefix, type Names } from "./Names.ts"
+import { functionPrefix, type Names } from "./LogNames.ts"
 
 /** A row of {@link tables}. */
 export interface Table {

@@ -6,7 +6,7 @@
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Sha256 from "../../../src/core/model/Sha256.ts"
-import { plainOf } from "../../../src/pgcache/memory/Conditions.ts"
+import { plainOf } from "../../../src/pgcache/memory/TagConditions.ts"
 import * as TableTags from "../../../src/tables/declare/TableTags.ts"
 import type * as Derive from "../../../src/tables/derive/Derive.ts"
 import { bare, pool } from "../../pgcache/log/world.ts"

@@ -125,7 +125,7 @@ suite("a change of one table", (test) => {
     assert.hasAllKeys(yield* one.drops, ["ddl parts"])
   })
 
-  test("4: makes each open transaction a suspect for that table alone", function* () {
+  test("4: holds each open transaction in doubt for that table alone", function* () {
     const { process, session, sql } = yield* prepared
     const [one, other, writer] = [yield* process(true), yield* process(true), yield* session()]
     const definition = yield* sql.value(
@@ -138,7 +138,7 @@ suite("a change of one table", (test) => {
     yield* Effect.all([writer("commit"), one.isHit(price(1)), running])
     assert.deepStrictEqual(yield* Effect.forEach([part(3), part(1), price(1)], one.isHit), [false, false, true])
     assert.deepStrictEqual(yield* one.drops, { "ddl parts": 1, "open_transaction parts": 1 })
-    // This process notices the change only after that commit. It has no suspect, and the entry has its epoch.
+    // This process notices the change only after that commit. It holds none in doubt, and the entry has its epoch.
     assert.isFalse(yield* other.isHit(part(2)))
   })
 

@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Queries from "../../../src/pgcache/log/Queries.ts"
-import * as Names from "../../../src/pgcache/sql/Names.ts"
+import * as Names from "../../../src/pgcache/sql/LogNames.ts"
 import * as Session from "../../../src/tables/connection/Session.ts"
 import { databaseOf } from "../../../src/tables/driver/Driver.ts"
 import { until } from "../../support/until.ts"

@@ -109,7 +109,7 @@ suite("the rules", (test) => {
     })
   }
 
-  test("4: a process that starts after the loss suspects the writer too", function* () {
+  test("4: a process that starts after the loss holds the writer in doubt too", function* () {
     const { process, session } = yield* world
     const [locker, writer] = [yield* session(), yield* session()]
     yield* Effect.all([locker(`begin; lock ${log}`), writer("begin"), writer.bump(1), locker("rollback")])
@@ -186,7 +186,7 @@ suite("the rules", (test) => {
     gate.opened = () => Effect.runPromise(connects.await)
     const [{ asked }, { confirmations }, readOuter] = [gate, yield* one.stats, one.inside(outerOf("b", Effect.void)(1))]
     const confirmed = yield* Effect.forkChild(readOuter)
-    yield* until("the confirmation has its ticket", () => gate.asked > asked)
+    yield* until("the confirmation has its sequence number", () => gate.asked > asked)
     const slow = yield* one.slowLoad()
     yield* Effect.all([goOn.open, slow.loaded, sql.bump(1), connects.open, one.hasConfirmed(confirmations + 1)])
     yield* Effect.all([sql("select"), slow.finish, Fiber.join(unconfirmed), Fiber.join(confirmed)])

@@ -2,8 +2,8 @@
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { assert, it } from "@effect/vitest"
-import { conditionOf, plainOf } from "../../../src/pgcache/memory/Conditions.ts"
 import { type Reader, ReadersByTag } from "../../../src/pgcache/memory/ReadersByTag.ts"
+import { conditionOf, plainOf } from "../../../src/pgcache/memory/TagConditions.ts"
 import * as Dice from "../../lab/derived/dice.ts"
 
 it("flags what a search of all readers finds, and forgets all with its last reader", () => {

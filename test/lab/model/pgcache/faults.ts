@@ -2,21 +2,21 @@
 import { Effect, Fiber } from "effect"
 import { tenants } from "../../../../src/cache/context/Namespaces.ts"
 import { perProcess } from "../../../../src/core/model/perProcess.ts"
-import { Catalog } from "../../../../src/pgcache/log/Catalog.ts"
 import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
+import { Catalog } from "../../../../src/pgcache/log/InspectedCatalog.ts"
 import { Patience } from "../../../../src/pgcache/log/Patience.ts"
 import { History } from "../../../../src/pgcache/memory/History.ts"
 import { Memory } from "../../../../src/pgcache/memory/Memory.ts"
 import { ReadersByTag } from "../../../../src/pgcache/memory/ReadersByTag.ts"
 import { Admission } from "../../../../src/pgcache/read/Admission.ts"
+import { CallerResources } from "../../../../src/pgcache/read/CallerResources.ts"
 import { lookupPrefix } from "../../../../src/pgcache/read/DeferredLookups.ts"
-import { Flight } from "../../../../src/pgcache/read/Flight.ts"
-import { Habits, limits } from "../../../../src/pgcache/read/Habits.ts"
-import { Load } from "../../../../src/pgcache/read/Load.ts"
+import { LoadTiming, limits } from "../../../../src/pgcache/read/LoadTiming.ts"
+import { Flight } from "../../../../src/pgcache/read/QueryFlight.ts"
+import { Load } from "../../../../src/pgcache/read/QueryLoad.ts"
 import { Services } from "../../../../src/pgcache/read/Services.ts"
 import { Caller } from "../../../../src/pgcache/read/Sharing.ts"
 import { Spy } from "../../../../src/pgcache/read/Spy.ts"
-import { Surroundings } from "../../../../src/pgcache/read/Surroundings.ts"
 import { KeyLookup } from "../../../../src/tables/derive/KeyLookup.ts"
 import { OpenTransaction } from "../../../../src/tables/driver/OpenTransaction.ts"
 import { Recording } from "../../../../src/tables/observe/Recording.ts"
@@ -145,8 +145,8 @@ export const faults = {
   "nobody waits for a running load": {
     rule: "a load that is not shared",
     planted: Effect.andThen(
-      replacing(Flight.prototype, "claim", () => () => undefined),
-      replacing(Habits.prototype, "nextStart", () => (_, now) => now)
+      replacing(Flight.prototype, "join", () => () => undefined),
+      replacing(LoadTiming.prototype, "nextStart", () => (_, now) => now)
     )
   },
   "the calls of a burst are skipped": {
@@ -156,7 +156,7 @@ export const faults = {
   "a running load serves each caller": {
     rule: "an old value",
     planted: Effect.andThen(
-      replacing(Flight.prototype, "claim", () => () => []),
+      replacing(Flight.prototype, "join", () => () => []),
       replacing(Flight.prototype, "serves", () => () => true)
     )
   },
@@ -167,7 +167,7 @@ export const faults = {
       "begin",
       (begin) =>
         function (this: Load, fiber, declared) {
-          this.aheadOf = undefined
+          this.unconfirmedSince = undefined
           return begin.call(this, fiber, declared)
         }
     )
@@ -179,13 +179,13 @@ export const faults = {
       "sinceOfInner",
       () =>
         function (this: Load) {
-          return this.aheadOf ?? this.asOf - 1
+          return this.unconfirmedSince ?? this.asOf - 1
         }
     )
   },
   "a load ends with its first caller": {
     rule: "a load that ends with its first caller",
-    planted: replacing(Surroundings.prototype, "storesAreHeldBy", () => () => false)
+    planted: replacing(CallerResources.prototype, "storesAreHeldBy", () => () => false)
   },
   "a load outlives its first caller's services": {
     rule: "a fallback of a closed service",
@@ -201,11 +201,11 @@ export const faults = {
   },
   "no load counts as hung": {
     rule: "a wait in vain",
-    planted: replacing(Habits.prototype, "patience", () => () => Infinity)
+    planted: replacing(LoadTiming.prototype, "patience", () => () => Infinity)
   },
   "callers wait for a load that is too old for them": {
     rule: "a wait in vain",
-    planted: replacing(Flight.prototype, "claim", () => () => [])
+    planted: replacing(Flight.prototype, "join", () => () => [])
   },
   "no connection counts as silent": {
     rule: "a wait in vain",
@@ -242,8 +242,8 @@ export const faults = {
         History.prototype,
         "isUnchangedSince",
         (isUnchanged) =>
-          function (this: History, ticket, tags) {
-            return hasLookedUp() || isUnchanged.call(this, ticket, tags)
+          function (this: History, sequenceNumber, tags) {
+            return hasLookedUp() || isUnchanged.call(this, sequenceNumber, tags)
           }
       )
     )
@@ -308,10 +308,10 @@ export const faults = {
       ),
       replacing(
         Caller.prototype,
-        "isBacked",
-        (isBacked) =>
+        "hasOwner",
+        (hasOwner) =>
           function (this: typeof Caller.prototype) {
-            return !departed.has(this) && isBacked.call(this)
+            return !departed.has(this) && hasOwner.call(this)
           }
       )
     )

@@ -2,7 +2,7 @@
  * Judges loads. A load is needless if its process has had the value, or the servers have just given it one, and nothing
  * since then excuses its loss. Each excuse goes by the order of events, so a slow machine only widens it.
  */
-import { limits } from "../../../../src/pgcache/read/Habits.ts"
+import { limits } from "../../../../src/pgcache/read/LoadTiming.ts"
 import type { Finding } from "../judges/Finding.ts"
 import {
   allRows,

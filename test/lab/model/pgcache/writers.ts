@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as Names from "../../../../src/pgcache/sql/Names.ts"
+import * as Names from "../../../../src/pgcache/sql/LogNames.ts"
 import { connect } from "../../../support/plainSql.ts"
 import * as Random from "../../simulation/Random.ts"
 import { type History, poison } from "./History.ts"

@@ -9,9 +9,9 @@ import * as Instrument from "../../core/runtime/Instrument.ts"
 import { driverErrorOf, hasCode } from "../../tables/connection/Pool.ts"
 import { describe, type Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
+import type { Names } from "../sql/LogNames.ts"
 import { standbyCode } from "../sql/LogSql.ts"
-import type { Names } from "../sql/Names.ts"
-import type { Catalog } from "./Catalog.ts"
+import type { Catalog } from "./InspectedCatalog.ts"
 import { labelOf } from "./Meter.ts"
 import { isLate } from "./Patience.ts"
 
@@ -81,7 +81,7 @@ export class Health {
         warn(
           this.context,
           `GhostDB PgCache: reads of a table run their loads, because ${this.mistake}`,
-          "its changes may leave no note"
+          "its changes may go unrecorded"
         )
       )
     return Effect.all(warnings, { discard: true })

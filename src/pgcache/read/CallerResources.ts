@@ -15,7 +15,7 @@ import * as Services from "./Services.ts"
 /** Effect's own bookkeeping, which a caller has anew for each attempt or layer. */
 const harmless: ReadonlySet<unknown> = new Set([Fibers.attemptKey, Layer.CurrentMemoMap.key])
 
-export class Surroundings {
+export class CallerResources {
   readonly #context: Context.Context<never>
   readonly #storeOf = AsyncContext.bind(AsyncStorage.peek)
   #services: ReadonlyMap<unknown, unknown> | undefined
@@ -31,20 +31,20 @@ export class Surroundings {
   }
 
   /** Whether another caller has the same stores in these storages. They are then open for as long as that one waits. */
-  storesAreHeldBy(other: Surroundings, storages: Iterable<AsyncStorage.Storage>): boolean {
+  storesAreHeldBy(other: CallerResources, storages: Iterable<AsyncStorage.Storage>): boolean {
     return Iterator.from(storages).every((storage) => Object.is(other.#storeOf(storage), this.#storeOf(storage)))
   }
 
   /** It compares the storages that any load has read, since no runtime lists them all. */
-  hasSameStores(other: Surroundings): boolean {
+  hasSameStores(other: CallerResources): boolean {
     return this.storesAreHeldBy(other, Services.allStorages())
   }
 
   /** Whether these lack something that all of the others have. */
-  lackCommon([first, ...rest]: ReadonlyArray<Surroundings>): boolean {
+  lackCommon([first, ...rest]: ReadonlyArray<CallerResources>): boolean {
     if (first === undefined) return false
-    const lacks = (valueIn: (one: Surroundings) => unknown) => {
-      const isHeldBy = (one: Surroundings) => Object.is(valueIn(one), valueIn(first))
+    const lacks = (valueIn: (one: CallerResources) => unknown) => {
+      const isHeldBy = (one: CallerResources) => Object.is(valueIn(one), valueIn(first))
       return valueIn(first) !== undefined && !isHeldBy(this) && rest.every(isHeldBy)
     }
     return (

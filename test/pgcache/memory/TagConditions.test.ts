@@ -1,8 +1,8 @@
 /** Memory and its history judge the tags with conditions as a list of all changes does. */
 import { assert, it } from "@effect/vitest"
-import { Conditions, plainOf } from "../../../src/pgcache/memory/Conditions.ts"
 import { Memory } from "../../../src/pgcache/memory/Memory.ts"
 import * as Snapshot from "../../../src/pgcache/memory/Snapshot.ts"
+import { Conditions, plainOf } from "../../../src/pgcache/memory/TagConditions.ts"
 import * as TableTags from "../../../src/tables/declare/TableTags.ts"
 import * as Dice from "../../lab/derived/dice.ts"
 
@@ -11,7 +11,10 @@ const columns = ["a", "b/?", "c=&", "d"]
 const values = ["", "1", "1,2", "x/?y=&z", null]
 const content = { text: "", shared: undefined, schema: "", expiresAt: Infinity }
 
-const at = (ticket: number) => ({ ticket, snapshot: Snapshot.parse(`${ticket}:${ticket}:`) })
+const at = (sequenceNumber: number) => ({
+  sequenceNumber,
+  snapshot: Snapshot.parse(`${sequenceNumber}:${sequenceNumber}:`)
+})
 const where = (column: string, some: ReadonlyArray<string | null>) => TableTags.recorder(table, column)(some)
 
 const draw = (seed: number, maxBytes: number) => {
@@ -28,18 +31,18 @@ const draw = (seed: number, maxBytes: number) => {
     memory.keep(String(key), content, tags)
     return { key: String(key), reads, terms, tags, endedAt: 0, touchedAt: 0 }
   })
-  const write = (ticket: number) => {
+  const write = (sequenceNumber: number) => {
     const [json, kept] = [
       Object.fromEntries(columns.map((name) => [name, dice.pick(values)])),
       dice.chance(0.9) ? dice.pick(keptSets) : undefined
     ]
     const row = { tags: TableTags.expired(table, json, []), kept }
-    for (const tag of row.tags) memory.expire(tag, [ticket - 1], at(ticket), [row])
+    for (const tag of row.tags) memory.expire(tag, [sequenceNumber - 1], at(sequenceNumber), [row])
     for (const reader of readers) {
       if (kept !== undefined && reader.reads?.names.every((name) => kept.has(name))) continue
       const matches = reader.terms.map(({ among, column }) => among.includes(json[column] ?? null))
-      if (matches[0] !== false) reader.touchedAt = ticket
-      if (matches.every(Boolean)) reader.endedAt = ticket
+      if (matches[0] !== false) reader.touchedAt = sequenceNumber
+      if (matches.every(Boolean)) reader.endedAt = sequenceNumber
     }
   }
   return { memory, readers, write }
@@ -48,8 +51,8 @@ const draw = (seed: number, maxBytes: number) => {
 it("an entry ends if, and only if, a row has all its values and has not kept its columns", () => {
   for (let seed = 0; seed < 30; seed++) {
     const { memory, readers, write } = draw(seed, 10_000_000)
-    for (let ticket = 2; ticket < 8; ticket++) {
-      write(ticket)
+    for (let sequenceNumber = 2; sequenceNumber < 8; sequenceNumber++) {
+      write(sequenceNumber)
       for (const { endedAt, key, tags, touchedAt } of readers) {
         assert.deepStrictEqual(memory.find(key)?.tags.keys, tags)
         assert.strictEqual(memory.find(key)?.tags.changed !== undefined, endedAt > 0, `seed ${seed}: ${tags}`)
@@ -62,8 +65,8 @@ it("an entry ends if, and only if, a row has all its values and has not kept its
 it("a history with little room hides no change", () => {
   for (let seed = 0; seed < 30; seed++) {
     const { memory, readers, write } = draw(seed, 40_000 * (1 + (seed % 10)))
-    for (let ticket = 2; ticket < 40; ticket++) {
-      write(ticket)
+    for (let sequenceNumber = 2; sequenceNumber < 40; sequenceNumber++) {
+      write(sequenceNumber)
       for (const { endedAt, tags } of readers.filter(({ endedAt }) => endedAt > 0)) {
         assert.isFalse(memory.history.isUnchangedSince(endedAt - 1, tags), `seed ${seed}: ${tags}`)
         assert.isFalse(memory.history.isSeenBy(at(endedAt - 1).snapshot, tags), `seed ${seed}: ${tags}`)

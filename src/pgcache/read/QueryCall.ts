@@ -16,7 +16,7 @@ import type { Log } from "../log/Log.ts"
 import type { Stake } from "../memory/Account.ts"
 import type { Content, Entry, Memory } from "../memory/Memory.ts"
 import type { Definition } from "./Definition.ts"
-import type { Load } from "./Load.ts"
+import type { Load } from "./QueryLoad.ts"
 import type { SharedKeys } from "./SharedKeys.ts"
 import type { Sources } from "./Sources.ts"
 import * as Tally from "./Tally.ts"
@@ -86,7 +86,7 @@ export class Call<A, E, R> {
   /** Whether a confirmation from after that tick has been applied. */
   isConfirmed = false
   /** Whether it is known to miss, and so loads without waiting for that confirmation. */
-  isAhead = false
+  skipsConfirmation = false
   /** It has one from when `Admission.ts` has found its miss worth caching. */
   stake: Stake | undefined
   readonly clock: Clock.Clock
@@ -131,9 +131,9 @@ export class Call<A, E, R> {
 
   /** Makes its slot from the services as they are now. */
   refresh(): void {
-    const { mark, namesakes, services } = this.query
+    const { slotPrefix, sameName, services } = this.query
     // While a name is unique, its entries may come from the servers. Another definition shows that they may be foreign.
-    const own = mark === "" && this.cache.servers !== undefined && namesakes.count > 1 ? "%#1:" : mark
+    const own = slotPrefix === "" && this.cache.servers !== undefined && sameName.count > 1 ? "%#1:" : slotPrefix
     this.#slot = services.prefixOf(this.context) + own + this.key
     this.#services = services.known.length
   }
@@ -150,7 +150,7 @@ export class Call<A, E, R> {
 
   /** Whether its load relies on the last confirmation, so that its result can be stored. */
   get hasPosition(): boolean {
-    return this.isConfirmed || this.isAhead
+    return this.isConfirmed || this.skipsConfirmation
   }
 
   /** Whether an audit has made this call. Such a call is not the program's, and so is not counted. */
@@ -159,8 +159,8 @@ export class Call<A, E, R> {
   }
 
   /** Whether its services are known to be open. Inside a load, they are those of that load's first caller. */
-  isBacked(): boolean {
-    return this.outer.every((load) => load.isBacked())
+  hasOwner(): boolean {
+    return this.outer.every((load) => load.hasOwner())
   }
 
   hit(): void {

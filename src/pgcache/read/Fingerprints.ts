@@ -77,12 +77,12 @@ const numbers = new WeakMap<WeakKey, string>()
 let count = 0
 
 /** No other text has this character outside a string. */
-const identityMark = "\u0001"
+const identityPrefix = "\u0001"
 
-const byNumber = (value: WeakKey): string => numbers.getOrInsertComputed(value, () => `${identityMark}${++count}`)
+const byNumber = (value: WeakKey): string => numbers.getOrInsertComputed(value, () => `${identityPrefix}${++count}`)
 
 /** Whether a text stands for anything but data. JSON escapes the mark in strings. */
-export const isOfIdentity = (text: string): boolean => text.includes(identityMark)
+export const isOfIdentity = (text: string): boolean => text.includes(identityPrefix)
 
 /** The texts of the services that have no data, which are the same on each hit. */
 const fixed = new WeakMap<WeakKey, string>()
@@ -96,7 +96,7 @@ export const ofService = (value: unknown): string => {
   const known = fixed.get(value)
   if (known !== undefined) return known
   const text = of(value, byNumber)
-  if (text.startsWith(identityMark) ? text === numbers.get(value) : hasOnlyMethods(Object(value)))
+  if (text.startsWith(identityPrefix) ? text === numbers.get(value) : hasOnlyMethods(Object(value)))
     fixed.set(value, text)
   return text
 }

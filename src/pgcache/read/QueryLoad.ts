@@ -40,9 +40,9 @@ export class Load implements QueryLoads.QueryLoad {
   /** Its value is at least as new as this tick. That is not the tick of its start, since it may use inner hits. */
   readonly asOf: number
   /** For a load that has gone ahead: the tick of its read. The queries inside it need a confirmation from after that. */
-  aheadOf: number | undefined
-  /** False if it may have used a service that was closed. See `Surroundings.ts`. */
-  isBacked: () => boolean = always
+  unconfirmedSince: number | undefined
+  /** False if it may have used a service that was closed. See `CallerResources.ts`. */
+  hasOwner: () => boolean = always
   readonly tags = new Set<string>()
   /** The tables that it has joined, whose rows its tags lack. */
   joins: ReadonlyArray<Join> = []
@@ -100,7 +100,7 @@ export class Load implements QueryLoads.QueryLoad {
     this.log = log
     this.rerun = rerun
     this.position = hasPosition ? log?.follower.position : undefined
-    this.asOf = this.position?.ticket ?? ReadGroups.tick()
+    this.asOf = this.position?.sequenceNumber ?? ReadGroups.tick()
     this.holder = { name, holdsTags: false, inheritsTags: false, lifetime: 0 }
   }
 
@@ -115,7 +115,7 @@ export class Load implements QueryLoads.QueryLoad {
   /** The tick at which a read in its own fiber counts as begun. Until the load has waited, that is its own read's. */
   sinceOfInner(fiber: Fiber.Fiber<unknown, unknown>): number {
     const since = this.group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(this.group, fiber)
-    return since === this.#beganAt ? (this.aheadOf ?? this.asOf - 1) : since
+    return since === this.#beganAt ? (this.unconfirmedSince ?? this.asOf - 1) : since
   }
 
   end(): void {

@@ -7,7 +7,7 @@ import { perProcess } from "../../core/model/perProcess.ts"
 import * as Readers from "../../tables/observe/Readers.ts"
 
 /** The definitions of one name. */
-export interface Namesakes {
+export interface Definitions {
   count: number
   /** The file and the line of the first, for messages. */
   place?: string | undefined
@@ -16,19 +16,19 @@ export interface Namesakes {
 /** A name is never forgotten, or its next definition would pass for the only one. So only this many are remembered. */
 const mostNames = 10_000
 
-export const registry = perProcess("PgCache/namesakes", () => ({
-  byName: new Map<string, Namesakes>(),
+export const registry = perProcess("PgCache/definitions", () => ({
+  byName: new Map<string, Definitions>(),
   /** Stands for all further names, none of which counts as unique. */
   others: { count: 1 }
 }))
 
 /** Counts a new definition. */
-export const add = (name: string): Namesakes => {
+export const add = (name: string): Definitions => {
   const { byName, others } = registry
-  const namesakes: Namesakes =
+  const sameName: Definitions =
     byName.size < mostNames ? byName.getOrInsert(name, { count: 0 }) : (byName.get(name) ?? others)
-  if (++namesakes.count === 1) namesakes.place = Readers.place()
-  return namesakes
+  if (++sameName.count === 1) sameName.place = Readers.place()
+  return sameName
 }
 
 export const placeOf = (name: string): string | undefined => registry.byName.get(name)?.place

@@ -4,10 +4,10 @@ import type * as Fiber from "effect/Fiber"
 import type * as Frames from "../../cache/context/Frames.ts"
 import type { Stake } from "../memory/Account.ts"
 import { type Content, type Join, tagsOfJoins } from "../memory/Memory.ts"
-import type { Call } from "./Call.ts"
-import type { Load } from "./Load.ts"
+import type { CallerResources } from "./CallerResources.ts"
 import { hasExpired } from "./Moments.ts"
-import type { Surroundings } from "./Surroundings.ts"
+import type { Call } from "./QueryCall.ts"
+import type { Load } from "./QueryLoad.ts"
 
 export type Tags = ReadonlyArray<string>
 
@@ -36,12 +36,12 @@ export class Flight implements Frames.Framed {
   /** Whether its load relies on a confirmation. */
   readonly hasPosition: boolean
   /** Those of its first caller. */
-  readonly surroundings: Surroundings
+  readonly resources: CallerResources
   /** When it began, and from when on it counts as hung, by the monotonic clock. */
   readonly startedAt: number
   readonly dueAt: number
   /** Whether somebody waits for it, and all that it has from its first caller is known to be open. */
-  readonly isBacked: () => boolean
+  readonly hasOwner: () => boolean
   fiber: Fiber.Fiber<unknown, unknown> | undefined
   /** It is undefined while the flight asks the shared tier. */
   load: Load | undefined
@@ -57,16 +57,16 @@ export class Flight implements Frames.Framed {
 
   constructor(
     hasPosition: boolean,
-    surroundings: Surroundings,
+    resources: CallerResources,
     startedAt: number,
     dueAt: number,
-    isBacked: () => boolean
+    hasOwner: () => boolean
   ) {
     this.hasPosition = hasPosition
-    this.surroundings = surroundings
+    this.resources = resources
     this.startedAt = startedAt
     this.dueAt = dueAt
-    this.isBacked = isBacked
+    this.hasOwner = hasOwner
   }
 
   /**
@@ -79,7 +79,7 @@ export class Flight implements Frames.Framed {
    * 3. A write to that row commits, and the confirmation's snapshot sees it.
    * 4. A load around the call would store the old row, since the note has not arrived during it.
    */
-  claim<A, E, R>(call: Call<A, E, R>, expected: Tags | undefined): Tags | undefined {
+  join<A, E, R>(call: Call<A, E, R>, expected: Tags | undefined): Tags | undefined {
     const { load } = this
     if (call.isConfirmed && !this.hasPosition) return undefined
     if (load === undefined || load.asOf > call.since) return []
@@ -92,12 +92,12 @@ export class Flight implements Frames.Framed {
    * Whether its outcome is as new as a call must see. A change that has come since the call's {@link claim} does not
    * matter, because the call had begun by then.
    */
-  serves<A, E, R>(call: Call<A, E, R>, claimed: Tags): boolean {
+  serves<A, E, R>(call: Call<A, E, R>, unchangedAtJoin: Tags): boolean {
     const { outcome } = this
     if (outcome === undefined) return false
     if (outcome.asOf > call.since) return true
     if (!call.isConfirmed || !isLasting(call, outcome)) return false
-    const unchanged = new Set(claimed)
+    const unchanged = new Set(unchangedAtJoin)
     const others = [...outcome.tags, ...tagsOfJoins(outcome.joins)].filter((tag) => !unchanged.has(tag))
     return others.length === 0 || call.cache.memory.history.isUnchangedSince(outcome.asOf, others)
   }

@@ -4,8 +4,8 @@
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
-import type { Call } from "./Call.ts"
-import type { Flight } from "./Flight.ts"
+import type { Call } from "./QueryCall.ts"
+import type { Flight } from "./QueryFlight.ts"
 
 /** The times are milliseconds. Tests change these limits. */
 export const limits = {
@@ -27,7 +27,7 @@ export const limits = {
 /** What is assumed of a query until one of its loads has succeeded. */
 const assumedTime = 400
 
-export class Habits {
+export class LoadTiming {
   /** How long the slower of its recent loads have taken. */
   #usualTime: number | undefined
   #missesToConfirm = limits.firstMisses
@@ -54,7 +54,7 @@ export class Habits {
    * Whether a known miss should load without a confirmation. The next one invalidates its entry even for a write from
    * before the load, so that pays only while the query's rows are quiet.
    */
-  mayGoAhead(): boolean {
+  maySkipConfirmation(): boolean {
     return this.#missesToConfirm <= 0 && RealTime.now() - this.#confirmedAt < limits.longestLead
   }
 
@@ -74,7 +74,7 @@ export class Habits {
   }
 }
 
-const byQuery = ClientContext.slot(() => new WeakMap<object, Habits>())
+const byQuery = ClientContext.slot(() => new WeakMap<object, LoadTiming>())
 
-export const habitsOf = <A, E, R>({ cache, query }: Call<A, E, R>): Habits =>
-  byQuery(cache.context).getOrInsertComputed(query.id, () => new Habits())
+export const timingOf = <A, E, R>({ cache, query }: Call<A, E, R>): LoadTiming =>
+  byQuery(cache.context).getOrInsertComputed(query.id, () => new LoadTiming())

@@ -28,14 +28,14 @@ import * as Refusal from "../../tables/Refusal.ts"
 import type { Log } from "../log/Log.ts"
 import { type Entry, isInDoubt, tagsOfJoins } from "../memory/Memory.ts"
 import { admissionOf } from "./Admission.ts"
-import { type Cache, Call } from "./Call.ts"
 import * as DeferredLookups from "./DeferredLookups.ts"
 import type { Definition } from "./Definition.ts"
-import { habitsOf } from "./Habits.ts"
-import * as Identity from "./Identity.ts"
-import type { Load } from "./Load.ts"
+import { timingOf } from "./LoadTiming.ts"
 import * as Miss from "./Miss.ts"
 import { hasExpired } from "./Moments.ts"
+import { type Cache, Call } from "./QueryCall.ts"
+import type { Load } from "./QueryLoad.ts"
+import * as SharedVersion from "./SharedVersion.ts"
 import * as Sharing from "./Sharing.ts"
 import * as Values from "./Values.ts"
 
@@ -110,12 +110,12 @@ const confirm = <A, E, R>(
   if (own !== undefined && (call.since < own.asOf || own.position === undefined))
     return answer(call, own.position !== undefined, bypass)
   if (cache.auditor?.mayDeadlock() === true) return Miss.alone(call, "transaction")
-  const mustWait = bypass === undefined && call.since > (follower.position?.ticket ?? Infinity)
+  const mustWait = bypass === undefined && call.since > (follower.position?.sequenceNumber ?? Infinity)
   const reason = mustWait ? knownMissOf(call) : undefined
   if (reason !== undefined) {
     if (!isAdmitted(call)) return Miss.skip(call, reason)
-    call.isAhead = mayGoAhead(call, reason)
-    if (call.isAhead) return miss(call, reason)
+    call.skipsConfirmation = maySkipConfirmation(call, reason)
+    if (call.skipsConfirmation) return miss(call, reason)
   }
   const confirmed = confirmations.after(call.since)
   if (Eager.isSuccess(confirmed)) return answer(call, confirmed.value, bypass)
@@ -145,7 +145,7 @@ const find = <A, E, R>(
     if (mayLookUpKeys) return Effect.flatMap(DeferredLookups.narrow(call, entry), () => find(call, onMiss, false))
     flaw = "invalidated"
   }
-  if (flaw === "invalidated") habitsOf(call).onChange()
+  if (flaw === "invalidated") timingOf(call).onChange()
   if (flaw !== undefined) return onMiss(call, flaw)
   return Effect.flatMapEager(Values.open(call, entry.content), (found) =>
     found._tag === "Some" ? hit(call, entry, found.value) : onMiss(call, "undecodable")
@@ -196,13 +196,13 @@ const knownMissOf = <A, E, R>(call: Call<A, E, R>): MissReason | undefined => {
  * the last confirmation, so each change record that this process has yet to receive ends its entry. A running load, an entry on a
  * server and an audit all need the confirmation. So does a trial, since the skipped calls before it have received no records.
  */
-const mayGoAhead = <A, E, R>(call: Call<A, E, R>, reason: MissReason): boolean =>
+const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): boolean =>
   reason !== "invalidated" &&
   call.stake?.account?.isOpen !== false &&
   call.cache.auditor === undefined &&
   !Sharing.isAwaited(call) &&
-  Identity.sharedVersion(call) === undefined &&
-  habitsOf(call).mayGoAhead()
+  SharedVersion.of(call) === undefined &&
+  timingOf(call).maySkipConfirmation()
 
 // Calls inside a load
 

@@ -7,11 +7,11 @@ import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import { shown } from "../../core/model/shown.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import type { Call } from "./Call.ts"
+import type { Call } from "./QueryCall.ts"
 
 /** The version of a query's entries on the servers. It is undefined if its results stay in this process. */
-export const sharedVersion = <A, E, R>({ cache, query }: Call<A, E, R>): string | undefined => {
-  if (cache.servers === undefined || query.isLocal || query.namesakes.count > 1) return undefined
+export const of = <A, E, R>({ cache, query }: Call<A, E, R>): string | undefined => {
+  if (cache.servers === undefined || query.isLocal || query.sameName.count > 1) return undefined
   return query.version ?? (cache.release === undefined ? undefined : `release ${cache.release}`)
 }
 
@@ -28,9 +28,9 @@ const redefined = (name: string) =>
 export const warning = <A, E, R>({ cache, query }: Call<A, E, R>): Effect.Effect<void> | undefined => {
   const { context, release, servers } = cache
   const wouldShare = servers !== undefined && !query.isLocal
-  if (wouldShare && (query.version ?? release) === undefined && query.namesakes.count === 1)
+  if (wouldShare && (query.version ?? release) === undefined && query.sameName.count === 1)
     return warnOnce(context, noRelease, query.name)
-  if (query.namesakes.count === 1) return undefined
+  if (query.sameName.count === 1) return undefined
   // Tests define a query anew for each layer, which costs no hit.
   const first = firstLoaders(context).use(query.name) ?? query.id
   firstLoaders(context).set(query.name, first)
