@@ -62,7 +62,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
         const [, pattern, label = ""] = /__name__=~"(.*)"\}, (\w+)/.exec(templating.list.at(-1)?.query ?? "") ?? []
         const [, listed] = [...printed].find(([name]) => new RegExp(`^${pattern}$`).test(name)) ?? []
-        assert.include(listed?.labels, label, "the list of stores")
+        assert.include(listed?.labels ?? [], label, "the list of stores")
       }).pipe(Effect.provideService(Metric.MetricRegistry, new Map()), isolated)
     )
   })

@@ -175,7 +175,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         inOwnProcess(() =>
           PgCache.query("name", (id: number) => rowsOf(nameOfAnn.replace("1", String(id))), {
             args: Schema.Number,
-            schema: Schema.Array(Schema.Json)
+            schema: Schema.Array(Schema.Json) as Schema.Codec<ReadonlyArray<object>, unknown>
           })
         )
       const [one, two, ofOne, ofTwo] = [yield* shared(), yield* shared(), define(), define()]

@@ -1,5 +1,6 @@
 /** The note of a small update on a table by name says which columns it has kept, and never names one that has changed. */
 import { assert, describe, it } from "@effect/vitest"
+import type { PGlite } from "@electric-sql/pglite"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
@@ -214,7 +215,8 @@ const cases: Readonly<Record<string, (sql: Sql) => ReturnType<Body>>> = {
 suite("the kept columns of an update", (test) => {
   for (const [name, body] of Object.entries(cases))
     test(name, function* () {
-      yield* body((yield* bare).sql)
+      const { sql } = yield* bare
+      yield* Effect.gen(() => body(sql)) as Effect.Effect<void>
     })
 
   test("are found without reading a large value", function* () {
@@ -251,7 +253,7 @@ suite("the kept columns of an update", (test) => {
 describe("the kept columns of an update on PGlite", () => {
   it.live("are the same", () =>
     Effect.gen(function* () {
-      const db = yield* drivers.PGlite
+      const db = (yield* drivers.PGlite) as unknown as PGlite
       const sql = sessionOn({ query: (text) => db.exec(text) })
       for (const body of Object.values(cases)) {
         yield* Effect.gen(() => body(sql)) as Effect.Effect<void>

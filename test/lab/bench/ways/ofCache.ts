@@ -53,7 +53,7 @@ const inMemory = () => {
   return { bare, layer: GhostDBMemory() }
 }
 
-class ValueOf extends Request.TaggedClass("ValueOf")<{ key: string }, unknown> {}
+class ValueOf extends Request.TaggedClass("ValueOf")<{ key: string }, object> {}
 
 export const make = Effect.fnUntraced(function* (server: string, port: number) {
   const { bare, layer } = server === "Redis" ? onRedis(port) : server === "a node" ? onNode(port) : inMemory()
@@ -63,7 +63,7 @@ export const make = Effect.fnUntraced(function* (server: string, port: number) {
   const waysOf = (name: string, { decode, encode, json, schema, value }: Size): Record<string, Way> => {
     const options = { ttl: "1 hour", readTimeout: "20 seconds" } as const
     const store = GhostDB.store(name, schema, options)
-    const tagged = GhostDB.store(`${name}-tagged`, schema, { ...options, tags: (key: string) => ["all", `one:${key}`] })
+    const tagged = GhostDB.store(`${name}-tagged`, schema, { ...options, tags: (_, key) => ["all", `one:${key}`] })
     const ofTenants = GhostDB.store(`${name}-tenant`, schema, { ...options, namespace: "required" })
     const load = Effect.sync(() => loaded(value))
     const loadAll = (keys: ReadonlyArray<string>) => Effect.as(load, new Map(keys.map((key) => [key, value])))

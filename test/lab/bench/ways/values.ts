@@ -21,10 +21,12 @@ const thread = Array.from({ length: 200 }, (_, at) => ({
   labels: ["inbox", "work", "late"].slice(at % 4)
 }))
 
-const sized = (schema: Schema.Codec<unknown, unknown>, value: unknown, rows: number) => {
+const sized = (ofValue: Schema.Top, value: unknown, rows: number) => {
+  // The ways need no type of their value, so both sizes get the same one.
+  const schema = ofValue as Schema.Codec<object, unknown>
   const codec = Schema.toCodecJson(schema)
   const [encode, decode] = [Schema.encodeUnknownSync(codec), Schema.decodeUnknownSync(codec)]
-  return { schema, value, rows, encode, decode, json: encode(value) }
+  return { schema, value: value as object, rows, encode, decode, json: encode(value) }
 }
 
 /** `rows` is the size of a query's result. */
