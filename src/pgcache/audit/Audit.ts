@@ -1,4 +1,7 @@
-/** The option `audit`. A finding is a defect of its read, and again of the layer's end, since a server may have caught it. */
+/**
+ * The option `audit`, for tests: `Loads.ts` checks what each load has read, and `Hits.ts` compares each hit with fresh
+ * loads. A finding makes its read die, and the layer's end too, since a server may have caught the first defect.
+ */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"

@@ -1,7 +1,8 @@
 /**
- * Says which tags the notes of a layer's declarations expire. A table's declarations share its tags. But if they ignore
- * different columns, one's notes would end the entries that another has spared. So each that ignores any then has a second
- * set of tags, which its readers record, and which only its own notes expire.
+ * Says which tags the change records of a layer's declarations expire. A **declaration** is one `PgCache.table`, with
+ * triggers of its own. A table may have several, which share its tags. But if one ignores `last_seen` and another does
+ * not, the second's records would end the entries that the first has spared. So a declaration that ignores columns then
+ * has a second set of tags, which its readers use, and which only its own records expire.
  */
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
@@ -30,7 +31,7 @@ export class Declarations {
     }
   }
 
-  /** The tags of the whole table, under each of which a declaration's notes expire rows. Another program's has none. */
+  /** The tags of the whole table, under each of which a declaration's records expire rows. Another program's has none. */
   tablesOf(name: string): ReadonlyArray<string> {
     return this.#tables.get(name) ?? []
   }

@@ -1,11 +1,13 @@
 /**
- * Decides by rules 3 and 4 which entries a confirmation drops, apart from those of the rows in its notes.
+ * Drops the entries of a table, or all, when change records may be missing (rules 3 and 4). That is so at a new
+ * **epoch**, which follows a restart of PostgreSQL or a lost record, and at a table's new catalog version, which
+ * follows DDL.
  *
- * A **suspect** is a transaction that may have written without a note. At a new epoch, each open transaction is one for
- * all tables. At a table's new stamp, it is one for that table alone, since only that table's triggers can have failed:
+ * A transaction that is open at such a moment is **in doubt**: it may have written without a record. So the drop is
+ * repeated when it ends. After DDL, that concerns only the one table, since only its triggers can have failed:
  *
  * 1. Somebody replaces the trigger function of `todos`, which takes no lock on the table.
- * 2. A transaction updates a todo, and leaves no note.
+ * 2. A transaction updates a todo, and leaves no record.
  * 3. The migration restores the function. A process drops the entries of `todos`, and loads the old row again.
  * 4. The transaction commits, and the process drops those entries once more.
  */
@@ -31,7 +33,7 @@ export class Drops {
   private readonly declarations: Declarations
   private readonly memory: Memory
   private readonly meter: Meter
-  /** The suspects that are still open, by a table's first declaration. Those of all tables have none. */
+  /** The in-doubt transactions, by a table's first declaration. The key undefined stands for all tables. */
   readonly #inDoubt = new Map<Rule | undefined, ReadonlyArray<number>>()
 
   constructor(declarations: Declarations, memory: Memory, meter: Meter) {
@@ -41,8 +43,8 @@ export class Drops {
   }
 
   /**
-   * Drops entries, after the answer's notes have been applied. `catalog` is new if the answer has an inspection. `expired`
-   * are the tags of the notes, and `isRedefined` says whether an entry has ended with a view or a function.
+   * Drops entries, after the answer's records have been applied. `catalog` is new if the answer has an inspection.
+   * `expired` are the tags of the records, and `isRedefined` says whether an entry has ended with a view or a function.
    */
   apply(
     { epoch, notes }: Answer,
@@ -85,7 +87,7 @@ export class Drops {
       return
     }
     for (const [table, cause] of causes) {
-      // A note of unknown rows has expired the table's readers already, and its transaction is known.
+      // A record of unknown rows has expired the table's readers already, and its transaction is known.
       if (table !== undefined && cause !== "unknown_rows")
         for (const { name } of this.declarations.ofTable(table))
           for (const tag of this.declarations.tablesOf(name)) this.memory.dropTable(tag, position)

@@ -1,9 +1,15 @@
 /**
- * Follows the log: each confirmation brings memory up to its snapshot.
+ * Follows the log of change records. A **confirmation** asks for those of all transactions that have ended since the
+ * last one's snapshot. **Once its answer is applied, memory is right as of its snapshot.**
  *
- * Reading catalog versions is expensive, so that is done only after a new DDL marker. Each confirmation has the marker
- * of the declared tables (rule 3). Once a second, it follows a query for the marker of all definitions, which covers
- * the triggers' functions and what derived rows rely on (rule 10).
+ * DDL leaves no record, but changes a table's **catalog version**. Reading that is expensive, so a confirmation returns
+ * a cheap **DDL marker**, which changes with any DDL on a declared table (rule 3). After an `ALTER TABLE todos`:
+ *
+ * 1. A confirmation returns an unknown marker, so a second one reads the catalog versions.
+ * 2. That of `todos` differs, so a third also inspects the triggers.
+ * 3. Its answer is applied: its records expire their tags, and `Drops.ts` drops the entries of `todos`.
+ *
+ * Once a second, a marker of all definitions is checked too, which covers views and functions (rule 10).
  */
 import * as Effect from "effect/Effect"
 import { isTag as isDefinition } from "../../tables/catalog/Catalog.ts"

@@ -1,4 +1,8 @@
-/** What the last inspection has found of the layer's tables. It holds for as long as their catalog versions stay the same. */
+/**
+ * What the last inspection of PostgreSQL's catalog has found of the layer's tables: whose triggers work, and which
+ * columns their change records have. A table whose triggers do not work is not cached. The findings hold until DDL
+ * changes a table's **catalog version**, a hash of its rows in the catalog. `Follower.ts` then inspects again.
+ */
 
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import type { Json } from "../../core/model/Json.ts"
@@ -19,7 +23,7 @@ export class Catalog {
    * been no DDL since. A pooler has markers for each of its backends.
    */
   readonly #markers = new Lru<string, true>(1000)
-  /** The declarations for which a write may leave no note. */
+  /** The declarations for which a write may leave no record. */
   readonly broken: ReadonlyArray<Rule>
   /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
   readonly inexact: Array<{ readonly rule: Rule; readonly column: string }> = []
@@ -28,7 +32,7 @@ export class Catalog {
   readonly #columns = new Map<string, Set<string>>()
   /** For each such table, by its name in tags: a hash of the epoch, its declarations and their stamps. */
   readonly #epochs = new Map<string | undefined, string>()
-  /** By a declaration's name: what reads the kept columns from its notes. */
+  /** By a declaration's name: what reads the kept columns from its records. */
   readonly #kept = new Map<string, ReturnType<typeof KeptColumns.reader>>()
 
   constructor(declarations: Declarations, { notes: _, ...inspected }: Inspected) {
@@ -78,12 +82,12 @@ export class Catalog {
     })
   }
 
-  /** The columns that can narrow a table, or undefined if its writes may leave no note. */
+  /** The columns that can narrow a table, or undefined if its writes may leave no record. */
   columnsOf(table: string): ReadonlySet<string> | undefined {
     return this.#columns.get(table)
   }
 
-  /** The columns that are certainly as they were, after the update that has left this row in a declaration's note. */
+  /** The columns that are certainly as they were, after the update that has left this row in a declaration's record. */
   keptBy(rule: string, row: Json): ReadonlySet<string> | undefined {
     return this.#kept.get(rule)?.(row)
   }

@@ -1,4 +1,4 @@
-/** Says why reads run their loads: by one warning when the trouble begins, and by a gauge for each table while it lasts. */
+/** Reports why nothing hits, as in an outage or without the migration: by one warning, and by a gauge for each table. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
@@ -48,7 +48,7 @@ export class Health {
   private readonly migrates: boolean
   /** The declarations that lack their migration, by the last confirmation that could tell. */
   unmigrated: ReadonlyArray<Rule> = []
-  /** What only a change of the set-up can mend, with its remedy. An audit reports it. */
+  /** What only a change of the set-up can fix, with its remedy. An audit reports it. */
   mistake: string | undefined
   /** The catalog that the gauges show, or the problem of the last confirmation. */
   #shown: Catalog | string | undefined
@@ -104,7 +104,7 @@ export class Health {
     return warnOnce(this.context, message)
   }
 
-  /** Reports a failed pruning, unless it is an outage. Without prunings, the triggers stop writing notes in the end. */
+  /** Reports a failed pruning, unless it is an outage. Without prunings, the triggers stop writing records in the end. */
   notPruned(error: unknown): Effect.Effect<void> {
     const mistake = isLate(error)
       ? `that takes longer than the layer's timeout: truncate the table ${this.names.log} if it is huge, or raise the timeout`

@@ -1,4 +1,4 @@
-/** Counts what an operator needs to see of one layer, for its statistics and as metrics. */
+/** Counts a layer's confirmations, its memory, and its drops of entries by their causes, for `stats` and as metrics. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { constVoid } from "effect/Function"

@@ -68,7 +68,7 @@ class Progress {
   /** What was installed before the last migration of this shape that succeeded. */
   migrated: string | undefined
   attempts = 0
-  /** Whether the last attempt has failed, and whether the last pass has found a cause that no waiting mends. */
+  /** Whether the last attempt has failed, and whether the last pass has found a cause that no waiting fixes. */
   hasFailed = false
   isStuck = false
   /** When the last attempt ended, and when the next may begin, by the monotonic clock. */

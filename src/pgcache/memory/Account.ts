@@ -1,6 +1,7 @@
 /**
- * Weighs what some loads have cost against the hits that they have brought. The unit is one hit: a result that is read
- * again earns 1, and a load has a **price** below that, which is the lower the slower the load is.
+ * Tells `read/Admission.ts` whether caching a query pays, by weighing the cost of its loads against their hits. A result
+ * that is read again earns 1. Caching a load has a **price** of 1/8, or less if the load is slow. An account **closes**
+ * when the wasted prices add up to 8, and the query's misses then bypass the cache.
  *
  * A load counts as waste only once it is known to be: its result was not stored, or has ended unread. So the first pass
  * of a warm-up wastes nothing, however long it is.
@@ -80,7 +81,7 @@ export class Stake {
   readonly hash: number
   isRead = false
   hasEnded = false
-  /** When its result expires, and the ticket on which its load has relied. */
+  /** When its result expires, and the sequence number of its load's confirmation. */
   expiresAt = Infinity
   asOf = 0
   #price = 0

@@ -1,14 +1,18 @@
 /**
- * What a process remembers of the log: the last change of each tag, as far back as its room allows. That judges values
- * which were not in memory when a note arrived, which are those of running loads and those of other processes. The
- * table with the most changes forgets first, so that a job on one table costs the loads of the others nothing.
+ * The last change of each tag, as far back as its room allows. It checks the values that were not in memory when a
+ * change record arrived: those of running loads, and those of other processes. **A change that is forgotten counts as
+ * one of its whole table, so a value may be refused needlessly, but an old one is never accepted.**
+ *
+ * Suppose that confirmation 12 brings a change of `users/id=7`. A load that relies on confirmation 10 is then not
+ * stored if it has read that user, and is if it has read user 8. Once the change is forgotten, neither is. The table
+ * with the most changes forgets first, so that a job on one table costs the loads of the others nothing.
  */
 import { tableOf } from "../../cache/tags/TableTagPrefix.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Snapshot from "./Snapshot.ts"
 import { type Conditions, type Kept, plainOf } from "./TagConditions.ts"
 
-/** One confirmation. Its `ticket` is the tick of `ReadGroups` at which it was sent. */
+/** One confirmation: when it was sent, by the counter of `ReadGroups`, and which transactions it has seen. */
 export interface Position {
   readonly sequenceNumber: number
   readonly snapshot: Snapshot.Snapshot
@@ -49,7 +53,7 @@ class Table {
   readonly changes = new Lru<string, Changes>(Infinity, Infinity, sizeOf)
   /** The last change that it has forgotten, if there is one. It stands for that of each tag that `changes` lacks. */
   forgotten: Changes = []
-  /** The ticket of its last change. */
+  /** The sequence number of its last change. */
   changedAt = 0
 }
 
@@ -59,7 +63,7 @@ export class History {
   readonly #tables = new Map<string | undefined, Table>()
   /** No change from before this position is known. */
   #start: Position | undefined
-  /** The ticket of the last change. */
+  /** The sequence number of the last change. */
   #changedAt = 0
   #bytes = 0
 
@@ -99,7 +103,7 @@ export class History {
     this.#tables.set(tableOf(tag), table)
   }
 
-  /** Rule 5: whether none of these tags has changed after the confirmation with this ticket. */
+  /** Rule 5: whether none of these tags has changed after the confirmation with this sequence number. */
   isUnchangedSince(sequenceNumber: number, tags: ReadonlyArray<string>): boolean {
     if (this.#start === undefined || sequenceNumber < this.#start.sequenceNumber) return false
     if (this.#changedAt <= sequenceNumber) return true

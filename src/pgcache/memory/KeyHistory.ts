@@ -1,12 +1,12 @@
 /**
- * What a layer remembers of the keys that have missed, by their hashes. It is a table of fixed size, in which a key
- * takes the place of any other. A key that is forgotten or mistaken only costs a load.
+ * Tells `read/Admission.ts` whether a key has missed before, and when its next **trial** is due: a load that is cached
+ * although its query's are not. It is a hash table of fixed size, in which a collision evicts, and only costs a load.
  */
 import * as Hash from "effect/Hash"
 
 /** Tests change these limits. */
 export const limits = {
-  /** A key that is not worth caching is tried again at each so many of its calls. A prime keeps no step with writes. */
+  /** A key that is not worth caching is tried again at each so many of its calls. A prime avoids a rhythm of writes. */
   trialInterval: 199,
   /** So many further loads of a key are cached after one of its results was read. */
   loadsAfterHit: 3
@@ -26,7 +26,7 @@ export class KeyHistory {
   /** How many calls precede each key's next trial. A negative number counts the loads that it has earned. */
   readonly #waits = new Int16Array(2 ** bits)
 
-  /** Notes a miss, and says whether the key has had another in the last so many milliseconds. */
+  /** Records a miss, and says whether the key has had another in the last so many milliseconds. */
   isRepeated(hash: number, now: number, within: number): boolean {
     const at = placeOf(hash)
     const isRepeated = this.#hashes[at] === hash && ((now - (this.#times[at] ?? 0)) | 0) < within

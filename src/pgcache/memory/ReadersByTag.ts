@@ -1,5 +1,6 @@
 /**
- * Finds the entries that a change ends, and flags them, so that a hit looks at no tag.
+ * The index from tags to entries. A change flags the entries that it ends, so that a hit looks at no tag. A tag's
+ * condition, from `TagConditions.ts`, names the columns that were read: a change of `email` flags only entry 3.
  *
  * ```text
  * plain tag        condition           readers
@@ -13,7 +14,7 @@
 import * as DecodedSize from "../../near/DecodedSize.ts"
 import { conditionOf, plainOf, withCondition } from "./TagConditions.ts"
 
-/** A tag, of which all its readers share one record. */
+/** A tag, of which all its readers share one object. */
 interface Tag {
   readonly plain: string
   /** It is empty for a plain tag. */
@@ -99,7 +100,7 @@ export class ReadersByTag {
     for (const tag of listed instanceof Map ? listed.values() : [listed]) {
       if (tag.condition !== "" && !meets(tag.condition)) continue
       for (const reader of tag.readers instanceof Set ? tag.readers : [tag.readers]) reader.changed ??= tag.plain
-      // A later reader gets a new record, so no change visits these readers again.
+      // A later reader gets a new `Tag`, so no change visits these readers again.
       this.#unlist(tag)
     }
   }

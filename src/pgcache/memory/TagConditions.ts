@@ -1,6 +1,7 @@
 /**
- * A tag may have a **condition**, so that only some of the notes for its rows end it. That names the columns which its
- * reader has read, and further values which its rows have. Shared entries hold such tags, so they are a stored format.
+ * A tag may have a **condition**, so that only some changes of its rows end it. That names the columns which the query has
+ * read, and the values of its further equalities. The second tag below survives an update of another column, and any
+ * change of an Ann in organization 8. Shared entries hold such tags, so they are a stored format.
  *
  * ```text
  * outbox-table:users/login=ann                          the plain tag
@@ -13,7 +14,7 @@ import type { ReadColumns } from "../../tables/declare/DeclaredTable.ts"
 /** The columns that an update has kept. It is undefined if it has kept none, and for any other change. */
 export type Kept = ReadonlySet<string> | undefined
 
-/** One row of a note. */
+/** One row of a record. */
 export interface ChangedRow {
   /** The plain tags that it expires. */
   readonly tags: ReadonlyArray<string>
@@ -57,7 +58,7 @@ const pairOf = (tag: string): readonly [column: string, value: string] | undefin
   return at < 0 ? undefined : [tag.slice(tag.indexOf("/") + 1, at), encodeURIComponent(tag.slice(at + 1))]
 }
 
-/** Whether a row may have one of the values of a condition's part. It may if the note does not tell that column. */
+/** Whether a row may have one of the values of a condition's part. It may if the record does not tell that column. */
 const mayHave = ({ tags }: ChangedRow, part: string): boolean => {
   const [column, values = ""] = part.split("=")
   const tag = tags.find((one) => one.startsWith(`${column}=`, one.indexOf("/") + 1))

@@ -1,7 +1,8 @@
 /**
- * What a load gets from its first caller: the services of its context, and the stores of its `AsyncLocalStorage`. Once
- * that caller has left, any of them may close. A load that uses one may then catch the failure and give a fallback, which
- * looks like any other result. `Spy.ts` shows which of them it uses.
+ * What a shared load borrows from its first caller: the services of its context, and the stores of its
+ * `AsyncLocalStorage`. Once that caller has left, any of them may close. A load that uses a closed one may catch the
+ * failure and return a fallback, which looks like any other result. So `Sharing.ts` compares the resources of callers,
+ * to find one that still holds them. `Spy.ts` shows which of them a load uses.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -40,7 +41,7 @@ export class CallerResources {
     return this.storesAreHeldBy(other, Services.allStorages())
   }
 
-  /** Whether these lack something that all of the others have. */
+  /** Whether all of the others have a resource that these lack, such as a pool on which their loads may all hang. */
   lackCommon([first, ...rest]: ReadonlyArray<CallerResources>): boolean {
     if (first === undefined) return false
     const lacks = (valueIn: (one: CallerResources) => unknown) => {

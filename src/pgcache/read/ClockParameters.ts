@@ -2,7 +2,7 @@
  * Notices that a load has sent a time which it may have computed from `Date.now()`, such as "15 minutes ago".
  *
  * Such a time has a **grain**: it changes each millisecond, or was cut to a second, a minute, or a day. It also lies a
- * round distance from the present, or close to it. A constant or an id may do so by chance. So a suspect time only ends
+ * round distance from the present, or close to it. A constant or an id may do so by chance. So such a candidate only ends
  * its entry when its grain would make it change, and it is cleared once a later load of the same key has sent it again.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
@@ -16,7 +16,7 @@ import type { Tally } from "./Tally.ts"
 
 const [second, minute, quarterHour, hour] = [1000, 60_000, 900_000, 3_600_000]
 
-/** The finest comes first. A time is suspect if it is `near` the present, or a multiple of `step` away from it. */
+/** The finest comes first. A time is a candidate if it is `near` the present, or a multiple of `step` away from it. */
 const grains = [
   { size: 1, near: minute, step: second, changesEach: 1 },
   // `Math.round` changes in the middle of a second.
@@ -38,7 +38,7 @@ const grainOf = (time: number, from: number, to: number, steadyFor: number) =>
     return Math.abs(time - from) <= near || isShifted(time, step, first, last)
   })
 
-/** What the last suspect load of a key has sent. */
+/** What the last load of a key with a candidate has sent. */
 interface Earlier {
   /** Its times, each with the end of the first load that has sent it. */
   readonly times: ReadonlyMap<number, number>
@@ -84,7 +84,7 @@ export interface Finding {
   readonly readsClock: "no" | "perhaps" | "certain"
 }
 
-/** Judges the times that a load has sent since `from`. It gives undefined if none is suspect. */
+/** Judges the times that a load has sent since `from`. It gives undefined if none may follow the clock. */
 export const judge = <A, E, R>(
   call: Call<A, E, R>,
   load: Load,

@@ -1,7 +1,7 @@
 /**
- * Counts the definitions of each name in this process. Two closures can have one name and one text, so only a name with
- * one definition says which function has made a result. They are counted when they are defined, and not when they are
- * first called, since two processes may call them in different orders.
+ * Counts how often `PgCache.query` has been called with each name in this process. Two closures can have one name and
+ * one source text, so only a unique name says which function has made a result, and only its results go to other
+ * processes. Definitions count when they are made, since two processes may first call them in different orders.
  */
 import { perProcess } from "../../core/model/perProcess.ts"
 import * as Readers from "../../tables/observe/Readers.ts"

@@ -1,6 +1,7 @@
 /**
- * Texts for the arguments and services that no schema describes. Values that a function can tell apart get different
- * texts: data counts by its whole content and order, and anything else by its identity.
+ * The **fingerprint** of an argument or a service that no schema describes: the text that stands for it in a key.
+ * **Values that a function can tell apart get different fingerprints.** Data counts by its whole content and order, so
+ * `{ a: 1n }` gives `{"a":1n,}`. Anything else, such as a function, counts by a number that is given to its identity.
  */
 
 import * as Option from "effect/Option"
@@ -81,7 +82,7 @@ const identityPrefix = "\u0001"
 
 const byNumber = (value: WeakKey): string => numbers.getOrInsertComputed(value, () => `${identityPrefix}${++count}`)
 
-/** Whether a text stands for anything but data. JSON escapes the mark in strings. */
+/** Whether a text stands for anything but data. JSON escapes that character in strings. */
 export const isOfIdentity = (text: string): boolean => text.includes(identityPrefix)
 
 /** The texts of the services that have no data, which are the same on each hit. */

@@ -1,12 +1,16 @@
 /**
  * A call of a query, up to its hit. **It uses an entry only after a confirmation that was sent after the call began.**
- * That confirmation has flagged the entries that its change records end, so the call looks at no tag.
+ * A confirmation is one query that fetches the new change records from PostgreSQL, and flags the entries that they end.
  *
  * 1. {@link read} makes the key, and leaves the callers that must not use memory to `Miss.ts`.
  * 2. {@link confirm} waits for the confirmation. In `together`, only the first of several reads has to wait.
  * 3. {@link find} gives the caller a copy of the entry's value. Otherwise {@link miss} joins or begins a load.
  *
- * The steps call each other directly, and make an effect only where they must wait.
+ * Calls and confirmations take sequence numbers from one counter. Suppose that confirmation 10 is under way, a write
+ * commits, and a call begins at 11. Confirmation 10 may not have seen that write, so the call waits for 12, as do all
+ * calls that begin before 12 is sent. That flags the entry, and the call misses.
+ *
+ * The steps call each other directly, and make an effect only where they must wait. `../README.md` numbers the rules.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -102,7 +106,7 @@ const confirm = <A, E, R>(
     first.rerun.isInconclusive ||= !query.isAudited
     return Miss.alone(call, "absent")
   }
-  // Any other fiber than a load's own may also work for later callers, as that of a batch does.
+  // Only a load's own fiber shares its confirmation. Another fiber, such as a batch's, may also work for later callers.
   const own = first?.fiber === fiber && first.isRunning && outer.length === 1 ? first : undefined
   const group = own === undefined ? ReadGroups.groupOf(fiber) : own.group
   call.since = own?.sinceOfInner(fiber) ?? (group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(group, fiber))
@@ -181,7 +185,7 @@ const isAdmitted = <A, E, R>(call: Call<A, E, R>): boolean => {
   return call.stake !== undefined
 }
 
-/** An outage says nothing of the query, and the entry that it hides may be valid. */
+/** An outage bypasses admission: it says nothing of the query, and the entry that it hides may be valid. */
 const miss = <A, E, R>(call: Call<A, E, R>, reason: MissReason) =>
   reason === "outage" || isAdmitted(call) ? Sharing.share(call, reason, find) : Miss.skip(call, reason)
 
@@ -192,9 +196,9 @@ const knownMissOf = <A, E, R>(call: Call<A, E, R>): MissReason | undefined => {
 }
 
 /**
- * Whether a known miss had better not wait for a confirmation. Its own load is as new as it needs. That load counts as of
- * the last confirmation, so each change record that this process has yet to receive ends its entry. A running load, an entry on a
- * server and an audit all need the confirmation. So does a trial, since the skipped calls before it have received no records.
+ * Whether a known miss may load without a confirmation, since its own statements are new enough. Its entry then counts
+ * as of the last confirmation, so any record that is still to arrive for its tags ends it. Joining a load, asking a
+ * server and auditing all need the confirmation. So does a trial of `Admission.ts`: skipped calls fetch no records.
  */
 const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): boolean =>
   reason !== "invalidated" &&
@@ -209,13 +213,13 @@ const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): 
 /** Another copy of this package may have made the load, so its class does not tell. */
 const isOfQuery = (load: EnclosingLoads.Load): load is Load => QueryLoads.is(load)
 
-/** A read explains the wait of the loads around it, unless they give it up, and go on without its rows. */
+/** The loads around a read may wait for it and still be stored, unless they abandon it, and so lack its tags. */
 const inside = <A, E, R>(outer: ReadonlyArray<Load>, read: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.onInterrupt(Waits.excused(read), () =>
     Effect.sync(() => outer.forEach(({ recording }) => recording?.onUnseen("unseen/abandoned")))
   )
 
-/** In a fiber that a load's promise has started, a read explains the wait for that promise, as a driver's statement does. */
+/** If a load's promise has started this fiber, the wait for that promise counts as seen, as for a driver's statement. */
 const explainingPromise = <A, E, R>(fiber: Fiber.Fiber<unknown, unknown>, read: Effect.Effect<A, E, R>) => {
   const load = EnclosingLoads.carried(fiber)
   if (load === undefined) return read

@@ -1,6 +1,10 @@
 /**
- * What a layer has learnt from the loads of one query: when to begin another load of a key, and whether a miss should
- * wait for a confirmation. That only decides how soon a caller is answered, and never which value it may get.
+ * Measures how long the loads of one query take, and how often its rows change. From that it decides when a load counts
+ * as hung, when another load of the same key may begin, and whether a miss may skip its confirmation. **That only
+ * decides how soon a caller is answered, and never which value it may get.**
+ *
+ * Suppose that loads take 800 ms. A load then counts as hung after 1,600 ms. If a write makes one useless to later
+ * callers, the next begins 200 ms after it at the earliest, so that at most four run at once.
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
@@ -18,7 +22,7 @@ export const limits = {
   /** How many loads of a query wait for a confirmation at first, and after one of its rows has changed. */
   firstMisses: 8,
   missesAfterChange: 32,
-  /** A load goes ahead only for this long after one that was confirmed. So misses alone keep up with the log too. */
+  /** Misses skip the confirmation only for this long after one that has not, so the process keeps up with the log. */
   longestLead: 250,
   /** How long a leader waits for the plans that follow its load. */
   longestDelay: 100
@@ -32,7 +36,7 @@ export class LoadTiming {
   #usualTime: number | undefined
   #missesToConfirm = limits.firstMisses
   #confirmedAt = -Infinity
-  /** The layer's `Sources.drops` when one of its results was last stored. Another process knows nothing of those. */
+  /** The layer's `Sources.drops` when it last stored a result. While that differs, it takes no shared entry. */
   storedAfter = 0
 
   onStart(isConfirmed: boolean, now: number): void {

@@ -1,4 +1,7 @@
-/** Remembers by which columns the statements of one query narrow their tables, and why they do not, for `stats`. */
+/**
+ * Collects the texts of `stats` that say which writes end a query's entries. For each table, that is the columns by
+ * which its statements select rows, as in "by org and login", or the reason why any write to the table ends them.
+ */
 import { tableOf } from "../../cache/tags/TableTagPrefix.ts"
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Derived } from "../../tables/derive/Derive.ts"

@@ -1,4 +1,7 @@
-/** What `PgCache` needs of its runtime to tell its callers apart. Without any of it, a layer caches nothing. */
+/**
+ * The feature tests for what `PgCache` needs of Node.js and Effect to tell callers apart. If one fails, nothing is
+ * cached.
+ */
 import * as Effect from "effect/Effect"
 import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"

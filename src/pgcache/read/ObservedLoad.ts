@@ -1,10 +1,15 @@
 /**
- * Observes a load, and then decides whether its result may be stored. **A function that depends only on its key and on
- * its statements' results gives the same value for as long as those statements' rows are unchanged.** So the services
- * that it has read join its key, the rows of its statements join its tags, and anything else is a refusal.
+ * Runs a load while its statements, waits and services are recorded, and decides whether its result may be stored. **A
+ * function that depends only on its key and on its statements' results gives the same value for as long as those
+ * statements' rows are unchanged.** So the services that it has read join its key, the rows of its statements join its
+ * tags, and anything else is a **refusal**: a reason not to store it.
  *
- * A load that is not stored hands its statements and doubts on to the loads around it, which may have a `ttl` or `reads`
- * that it lacks, or own the transaction that it has run in.
+ * Suppose that a load reads the service `Tenant`, and sends `select * from todos where org = 7`. {@link judge} finds
+ * nothing against it, the statement's plan gives the tag `todos/org=7`, and {@link adopt} adds that to the load. Had it
+ * also waited for a `fetch`, it would be refused as `unseen`.
+ *
+ * A load that is not stored hands its recording on to the loads around it, which may have a `ttl` or `reads` that it
+ * lacks, or own the transaction that it has run in.
  */
 
 import type * as Context from "effect/Context"
@@ -83,7 +88,7 @@ const returnsAtOnce = <A, E, R>(
   !hasAwaitedInput &&
   (Callers.hasDrivers() || tally.hasShownStatement)
 
-/** What speaks against a result unless its query's options say otherwise. */
+/** A refusal that concerns this load alone, since the `ttl` or `reads` of an outer query may excuse it. */
 const doubtOf = <A, E, R>(
   call: Call<A, E, R>,
   { spy, tags }: Load,
@@ -168,7 +173,7 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
   return isDerived && !load.isPrivate
 }
 
-/** Starts to note the services and stores that a load reads, and gives the context for its fiber. */
+/** Starts to record the services and stores that a load reads, and gives the context for its fiber. */
 const watch = <A, E, R>({ query }: Call<A, E, R>, load: Load, waits: Waits.Waits, context: Context.Context<R>) => {
   const spy = new Spies.Spy(context, waits)
   load.spy = spy

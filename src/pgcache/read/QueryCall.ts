@@ -81,13 +81,13 @@ export class Call<A, E, R> {
   readonly context: Context.Context<never>
   /** The loads of this layer that the call is a part of. They inherit its rows. */
   readonly outer: ReadonlyArray<Load>
-  /** The tick of `ReadGroups` at which the read counts as begun. */
+  /** The sequence number at which the read counts as begun. */
   since = 0
-  /** Whether a confirmation from after that tick has been applied. */
+  /** Whether a confirmation with a higher one has been applied. */
   isConfirmed = false
   /** Whether it is known to miss, and so loads without waiting for that confirmation. */
   skipsConfirmation = false
-  /** It has one from when `Admission.ts` has found its miss worth caching. */
+  /** Its load's cost, from when `Admission.ts` has found its miss worth caching. */
   stake: Stake | undefined
   readonly clock: Clock.Clock
   readonly #recorder: StoreStats.Recorder
@@ -132,7 +132,7 @@ export class Call<A, E, R> {
   /** Makes its slot from the services as they are now. */
   refresh(): void {
     const { slotPrefix, sameName, services } = this.query
-    // While a name is unique, its entries may come from the servers. Another definition shows that they may be foreign.
+    // A unique name's entries may come from the servers. Once it has a duplicate, they may be the other function's.
     const own = slotPrefix === "" && this.cache.servers !== undefined && sameName.count > 1 ? "%#1:" : slotPrefix
     this.#slot = services.prefixOf(this.context) + own + this.key
     this.#services = services.known.length
@@ -158,7 +158,7 @@ export class Call<A, E, R> {
     return this.outer[0]?.rerun !== undefined
   }
 
-  /** Whether its services are known to be open. Inside a load, they are those of that load's first caller. */
+  /** Whether its services are still held open. Inside a load, they are those of that load's first caller. */
   hasOwner(): boolean {
     return this.outer.every((load) => load.hasOwner())
   }

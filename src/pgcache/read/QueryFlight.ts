@@ -1,4 +1,10 @@
-/** A load that other callers of its key may wait for. It says whom its result may serve, which is rule 6. */
+/**
+ * A **flight** is a load that other callers of its key may wait for. **It serves a caller only if it relies on a
+ * confirmation from after that caller began, or its rows were unchanged as of the caller's own confirmation** (rule 6).
+ *
+ * Suppose that a load relies on confirmation 10. A caller with the sequence number 9 may always take its result. One
+ * with 11 waits for confirmation 12, and joins only if that has brought no change of the load's tags.
+ */
 import type * as Cause from "effect/Cause"
 import type * as Fiber from "effect/Fiber"
 import type * as Frames from "../../cache/context/Frames.ts"
@@ -13,12 +19,13 @@ export type Tags = ReadonlyArray<string>
 
 /** What a flight has given. One that was interrupted has no outcome, and its callers look again. */
 export interface Outcome {
-  /** The result is at least as new as this tick. */
+  /** The sequence number of the confirmation on which the result relies. */
   readonly asOf: number
-  /** That of its first caller, with all services that the load has read. */
+  /** Its first caller's key in memory, with all services that the load has read. */
   readonly slot: string
   readonly tags: Tags
   readonly joins: ReadonlyArray<Join>
+  /** True if it depends on something that its tags do not cover. */
   readonly isUnguarded: boolean
   readonly result: Content | { readonly failure: Cause.Cause<unknown> }
 }
@@ -40,12 +47,12 @@ export class Flight implements Frames.Framed {
   /** When it began, and from when on it counts as hung, by the monotonic clock. */
   readonly startedAt: number
   readonly dueAt: number
-  /** Whether somebody waits for it, and all that it has from its first caller is known to be open. */
+  /** Whether a waiting caller still holds every service that the load has read. */
   readonly hasOwner: () => boolean
   fiber: Fiber.Fiber<unknown, unknown> | undefined
   /** It is undefined while the flight asks the shared tier. */
   load: Load | undefined
-  /** That of its first caller. */
+  /** What `Admission.ts` has charged for this load. */
   stake: Stake | undefined
   outcome: Outcome | undefined
   hasEnded = false
@@ -73,11 +80,11 @@ export class Flight implements Frames.Framed {
    * Gives undefined if the result is known to be too old for a call, and otherwise the tags that are unchanged as of that
    * call. `expected` are tags that the load may name only at its end. It is undefined if the result will hardly last.
    *
-   * A confirmed call never takes the result of a load without a position:
-   * 1. A confirmation leaves, and has its ticket.
+   * A confirmed call never takes the result of a load that relies on no confirmation:
+   * 1. A confirmation is sent, and has its sequence number.
    * 2. The unconfirmed load begins, and reads a row.
    * 3. A write to that row commits, and the confirmation's snapshot sees it.
-   * 4. A load around the call would store the old row, since the note has not arrived during it.
+   * 4. A load around the call would store the old row, since the change record has not arrived during it.
    */
   join<A, E, R>(call: Call<A, E, R>, expected: Tags | undefined): Tags | undefined {
     const { load } = this
@@ -89,7 +96,7 @@ export class Flight implements Frames.Framed {
   }
 
   /**
-   * Whether its outcome is as new as a call must see. A change that has come since the call's {@link claim} does not
+   * Whether its outcome is as new as a call must see. A change that has come since the call's {@link join} does not
    * matter, because the call had begun by then.
    */
   serves<A, E, R>(call: Call<A, E, R>, unchangedAtJoin: Tags): boolean {

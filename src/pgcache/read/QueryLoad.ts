@@ -1,4 +1,7 @@
-/** One run of a query's function. It collects the tags of the rows that it declares, and of the queries inside it. */
+/**
+ * One run of a query's function. It collects what its result depends on: the tags of the rows that it reads, those of
+ * the queries inside it, and the time at which it expires. It also holds the reason, if any, not to store or share it.
+ */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type { Holder } from "../../cache/tags/Dependencies.ts"
@@ -37,9 +40,9 @@ export class Load implements QueryLoads.QueryLoad {
   readonly _tag = "QueryLoad"
   /** The confirmation on which it relies. It is undefined if its caller has none, and its value is then not stored. */
   readonly position: Position | undefined
-  /** Its value is at least as new as this tick. That is not the tick of its start, since it may use inner hits. */
+  /** That confirmation's sequence number. The load's own start would be too late, since it may use inner hits. */
   readonly asOf: number
-  /** For a load that has gone ahead: the tick of its read. The queries inside it need a confirmation from after that. */
+  /** If its call has skipped the confirmation: that call's sequence number. Inner queries need a later confirmation. */
   unconfirmedSince: number | undefined
   /** False if it may have used a service that was closed. See `CallerResources.ts`. */
   hasOwner: () => boolean = always
@@ -112,7 +115,7 @@ export class Load implements QueryLoads.QueryLoad {
     for (const rows of declared) this.follow(rows)
   }
 
-  /** The tick at which a read in its own fiber counts as begun. Until the load has waited, that is its own read's. */
+  /** The sequence number of a read in its own fiber. Until the load has waited, that is the one of its own call. */
   sinceOfInner(fiber: Fiber.Fiber<unknown, unknown>): number {
     const since = this.group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(this.group, fiber)
     return since === this.#beganAt ? (this.unconfirmedSince ?? this.asOf - 1) : since
@@ -178,6 +181,7 @@ export class Load implements QueryLoads.QueryLoad {
     this.expiresAt = Math.min(this.expiresAt, time.ofClock)
   }
 
+  /** Is called when it reads a store, whose entries the log does not invalidate. */
   use(): void {
     this.refuse(Refusal.make("store"))
   }
@@ -185,7 +189,7 @@ export class Load implements QueryLoads.QueryLoad {
   /** Keeps its value from being stored or shared, and so all values that are made of it. */
   refuse(refusal: Refusal.Refusal): void {
     if (!this.isRunning || this.log === undefined) return
-    // A doubt that the loads around it might overcome gives way.
+    // It replaces a reason from `keepPrivate`, which the `ttl` or `reads` of an outer load might have excused.
     if (!this.isUnguarded || this.refusal === undefined) this.refusal = refusal
     this.isUnguarded = true
     this.isPrivate = true

@@ -66,7 +66,7 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
   return key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
 }
 
-/** The text of a caller's service. A load around that caller reads the service by this. */
+/** The fingerprint of a caller's service. For a load around that caller, this counts as a read of the service. */
 export const fingerprintOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
   const value = valueOf(context, key)
   if (key.key !== all) return Fingerprints.ofService(value)

@@ -1,6 +1,7 @@
 /**
- * Says whose results a query may use. In memory, they are those of its own definition. On the servers of `layerShared`,
- * its name and its `version`, or else the layer's `release`, stand for its function.
+ * The version under which a query's results are shared with other processes. In memory, a query uses only the results
+ * of its own definition. On the servers of `layerShared`, its name and its `version`, or else the layer's `release`,
+ * stand for its function. A query with neither, or with a duplicate name, keeps its results in the process, and warns.
  */
 import type * as Effect from "effect/Effect"
 import * as ClientContext from "../../core/backend/ClientContext.ts"

@@ -1,25 +1,26 @@
 /**
- * How the callers of one key share loads. **A caller waits only for flights that may serve it, and begins at most one
- * load.** So the database gets no more queries than without a cache.
+ * How the callers of one key share loads. **A caller waits only for loads that may serve it, and begins at most one.**
+ * So the database gets no more queries than without a cache.
  *
- * A flight runs in a fiber of its own, with the context of its first caller, its **leader**. Each other caller has a
- * **claim** on the flights that may serve it. Whenever a flight ends, all callers of the key wake up, and each takes a
- * result, looks into memory again, or goes on waiting. `LoadTiming.ts` has the times. These are the races:
+ * A **flight** is such a shared load. It runs in a fiber of its own, with the context of its first caller, its
+ * **leader**. Each other caller **joins** the flights that may serve it. Whenever a flight ends, all callers of the key
+ * wake up, and each takes a result, looks into memory again, or goes on waiting. `LoadTiming.ts` has the times. These
+ * are the races:
  *
- * - **The leader leaves.** A leads, B claims, and A times out. If B has each service that the load has read, those are
+ * - **The leader leaves.** A leads, B joins, and A times out. If B has each service that the load has read, those are
  *   still open, and the load goes on for B. Otherwise it could fail on a closed service, or return a fallback. So it is
  *   interrupted, then or when it reads such a service, and B begins another. A flight also ends when its last caller leaves.
- * - **The load reads a new service.** A leads, and B claims, since nothing has shown that the query reads the user. It
- *   does, and so both get other slots. If those differ, B starts anew under its own.
+ * - **The load reads a new service.** A leads, and B joins, since nothing has shown that the query reads the user. It
+ *   does, and so both get other keys. If those differ, B starts anew under its own.
  * - **The rows are slow to derive**, as on a busy pool. A gets the value, and the flight goes on alone, since it runs no
  *   more of A's code. B comes later, waits for its end, and then looks into memory.
  * - **The load is refused**, as for a write. Each caller then runs its own, and later ones do not wait in the first place.
- * - **A write overtakes the load.** A leads, B claims, a write commits, and C's confirmation brings its note. A and B
+ * - **A write overtakes the load.** A leads, B joins, a write commits, and C's confirmation brings its record. A and B
  *   began before that, and take the result. C cannot, so it begins a second load beside the first, which D shares.
- * - **The load hangs.** A leads, and B and C claim. When the flight is overdue, B begins a second, which C claims too.
+ * - **The load hangs.** A leads, and B and C join. When the flight is overdue, B begins a second, which C joins too.
  *   Both take whichever result comes first, since the first load may just be slow. If both have a pool that D lacks,
  *   they may be waiting for the connection that D holds. So D begins a third, and that pool is then not common to all.
- * - **The load fails.** A gets the failure, which may be that of one connection. B begins a second load, which C claims.
+ * - **The load fails.** A gets the failure, which may be that of one connection. B begins a second load, which C joins.
  *   If that fails too, C takes its failure, so that a failing query does not run once for each caller. But if B's
  *   services are not C's, the failure may be theirs, as that of an `AbortSignal` is, and C begins its own load.
  * - **The load waits for its own caller**, as when two keys read each other. That caller begins another load at once.
@@ -47,12 +48,12 @@ import type { Call } from "./QueryCall.ts"
 import { Flight, isLasting, knownTags, type Outcome, type Tags } from "./QueryFlight.ts"
 import * as Values from "./Values.ts"
 
-/** A key, while any caller has missed it, or a flight that has answered goes on. */
+/** The state of a key, for as long as a caller waits for it, or a flight of it is still deriving its tags. */
 interface Key {
   /** Its flights, the oldest first. */
   running: ReadonlyArray<Flight>
   readonly callers: Set<Waiting>
-  /** The tags of its last result. It is undefined if that has not lasted. */
+  /** The tags of its last result. It is undefined if that could not be reused. */
   expected: Tags | undefined
   /** How many of its flights have ended. */
   ends: number
@@ -63,9 +64,10 @@ interface Key {
 interface Waiting {
   readonly call: { readonly since: number; readonly context: Context.Context<never>; hasOwner(): boolean }
   readonly resources: CallerResources
+  /** The flights that it waits for, each with the tags that were unchanged when it joined. */
   readonly joined: ReadonlyMap<Flight, Tags>
   wake(): void
-  /** For a leader: interrupts its flight, unless that is still backed. */
+  /** For a leader: interrupts its flight, unless that still has an owner. */
   checkOwner(): void
 }
 
@@ -92,7 +94,7 @@ export const share = <A, E, R>(call: Call<A, E, R>, reason: MissReason, find: Fi
 }
 
 /**
- * Wakes the callers of a key after the end of a flight, whose leader began at the tick `since`. The first that needs
+ * Wakes the callers of a key after the end of a flight, whose leader has the sequence number `since`. The first that needs
  * another load leads it, and that load may have to end with it. So the newest comes first, whose own timeout is furthest
  * away. But callers who have outlasted a newer leader have longer timeouts, and precede all others.
  */
@@ -124,11 +126,11 @@ export class Caller<A, E, R> implements Waiting {
   readonly #find: Find
   readonly #beganAt = RealTime.now()
   #reason: MissReason
-  /** How many of the flights that it has claimed have failed. */
+  /** How many of the flights that it has joined have failed. */
   #failures = 0
   /** True if it could not take a refused result or a second failure. It then waits for no further flight. */
   #hasWaitedInVain = false
-  /** The key's `ends` when this caller last looked at its claims. */
+  /** The key's `ends` when this caller last looked at the flights that it has joined. */
   #seenEnds: number
   #resume: (() => void) | undefined
   /** The flight that it leads, and how that has ended. */
@@ -239,7 +241,7 @@ export class Caller<A, E, R> implements Waiting {
     })
   }
 
-  /** Counts the failure of a flight that it has claimed. A leader waits for its own. */
+  /** Counts the failure of a flight that it has joined. A leader waits for its own. */
   mayTakeFailure(): boolean {
     return ++this.#failures > 1 && this.#own === undefined
   }
@@ -315,14 +317,14 @@ export class Caller<A, E, R> implements Waiting {
     if (!isUsed && keys.get(this.#slot) === key) keys.delete(this.#slot)
   }
 
-  /** Whether its flight may go on, and its result be used. */
+  /** Whether a waiting caller still holds every service that its load has read. Otherwise the result is not used. */
   hasOwner(): boolean {
     const own = this.#own
     if (own === undefined || own.hasEnded) return !this.#hasDropped
     // The leader may go on to change a service, which the slot would then misstate.
     if (own.hasAnswered) return own.load?.spy?.differenceTo(this.call.context) === undefined
     if (!this.#hasLeft) return this.call.hasOwner()
-    // Two flights whose leaders have left may have claims on each other, which back neither.
+    // Two flights whose leaders have left may have joined each other, which gives neither an owner.
     if (own.fiber === undefined || this.#isAsking) return false
     this.#isAsking = true
     const owns = ({ call, joined, resources }: Waiting) =>

@@ -1,7 +1,8 @@
 /**
- * The application's clients and pools from which a layer has results. All entries go when a connection of one changes
- * its state, or when one no longer leads to the layer's server, as after a switchover that the layer has missed. A
- * temporary table ends only the entries that reach its name.
+ * Watches the application's clients and pools whose statements have given stored results. A result holds only while its
+ * pool would give the same answer. So all entries go when a connection changes its state, as by `SET search_path`, or a
+ * pool no longer leads to the layer's server, as after a switchover. A new temporary table ends only the entries that
+ * have read a table of its name.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -89,7 +90,7 @@ export class Sources implements Watcher {
     this.#count()
     this.#bySource = new WeakMap()
     this.#uses.clear()
-    // With a new ticket, no running load is stored either.
+    // With a new sequence number, no running load is stored either.
     if (position !== undefined) this.#memory.dropAll({ ...position, sequenceNumber: ReadGroups.tick() })
   }
 }

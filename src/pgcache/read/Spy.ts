@@ -1,6 +1,9 @@
 /**
- * Notes which services a load reads from its caller's context. Effect has no hook for that, but a context keeps its
- * services in a `Map`, and a load gets one that asks the caller's context, and tells of each question.
+ * Records which services a load reads from its caller's context, so that their values can join its key. **Each service
+ * that may have shaped the result counts as read.** If a load reads `CurrentUser`, Ann's result must not serve Bob.
+ *
+ * Effect has no hook for that, but a context keeps its services in a `Map`. So a load gets a {@link Window}: a map that
+ * forwards each look-up to the caller's context, and reports it to the load's {@link Spy}.
  *
  * `Effect.provide` and the like copy that map, and the copy tells nothing. So from the first copy on, each context that a
  * fiber of the load takes on gets such a map too. If a copy does not go to a fiber at once, anything may be read from
@@ -138,7 +141,7 @@ const spyOf = (context: Context.Context<never>): Spy | undefined => {
 }
 
 export class Spy implements Waits.Reader {
-  /** The services that the load has read, each with its text at that time. */
+  /** The services that the load has read, each with its fingerprint at that time. */
   readonly read = new Map<string, string>()
   readsRandom = false
   /** How often the load has read a service, and how often a store, counting repeated reads too. */
@@ -161,7 +164,7 @@ export class Spy implements Waits.Reader {
     waits.reader = this
   }
 
-  /** The same services, whose reads are noted. */
+  /** The same services, whose reads are recorded. */
   around<R>(context: Context.Context<R>): Context.Context<R> {
     return Context.makeUnsafe(new Window(this, context), { maxDepth: 1000 })
   }
@@ -190,7 +193,7 @@ export class Spy implements Waits.Reader {
     return [...this.read.keys()].flatMap((name) => Services.storageOf(name) ?? [])
   }
 
-  /** Also notes the stores that the load reads, as do the loads around it. Call it in the load's async context. */
+  /** Also records the stores that the load reads, as do the loads around it. Call it in the load's async context. */
   watchStores(query: object): void {
     const { recording } = this.#waits
     // The load may have entered a store of its own by the time of a read, and only its caller's belongs in the key.
@@ -244,6 +247,7 @@ export class Spy implements Waits.Reader {
     return spyOf(context) === this
   }
 
+  /** Whether the load may take the answer of another's batch, because all that this has read is the same for both. */
   join({ context, readers, within }: Waits.BatchContext, own: Context.Context<never>): boolean {
     const other = spyOf(context)
     if (other === undefined) return false
@@ -314,7 +318,7 @@ export class Spy implements Waits.Reader {
     return fiber !== undefined && this.#copy?.fiber === fiber && this.#copy.step === fiber.currentOpCount
   }
 
-  /** A fiber from outside may run with the load's context, as for a part of a batch. It is the guest of one load at most. */
+  /** A fiber from outside may run with the load's context, as for a part of a batch. One load at most follows it. */
   #followOutsider(fiber: AnyFiber): void {
     const onFork = (fork: AnyFiber) => {
       if (!this.#waits.recording.isOpen) return

@@ -1,15 +1,19 @@
 /**
- * Notices a batch that is made of promises, as by a DataLoader or by Prisma. It runs in the async context of its first
- * caller, so only that caller's load reads the stores of an `AsyncLocalStorage`, and the others merely wait. So a load is
- * in doubt if it has waited for something unseen, while another load of its query has read a store that it has not, and
- * that is not its caller's.
+ * Notices that a load may have got its answer from another caller's batch of promises, as made by a DataLoader or
+ * Prisma. Such a batch runs in the async context of its first caller:
+ *
+ * 1. Ann's load and Bob's each call `loader.load(id)`, and wait for a promise.
+ * 2. The batch reads the tenant from an `AsyncLocalStorage`, and gets Ann's. Only her load is seen to read it.
+ * 3. Bob's result is made for Ann's tenant, and would be stored under a key without any.
+ *
+ * So a load is not stored if, during such a wait, another load of its query has read a store that is not its caller's.
  */
 import type * as Context from "effect/Context"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as Readers from "../../tables/observe/Readers.ts"
 import * as Services from "./Services.ts"
 
-/** The last store that a load has read from one storage. Times are ticks. */
+/** The last store that a load has read from one storage. Times are sequence numbers. */
 interface Last {
   readonly fingerprint: string
   readonly at: number
@@ -21,7 +25,7 @@ interface Last {
 
 const byQuery = new WeakMap<object, Map<string, Last>>()
 
-/** Notes that a load of a query has read the storage with this name. */
+/** Records that a load of a query has read the storage with this name. */
 export const record = (query: object, name: string, fingerprint: string): void => {
   const all = byQuery.getOrInsertComputed(query, () => new Map())
   const last = all.get(name)
@@ -40,7 +44,7 @@ export const placeOf = (query: object, name: string): string | undefined => byQu
 export const wordsOf = (query: object, name: string): string =>
   Services.wordsOf(name, placeOf(query, name)).replace(/, which .*/, "$&,")
 
-/** Whether another store than the caller's has been read `since` a tick, from a storage that the load has not `read`. */
+/** Whether a store that is not the caller's was read after `since`, from a storage that the load has not `read`. */
 export const hasForeign = (
   query: object,
   since: number,

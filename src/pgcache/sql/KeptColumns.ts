@@ -1,7 +1,8 @@
 /**
- * The SQL by which the trigger of a table by name finds the columns that an update has kept, and the reading of its answer.
+ * Finds the columns that an update has left unchanged, so that it spares the entries which have read only those. This
+ * has the SQL for the trigger of a table that is declared only by its name, and the function that reads its answer.
  *
- * The migration lists the table's columns in a comment of the function, under an id. Each row of a small update's note
+ * The migration lists the table's columns in a comment of the function, under an id. Each row of a small update's record
  * then has that id and a digit for each column, as in `"5d41402a 1101"`. A 1 says that the statement's old and new rows
  * agree in that column, pair by pair. Any pairing will do: if they agree in all that a query reads, it cannot tell the
  * table from what it was.
@@ -76,9 +77,9 @@ export const mayFireForRows = (root: string): string =>
         from pg_class where oid = ${root})`
 
 /**
- * The shared function that gives the text for a note, from a list's id and a record of two matrices: the images of the
- * old rows, and of the new ones. PL/pgSQL takes no array of records by itself. If a trigger has swallowed a moved row, the
- * matrices differ in height, and so in each column.
+ * The shared function that gives the text for a record, from a list's id and a composite of two matrices: the
+ * images of the old rows, and of the new ones. PL/pgSQL takes no array of composites by itself. If a trigger has swallowed
+ * a moved row, the matrices differ in height, and so in each column.
  */
 export const compare = (names: Names): Routine => ({
   signature: `${names.compare}(text, record)`,
@@ -120,7 +121,7 @@ export const listIn = (
     from regexp_match(${source}, '(?n)^ *${commentStart}([0-9a-f]+) are (.*)$') as parts where parts is not null)`
 
 /**
- * Makes the function that gives the columns which the update of a note's row has kept. A process may meet the id of
+ * Makes the function that gives the columns which the update of a record's row has kept. A process may meet the id of
  * another list for a moment after a migration, and then knows of none. Nor does it if the row may have moved, since a
  * reader of one partition misses it then, whichever columns that reads.
  */

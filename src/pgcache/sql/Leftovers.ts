@@ -1,6 +1,6 @@
 /**
  * Finds and drops leftover triggers: those that a table has kept after it was renamed, swapped out or detached. They cost
- * each write a note that nobody reads, and name columns that the table may lose.
+ * each write a change record that nobody reads, and name columns that the table may lose.
  *
  * **A trigger is left over only if no layer can resolve its declaration to its table, or to a parent of that.** So the
  * declarations of other programs and releases keep working, also where a `search_path` chooses among tables of one name.

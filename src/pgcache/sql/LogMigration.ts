@@ -191,7 +191,7 @@ const stepsOf = (names: Names, rules: ReadonlyArray<Rule>, guard: string) => {
   const record = Object.entries({ ...columns, source: "text" }).map((column) => column.join(" "))
   const hasColumns = rules.some(({ isNamed }) => !isNamed)
   const inLocks = (column: string) => `(select ${column} from declared)`
-  // A writer that holds the table's lock may go on with the old function, and so note too few columns.
+  // A writer that holds the table's lock may go on with the old function, and so record too few columns.
   const ifReplaced = `
     union all select root, false from pg_proc
     where oid = to_regprocedure(${inLocks("signature")}) and strpos(prosrc, ${inLocks("reading")}) = 0

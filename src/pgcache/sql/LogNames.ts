@@ -12,9 +12,9 @@ export const functionPrefix = "ghostdb_log_note_"
 export interface Names {
   readonly schema: string
   readonly log: string
-  /** The table whose one row says which notes are pruned. */
+  /** The table whose one row says which records are pruned. */
   readonly pruned: string
-  /** The sequence that holds the time of the last write without a note, in microseconds since 1970. */
+  /** The sequence that holds the time of the last write without a record, in microseconds since 1970. */
   readonly lastLoss: string
   /** The sequence that holds the transaction id of the last pruning. */
   readonly lastPrune: string
@@ -27,7 +27,7 @@ export interface Names {
   readonly compare: string
   /** The function by which statements are planned. */
   readonly plan: string
-  /** The setting in which a transaction's triggers remember whether it has written a note. */
+  /** The setting in which a transaction's triggers remember whether it has written a record. */
   readonly flag: string
   /** The name of a trigger is this, followed by the declaration's `name`. It is not quoted. */
   readonly triggerPrefix: (event: Event) => string

@@ -1,17 +1,18 @@
 /**
- * The functions that the trigger functions of all declarations call. They have the rights and the settings of their
- * caller, so anybody may call them. A variable's type names its schema, since a session's first call resolves it for all
- * later ones. They wait only briefly for a lock, and leave `lastval()` alone.
+ * The SQL functions by which all triggers make a change record, which the SQL calls a `note`, and write it into the log.
+ * They have the rights and the settings of their caller, so anybody may call them. A variable's type names its schema,
+ * since a session's first call resolves it for all later ones. They wait only briefly for a lock, and leave `lastval()`
+ * alone.
  *
  * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
- * a transaction's first note is written there. That proves that the log works, and its lock keeps it so. The flag says
+ * a transaction's first record is written there. That proves that the log works, and its lock keeps it so. The flag says
  * how far the transaction is:
  *
  * | flag      | meaning                                                                                       |
  * | --------- | --------------------------------------------------------------------------------------------- |
- * | empty     | It has no note.                                                                               |
- * | `written` | It has one, so further notes are written outside the block.                                   |
- * | `lost`    | It has recorded a loss. Each reader drops all entries when it ends, so it needs no more notes. |
+ * | empty     | It has no record.                                                                             |
+ * | `written` | It has one, so further records are written outside the block.                                 |
+ * | `lost`    | It has recorded a loss. Each reader drops all entries when it ends, so it needs no record.    |
  */
 import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
 import * as NamedTable from "../../tables/declare/NamedTable.ts"
@@ -24,7 +25,7 @@ import type { Names } from "./LogNames.ts"
 import { limits, microseconds, type Routine, writeSignature } from "./LogSql.ts"
 
 /**
- * How long a first note waits for its lock on the log, and how long for any other lock. The other lock is usually the
+ * How long a first record waits for its lock on the log, and how long for any other lock. The other lock is usually the
  * one under which PostgreSQL adds a page to the table, and a stalled backend may hold it.
  */
 export const tableTimeout = "250ms"
@@ -33,7 +34,7 @@ const stallTimeout = "5s"
 /** The SQLSTATE by which a first attempt asks for a summary. */
 export const tooManyRows = "P0003"
 
-/** The statement that writes a note begins with this, which the inspection looks for. */
+/** The statement that writes a record begins with this, which the inspection looks for. */
 export const insertInto = ({ log }: Names): string => `insert into ${log} (rule, data)`
 
 const setFlag = ({ flag }: Names, state: string) => `set_config('${flag}', '${state}', true)`
@@ -44,11 +45,11 @@ const waitFor = (timeout: string) => `ignored := set_config('lock_timeout', '${t
 export const recordLoss = (names: Names): string =>
   `${waitFor(stallTimeout)} perform setval(${literal(names.lastLoss)}, ${microseconds()}), ${setFlag(names, "lost")};`
 
-/** The name of a column in a note, as an expression of its own name. */
+/** The name of a column in a record, as an expression of its own name. */
 const notedName = (column: string) => `'${NamedTable.nameOf(`' || ${column} || '`)}'`
 
 /**
- * Sets `note` for `changes`. A row of a declared table is the object that the note has. That of a table by name is an
+ * Sets `note` for `changes`. A row of a declared table is the object that the record has. That of a table by name is an
  * array with the values of `columns`. An error of class 22 or 54 is one of the values, or of their size. The
  * subquery around `changes` hides its length, which would make PostgreSQL plan each call anew.
  */
@@ -84,9 +85,9 @@ const makeNote = () => {
 }
 
 /**
- * Makes a note, and writes it if it is the transaction's first. Otherwise it returns the note, and its caller gives that
- * back outside the exception block, with the step `further`. In a second attempt, the step is the SQLSTATE of the first.
- * A `note` beside too many `changes` is their summary.
+ * Makes a record, and writes it if it is the transaction's first. Otherwise it returns the record, and its caller gives
+ * that back outside the exception block, with the step `further`. In a second attempt, the step is the SQLSTATE of the
+ * first. A `note` beside too many `changes` is their summary.
  */
 const write = (names: Names): Routine => {
   const { log } = names
@@ -141,7 +142,7 @@ const write = (names: Names): Routine => {
   }
 }
 
-/** Gives the query that sums up the rows of a large statement on a table by name, from its noted columns and `tg_op`. */
+/** Gives the query that sums up the rows of a large statement on a table by name, from its recorded columns and `tg_op`. */
 const summary = (names: Names): Routine => {
   const ofColumn = ChangedRows.entriesOf("%1$L", NamedTable.digestIn(ColumnKinds.textIn("r.%2$I", undefined)))
   const entries = `(select coalesce(string_agg(format(${literal(ofColumn)}, ${notedName("name")}, name), ' union all '),
