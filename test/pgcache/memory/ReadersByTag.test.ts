@@ -58,5 +58,5 @@ it.each(Object.entries(shapes))("estimates the heap of readers of %s", (_, tagsO
   const [index, before] = [new ReadersByTag(), heapUsed()]
   const readers = times(3000, (reader) => index.add(tagsOf(reader)))
   assert.closeTo(index.bytes / (heapUsed() - before), 1, 0.35)
-  assert.isBelow(index.bytes / readers.flatMap(({ records }) => records).length, 280, "bytes for each tag")
+  assert.isBelow(index.bytes / readers.flatMap(({ tags }) => tags).length, 280, "bytes for each tag")
 })
