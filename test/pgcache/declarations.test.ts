@@ -8,7 +8,7 @@ import { value } from "../outbox/support.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { recorder } from "../support/recorder.ts"
 import * as TestClock from "../support/TestClock.ts"
-import { listBy } from "./audited.ts"
+import { listBy } from "./audit/audited.ts"
 import { isolated, run, serverLayer } from "./support.ts"
 
 /** Runs a program after these statements and the migration. Neither the audit nor the layer may have anything to say. */

@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Postgres from "../support/postgres.ts"
-import { listBy } from "./audited.ts"
+import { listBy } from "./audit/audited.ts"
 import { drivers, promised, secondPool } from "./libraries.ts"
 import { serverLayer, start, users } from "./support.ts"
 

@@ -3,9 +3,9 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Layer, ManagedRuntime, Schema } from "effect"
 import { SqlClient, SqlResolver } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.ts"
-import { inLayer, ofUser } from "./queries.ts"
-import { findName, isolated, names, run, serverLayer, users } from "./support.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { inLayer, ofUser } from "../queries.ts"
+import { findName, isolated, names, run, serverLayer, users } from "../support.ts"
 
 const resolverOf = <E, R>(find: (id: number) => Effect.Effect<string | null, E, R>) =>
   SqlResolver.ordered({

@@ -4,11 +4,11 @@ import { Effect, type Scope } from "effect"
 import type { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { inOwnProcess } from "../support/inOwnProcess.ts"
-import { isInstalled } from "../support/postgres.ts"
-import { recorder } from "../support/recorder.ts"
-import { inLayer, ofUser } from "./queries.ts"
-import { isolated, serverLayer, start, users } from "./support.ts"
+import { inOwnProcess } from "../../support/inOwnProcess.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { recorder } from "../../support/recorder.ts"
+import { inLayer, ofUser } from "../queries.ts"
+import { isolated, serverLayer, start, users } from "../support.ts"
 
 /** All these closures have one text. */
 const giving = (name: string, value: string, options: { version?: number; local?: boolean } = {}) =>

@@ -2,12 +2,12 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { limits } from "../../src/pgcache/read/LoadTiming.ts"
-import { isInstalled } from "../support/postgres.ts"
-import { withLimits } from "../support/withLimits.ts"
-import type { Body } from "./log/world.ts"
-import { inLayer, ofUser } from "./queries.ts"
-import { isolated, names, run, serverLayer } from "./support.ts"
+import { limits } from "../../../src/pgcache/read/LoadTiming.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { withLimits } from "../../support/withLimits.ts"
+import type { Body } from "../log/world.ts"
+import { inLayer, ofUser } from "../queries.ts"
+import { isolated, names, run, serverLayer } from "../support.ts"
 
 const rename = run("update users set name = 'Ann' where id = 1")
 

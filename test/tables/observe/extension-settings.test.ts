@@ -2,9 +2,9 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import { SqlClient } from "effect/sql"
-import { isInstalled } from "../support/postgres.ts"
-import { bare, inWorld, isHit, lastStats, withSql } from "./bare.ts"
-import { run, serverLayer } from "./support.ts"
+import { bare, inWorld, isHit, lastStats, withSql } from "../../pgcache/bare.ts"
+import { run, serverLayer } from "../../pgcache/support.ts"
+import { isInstalled } from "../../support/postgres.ts"
 
 const similar = (name: string) =>
   withSql((sql) => Effect.map(sql`select name from users where name % ${name}`, ({ length }) => length))

@@ -4,11 +4,11 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Clock, DateTime, Effect, Fiber, Latch, Option, Random, Schema, Stream } from "effect"
 import { SqlSchema, Statement } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.ts"
-import { until } from "../support/until.ts"
-import { bare, inWorld, isHit, lastStats, rename, withSql } from "./bare.ts"
-import { forkConfirmed } from "./queries.ts"
-import { findName, run, serverLayer, users } from "./support.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { bare, inWorld, isHit, lastStats, rename, withSql } from "../bare.ts"
+import { forkConfirmed } from "../queries.ts"
+import { findName, run, serverLayer, users } from "../support.ts"
 
 const ada = findName(1)
 const ofBob = withSql((sql) => sql`select name from users where id = 2`)

@@ -5,11 +5,11 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Config, ConfigProvider, Context, Effect, Fiber, Layer, Logger, Schema } from "effect"
 import { GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { inOwnProcess } from "../support/inOwnProcess.ts"
-import { isInstalled } from "../support/postgres.ts"
-import { bare, inWorld, isHit, lastStats } from "./bare.ts"
-import { ofUser } from "./queries.ts"
-import { findName, serverLayer, start, users } from "./support.ts"
+import { inOwnProcess } from "../../support/inOwnProcess.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { bare, inWorld, isHit, lastStats } from "../bare.ts"
+import { ofUser } from "../queries.ts"
+import { findName, serverLayer, start, users } from "../support.ts"
 
 const [User, Request, Mailer] = ["User", "Request", "Mailer"].map((name) => Context.Service(`test/context/${name}`))
 

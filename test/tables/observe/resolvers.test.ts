@@ -5,11 +5,11 @@ import { Context, DateTime, Effect, Fiber, Latch, RequestResolver, Schema } from
 import { SqlResolver } from "effect/sql"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.ts"
-import { until } from "../support/until.ts"
-import { bare, inWorld, isHit, lastStats, rename, withSql } from "./bare.ts"
-import { forkConfirmed } from "./queries.ts"
-import { findName, serverLayer, users } from "./support.ts"
+import { bare, inWorld, isHit, lastStats, rename, withSql } from "../../pgcache/bare.ts"
+import { forkConfirmed } from "../../pgcache/queries.ts"
+import { findName, serverLayer, users } from "../../pgcache/support.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
 
 const Row = Schema.Struct({ id: Schema.Number, name: Schema.String })
 

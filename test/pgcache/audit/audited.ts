@@ -3,9 +3,9 @@
 import { Cause, Effect, Exit, Layer, Schema, Scope } from "effect"
 import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { recorder } from "../support/recorder.ts"
-import { type Library, libraries, secondPool } from "./libraries.ts"
-import { isolated, type Server, users } from "./support.ts"
+import { recorder } from "../../support/recorder.ts"
+import { type Library, libraries, secondPool } from "../libraries.ts"
+import { isolated, type Server, users } from "../support.ts"
 
 export const posts = PgCache.table("posts", { author: "integer" }, { ignoredColumns: ["views"] })
 

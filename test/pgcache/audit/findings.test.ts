@@ -2,10 +2,10 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { type Library, libraries } from "../libraries.ts"
+import { serverLayer, users } from "../support.ts"
 import { listBy, ofUser, on, onEffectSql, posts, select, type Verdict } from "./audited.ts"
-import { type Library, libraries } from "./libraries.ts"
-import { serverLayer, users } from "./support.ts"
 
 const dateOf = (db: Library) =>
   PgCache.query("date", (id: number) => Effect.as(select(db, ofUser)(id), { at: new Date(0) }), {

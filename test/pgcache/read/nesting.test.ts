@@ -5,12 +5,12 @@ import { Effect, Latch, Request, Scheduler, Schema } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.ts"
-import * as Requests from "../support/Requests.ts"
-import { until } from "../support/until.ts"
-import { bare, isHit } from "./bare.ts"
-import { inLayer, ofUser } from "./queries.ts"
-import { findName, isolated, names, run, serverLayer, start, users } from "./support.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import * as Requests from "../../support/Requests.ts"
+import { until } from "../../support/until.ts"
+import { bare, isHit } from "../bare.ts"
+import { inLayer, ofUser } from "../queries.ts"
+import { findName, isolated, names, run, serverLayer, start, users } from "../support.ts"
 
 /** The options of a query whose own rows no test writes. */
 const ofNobody = { ...ofUser, reads: () => [users.where({ id: 0 })] as const }

@@ -6,13 +6,13 @@ import { Clock, Context, Effect, Exit, Schema, SchemaGetter, Tracer } from "effe
 import { SqlClient } from "effect/sql"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as Clocks from "../support/Clocks.ts"
-import { isInstalled } from "../support/postgres.ts"
-import { recording } from "../support/recordedSpans.ts"
-import * as Series from "../support/Series.ts"
-import { inTwoOrders, samples, spelled, spoil } from "../support/values.ts"
-import { inLayer, ofUser } from "./queries.ts"
-import { findName, isolated, names, run, serverLayer, users } from "./support.ts"
+import * as Clocks from "../../support/Clocks.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { recording } from "../../support/recordedSpans.ts"
+import * as Series from "../../support/Series.ts"
+import { inTwoOrders, samples, spelled, spoil } from "../../support/values.ts"
+import { inLayer, ofUser } from "../queries.ts"
+import { findName, isolated, names, run, serverLayer, users } from "../support.ts"
 
 const missReasons = Effect.map(PgCache.stats, ({ missReasons }) => missReasons)
 

@@ -4,10 +4,10 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Exit, Fiber, Request, RequestResolver } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.ts"
-import { until } from "../support/until.ts"
-import { bare, inWorld, isHit, withSql } from "./bare.ts"
-import { findName, serverLayer, users } from "./support.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { bare, inWorld, isHit, withSql } from "../bare.ts"
+import { findName, serverLayer, users } from "../support.ts"
 
 type Any<A = string> = Effect.Effect<A, unknown, unknown>
 

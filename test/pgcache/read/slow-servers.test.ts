@@ -3,11 +3,11 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Latch, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { timed } from "../support/inTime.ts"
-import { isInstalled } from "../support/postgres.ts"
-import { tapped } from "../support/tapped.ts"
-import { until } from "../support/until.ts"
-import { isolated, serverLayer, users } from "./support.ts"
+import { timed } from "../../support/inTime.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { tapped } from "../../support/tapped.ts"
+import { until } from "../../support/until.ts"
+import { isolated, serverLayer, users } from "../support.ts"
 
 /** The loads take no time, so a read's time is that of its cache. */
 const store = GhostDB.store("id", Schema.Number, { key: Schema.Number, ttl: "1 hour" })

@@ -5,11 +5,11 @@ import { Context, Effect, Fiber, Latch, Option, Scope } from "effect"
 import { HttpEffect, HttpRouter, HttpServerResponse } from "effect/http"
 import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.ts"
-import { until } from "../support/until.ts"
-import type { Body } from "./log/world.ts"
-import { forkConfirmed, inLayer, ofUser } from "./queries.ts"
-import { isolated, serverLayer } from "./support.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import type { Body } from "../log/world.ts"
+import { forkConfirmed, inLayer, ofUser } from "../queries.ts"
+import { isolated, serverLayer } from "../support.ts"
 
 class Connection extends Context.Service<Connection, { isOpen: boolean }>()("test/first-caller/Connection") {}
 class User extends Context.Service<User, { readonly id: number }>()("test/first-caller/User") {}

@@ -3,11 +3,11 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { inOwnProcess } from "../support/inOwnProcess.ts"
-import { isInstalled } from "../support/postgres.ts"
-import { until } from "../support/until.ts"
-import { bare, isHit, withSql } from "./bare.ts"
-import { isolated, run, serverLayer, start } from "./support.ts"
+import { inOwnProcess } from "../../support/inOwnProcess.ts"
+import { isInstalled } from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { bare, isHit, withSql } from "../bare.ts"
+import { isolated, run, serverLayer, start } from "../support.ts"
 
 const schema = `create table people (id int primary key, name text, mail text, seen int default 0, secret bool default false,
     loud text generated always as (upper(name)) stored);
