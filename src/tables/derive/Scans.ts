@@ -103,7 +103,10 @@ export const of = (
     const { all, deciding } = reads.get(scan) ?? {}
     // The columns that a page only shows matter only in the rows that are on it, which the result names without a probe.
     const isWide = deciding !== undefined && (terms?.flat().some(Terms.isLookedUp) ?? true)
-    const shown = isWide && condition ? Pages.shownOf(condition, options.output, options.isRecorded) : undefined
+    const shown =
+      isWide && condition
+        ? Pages.shownOf(scan, condition, options.output, options.scope, options.isRecorded)
+        : undefined
     if (shown !== undefined) pages.push(make(scan, { ...table.all, reads: all, cause: Causes.ofValues }, [[shown]]))
     const cause = terms === undefined ? Causes.of(scan, options, narrowing) : Causes.ofValues
     made.set(scan, make(scan, { ...table.all, reads: shown === undefined ? all : deciding, cause }, terms))

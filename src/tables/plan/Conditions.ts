@@ -79,7 +79,8 @@ const uncast = (text: string, { hasHiddenCasts }: Scope): readonly [inner: strin
   return inner === undefined ? [text, undefined] : [inner, casts[type]]
 }
 
-const columnOf = (expression: string, scope: Scope): Column | undefined => {
+/** The column of a scan that an expression is, perhaps under a cast that keeps its values apart. */
+export const columnOf = (expression: string, scope: Scope): Column | undefined => {
   const [text, cast] = uncast(expression, scope)
   const [alias, name] = namesOf(text)
   if (alias === undefined || name === undefined) return undefined

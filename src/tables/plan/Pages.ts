@@ -32,19 +32,41 @@ export const withoutOutputs = (node: Node, scan: Scan): Node =>
     ? { ...node, Output: [], Plans: (node.Plans ?? []).map((child) => withoutOutputs(child, scan)) }
     : node
 
-/** The equality for the rows of a scan that are on the page, if the result has the column by which they are joined. */
+/** The equalities for the rows on a page by the columns by which their scan is joined, if the result has those. */
+const shownByJoins = (condition: Conditions.Condition, output: ReadonlyArray<string>): ReadonlyArray<Equality> =>
+  Conditions.certainOf(condition).flatMap(({ column, operands: [operand, ...others] }) => {
+    if (operand?._tag !== "Column" || others.length > 0 || operand.column.kind !== column.kind) return []
+    const at = Math.max(output.indexOf(column.text), output.indexOf(operand.column.text))
+    return at < 0 ? [] : { column, values: [{ _tag: "Output", at }], countsNulls: false }
+  })
+
+/** The same by the scan's unique columns. No join keeps those from being null, so the rows with a null count too. */
+const shownByKeys = (scan: Scan, output: ReadonlyArray<string>, scope: Conditions.Scope): ReadonlyArray<Equality> =>
+  output.flatMap((text, at) => {
+    const column = Conditions.columnOf(text, scope)
+    if (column?.scan !== scan || !column.isUnique || column.text !== text) return []
+    return {
+      column,
+      values: [
+        { _tag: "Output", at },
+        { _tag: "Constant", text: null }
+      ],
+      countsNulls: false
+    }
+  })
+
+/** The most selective equality for the rows of a scan that are on the page, if the result has a column that names them. */
 export const shownOf = (
+  scan: Scan,
   condition: Conditions.Condition,
   output: ReadonlyArray<string>,
+  scope: Conditions.Scope,
   isRecorded: (column: Column) => boolean
-): Equality | undefined =>
-  Conditions.certainOf(condition)
-    .flatMap(({ column, operands: [operand, ...others] }): ReadonlyArray<Equality> => {
-      if (operand?._tag !== "Column" || others.length > 0 || operand.column.kind !== column.kind) return []
-      const at = Math.max(output.indexOf(column.text), output.indexOf(operand.column.text))
-      return at < 0 || !isRecorded(column) ? [] : [{ column, values: [{ _tag: "Output", at }], countsNulls: false }]
-    })
-    .sort((one, other) => other.column.distinct - one.column.distinct)[0]
+): Equality | undefined => {
+  const joins = shownByJoins(condition, output).toSorted((one, other) => other.column.distinct - one.column.distinct)
+  const all = [...joins, ...shownByKeys(scan, output, scope)].filter(({ column }) => isRecorded(column))
+  return all.find(({ column }) => column.isUnique) ?? all[0]
+}
 
 const givesOneRowAtMost = (node: Node | undefined, scope: Conditions.Scope): boolean => {
   switch (node?.["Node Type"]) {

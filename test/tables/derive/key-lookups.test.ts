@@ -110,6 +110,18 @@ suite("a page", (test) => {
     yield* t.check(filtered, [1], undefined, "update users set name = 'Ed' where id = 2", { defers: true })
   })
 
+  test("names its own rows by their key, if they are joined by a column that many share", function* () {
+    const t = yield* open(
+      `create table notes (code int unique, author int, rank int, body text); create index on notes (author);
+      insert into notes values (1, 1, 1, ''), (null, 1, 2, ''), (3, 1, 3, '')`,
+      ["users", "todos", "notes"]
+    )
+    const edit = (rank: number) => `update notes set body = body || '!' where rank = ${rank}`
+    const text = `select code, notes.author, body from notes join todos on todos.author = notes.author
+      where org = $1 order by rank limit 2`
+    for (const rank of [1, 2]) yield* t.check(text, [3], edit(3), edit(rank), { defers: true })
+  })
+
   test("needs no key lookup if its sort column is not selected, unless two of its columns have one name", function* () {
     const t = yield* open(schema, tables)
     const client = Effect.provideService(SqlClient.SqlClient, yield* connect(yield* Server, t.database))
