@@ -1,4 +1,8 @@
-/** A narrowing in the form that each load fills with its values. It has no nodes of the plan, since entries may hold it. */
+/**
+ * A template for the rows that each scan of a plan depends on, such as "the todos where `org` is the first parameter".
+ * `of` makes it once for a plan, and `rowsOf` fills it with the values of each run. A value may be **looked up**: read
+ * from another scan's rows by a further query. It has no nodes of the plan, since the cache's entries may hold it.
+ */
 import type { Plain } from "../declare/ColumnKinds.ts"
 import { maxWhereValues, noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
 import { qualified } from "../declare/Quote.ts"
@@ -19,7 +23,7 @@ export interface LookedUp {
   readonly column: string
 }
 
-/** The rows in which a column has one of the `values`, or of those that are `probed`. */
+/** The rows in which a column has one of the `values`, or of those that are `lookedUp`. */
 export interface Equality {
   readonly column: string
   readonly kind: Plain
@@ -44,7 +48,7 @@ export interface Scan {
   readonly terms: ReadonlyArray<Term> | undefined
   /** Those of all its terms. */
   readonly equalities: ReadonlyArray<Equality>
-  /** Whether only a probe can tell its rows. */
+  /** Whether only a key lookup can tell its rows. */
   readonly isJoined: boolean
   /** Whether an index gives its rows in the order of a page, so that the statement reads only the first ones. */
   readonly isPaged: boolean
@@ -59,7 +63,7 @@ export interface Reads {
   readonly deciding?: Rows["reads"]
 }
 
-/** Narrows the scans of a plan, and lists each after those that it probes. */
+/** Narrows the scans of a plan, and lists each after those from which it looks keys up. */
 export const of = (
   declared: ReadonlyMap<Nodes.Scan, ReadonlyArray<Table>>,
   options: Narrowing.Options,
@@ -101,7 +105,7 @@ export const of = (
     const [[table] = [], terms, condition] = [declared.get(scan), narrowing.get(scan), options.conditions.get(scan)]
     if (table === undefined) continue
     const { all, deciding } = reads.get(scan) ?? {}
-    // The columns that a page only shows matter only in the rows that are on it, which the result names without a probe.
+    // A column that is only returned matters only in the page's own rows, which the result names without a key lookup.
     const isWide = deciding !== undefined && (terms?.flat().some(Terms.isLookedUp) ?? true)
     const shown =
       isWide && condition
@@ -114,7 +118,7 @@ export const of = (
   return [...made.values(), ...pages]
 }
 
-/** The texts of the equalities that need no probe. */
+/** The texts of the equalities that need no key lookup. */
 export const withoutLookup =
   (known: Known) =>
   (equality: Equality): Texts =>
@@ -122,7 +126,7 @@ export const withoutLookup =
 
 /**
  * The rows of a scan, by the equalities of which `textsOf` is certain. If a term has none, they are the whole table.
- * `cause` says why a probe has told no values.
+ * `cause` says why a key lookup has given no values.
  */
 export const rowsOf = (
   { terms, whole }: Scan,

@@ -1,6 +1,7 @@
 /**
- * Reads equalities from the conditions that a plan prints. PostgreSQL puts each operator with its operands in
- * parentheses, so this needs no grammar. What it does not know is no condition, which only widens the rows.
+ * Parses the equalities in a condition that `EXPLAIN` prints, such as `((todos.org = $1001) AND (todos.due > now()))`.
+ * They tell which rows a cached result depends on. PostgreSQL puts each operator with its operands in parentheses, so
+ * this needs no grammar. What it does not understand, here the second part, counts as true, which only adds rows.
  */
 import type { Plain } from "../declare/ColumnKinds.ts"
 import { firstPlaceholder } from "../text/Shape.ts"

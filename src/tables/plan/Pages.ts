@@ -1,7 +1,9 @@
 /**
- * Finds the branches of a plan that only add columns to the rows of a scan, and have no say in which of them come out.
- * Such a branch matters only for the rows of the result. So a page of posts depends on the authors on that page alone,
- * and the result itself names them.
+ * Finds the parts of a plan that only add columns to the result, and do not affect which rows are returned.
+ *
+ * Take `posts left join users on users.id = posts.author order by posts.id limit 20`, a **page** of posts. No change of
+ * a user can change which 20 posts are returned. So the result depends only on the authors of those 20, and if it has
+ * the column `author`, it names them itself, without a further query.
  */
 import * as Conditions from "./Conditions.ts"
 import { type Column, childOf, isUnion, type Node, patternOf, type Scan, sideOf, textsOf, treeOf } from "./Nodes.ts"
@@ -102,6 +104,7 @@ const uses = (text: string, branch: Node) =>
   (branch.Output ?? []).some((output) => text.includes(output.replace(/^\(+|\)+$/g, ""))) ||
   treeOf(branch).some(({ Alias }) => Alias !== undefined && new RegExp(`(?<!\\w)${patternOf(Alias)}\\.`).test(text))
 
+/** The left joins and subqueries that only add columns to the rows of a scan. */
 export const outputOnlyBranches = (source: Scan, scope: Conditions.Scope): ReadonlyArray<Node> => {
   if (!isPlain(source)) return []
   const spine = source.path
@@ -118,7 +121,7 @@ export const outputOnlyBranches = (source: Scan, scope: Conditions.Scope): Reado
       !treeOf(node).some(isUnion)
   )
   const subqueries = branches.filter(({ node }) => sideOf(node) === "SubPlan")
-  // A branch that a deciding one uses decides too.
+  // A branch that feeds a filter, a sort or a deciding branch affects which rows are returned, so it decides too.
   for (;;) {
     const deciding = branches.filter((one) => !joined.includes(one) && !subqueries.includes(one))
     const nodes = deciding.flatMap(({ node }) => treeOf(node))
