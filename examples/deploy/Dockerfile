@@ -1,9 +1,9 @@
 # A node of GhostDB. In a clone:
 #
 #   npm ci && npm pack --pack-destination examples/deploy
-#   docker build --tag ghostdb:0.13.0 examples/deploy
+#   docker build --tag ghostdb:0.14.0 examples/deploy
 FROM node:26-slim
-ARG VERSION=0.13.0
+ARG VERSION=0.14.0
 COPY effect-ghostdb-$VERSION.tgz /tmp/package.tgz
 RUN npm install --global /tmp/package.tgz
 RUN mkdir --mode 0700 /data && chown node /data
@@ -15,5 +15,5 @@ HEALTHCHECK --interval=10s CMD ["node", "-e", "fetch('http://127.0.0.1:7991/heal
 # Saving the entries may take longer than the 10 seconds that Docker waits: docker run --stop-timeout 120
 STOPSIGNAL SIGTERM
 # The node does not start without a token. Options that follow the image's name are added:
-#   docker run --env GHOSTDB_TOKEN ghostdb:0.13.0 --memory 4g
+#   docker run --env GHOSTDB_TOKEN ghostdb:0.14.0 --memory 4g
 ENTRYPOINT ["ghostdb", "serve", "--nodes", "1", "--host", "0.0.0.0", "--data", "/data"]

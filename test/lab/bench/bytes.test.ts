@@ -25,6 +25,12 @@ describe("the verdict", () => {
     expect(faultsAt(1031)).toEqual(['"a hit" allocates 1.031 times as much, and its limit is 1.03.'])
   })
 
+  it("holds a line to its recorded gain", () => {
+    const withGain = (own: number) => faultsOf([{ label: "a hit", own, other: 1000, gain: 0.8 }], [], "2.0")
+    expect(withGain(820)).toEqual([])
+    expect(withGain(830)).toEqual(['"a hit" allocates 0.830 times as much, and its limit is 0.824.'])
+  })
+
   it("reports a line that has no figure", () => {
     expect(faultsAt(Number.NaN)).toHaveLength(1)
   })

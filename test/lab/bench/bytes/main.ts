@@ -1,8 +1,9 @@
 /**
  * Compares the bytes that requests and single calls allocate with those of the previous release:
  * `npm run lab -- bytes`. It fails if a line has risen by more than 3 %, unless `rises.ts` allows that.
+ * A line in `gains.ts` is held to its lower ratio.
  *
- *   --against DIR   compares with that built checkout instead, without the recorded rises. `.` shows how well the bytes repeat
+ *   --against DIR   compares with that built checkout instead, without the records. `.` shows how well the bytes repeat
  *   --only PART     `service`, `paths` or `calls`
  */
 import { parseArgs } from "node:util"
@@ -15,6 +16,7 @@ import { onPostgres } from "../guide/places.ts"
 import { grouped, table } from "../report.ts"
 import { progress } from "../service/measure.ts"
 import * as Calls from "./calls.ts"
+import { gains } from "./gains.ts"
 import * as Paths from "./paths.ts"
 import { rises } from "./rises.ts"
 import * as Service from "./service.ts"
@@ -47,7 +49,8 @@ const linesOf = Effect.fnUntraced(function* (folder: string) {
 const main = Effect.gen(function* () {
   if (parts.length === 0) return yield* fail("--only is service, paths or calls")
   if (!Postgres.isInstalled) return yield* fail("the comparison needs PostgreSQL")
-  const lines = yield* linesOf(folderOf(args.against ?? previous))
+  const measured = yield* linesOf(folderOf(args.against ?? previous))
+  const lines = args.against === undefined ? measured.map((line) => ({ ...line, gain: gains[line.label] })) : measured
 
   // A run of some lines cannot tell whether a record names one of the others.
   const isWhole = args.only === undefined
@@ -63,12 +66,12 @@ const main = Effect.gen(function* () {
         "limit",
         "fibers, scopes, timers"
       ],
-      ...lines.map(({ counts, label, other, own }) => [
+      ...lines.map(({ counts, label, other, own }, at) => [
         label,
         grouped(own),
         grouped(other),
         (own / other).toFixed(3),
-        String(limitOf(label, recorded, previous)),
+        String(limitOf(lines[at]!, recorded, previous)),
         counts === undefined ? "" : `${listed(counts[0])} (${listed(counts[1])})`
       ])
     ])

@@ -5,6 +5,8 @@ export interface Line {
   readonly label: string
   readonly own: number
   readonly other: number
+  /** The ratio below 1 that is recorded for this line. */
+  readonly gain?: number | undefined
   /** The fibers, scopes and timers of a call, in this checkout and in the other. They decide nothing. */
   readonly counts?: readonly [own: ReadonlyArray<number>, other: ReadonlyArray<number>]
 }
@@ -21,17 +23,19 @@ export interface Rise {
   readonly reason: string
 }
 
-/** The highest ratio of a line without a recorded rise. */
+/** The factor by which a line without a recorded rise may exceed the release, or its recorded gain. */
 export const tolerance = 1.03
 
 /** The highest ratio that a line may have beside a release. */
-export const limitOf = (label: string, rises: ReadonlyArray<Rise>, release: string): number =>
-  rises.find(({ against, line }) => line === label && against === release)?.upTo ?? tolerance
+export const limitOf = ({ gain = 1, label }: Line, rises: ReadonlyArray<Rise>, release: string): number =>
+  rises.find(({ against, line }) => line === label && against === release)?.upTo ??
+  Number((gain * tolerance).toFixed(3))
 
 /** A sentence for each line that is above its limit, and for each record that does not apply. */
 export const faultsOf = (lines: ReadonlyArray<Line>, rises: ReadonlyArray<Rise>, release: string): Array<string> => [
-  ...lines.flatMap(({ label, other, own }) => {
-    const [ratio, limit] = [own / other, limitOf(label, rises, release)]
+  ...lines.flatMap((line) => {
+    const { label, other, own } = line
+    const [ratio, limit] = [own / other, limitOf(line, rises, release)]
     return ratio <= limit ? [] : [`"${label}" allocates ${ratio.toFixed(3)} times as much, and its limit is ${limit}.`]
   }),
   ...rises.flatMap(({ against, line }) => {
