@@ -36,7 +36,8 @@ it("flags what a search of all readers finds, and forgets all with its last read
 
 const heapUsed = () => {
   setFlagsFromString("--expose-gc")
-  runInNewContext("gc")()
+  // Some garbage of the process's earlier files outlasts one collection, and would be subtracted from the index.
+  for (let round = 0; round < 4; round++) runInNewContext("gc")()
   return process.memoryUsage().heapUsed
 }
 
