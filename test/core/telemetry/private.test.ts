@@ -143,10 +143,15 @@ describe("the message of a value that does not fit", () => {
       const json = JSON.parse(`${"[".repeat(200_000)}${"]".repeat(200_000)}`)
       const db = yield* GhostDB
       const deep: typeof db = { ...db, get: () => Effect.succeedSome(json) }
-      const reads: ReadonlyArray<Effect.Effect<unknown, Error, GhostDB>> = [numbers.get("a"), exact.get("a")]
-      for (const read of reads) {
+      const anything = GhostDB.forSchema(Schema.Unknown, { prefix: "", onDecodeError: "fail" })
+      const reads: ReadonlyArray<readonly [Effect.Effect<unknown, Error, GhostDB>, RegExp]> = [
+        [numbers.get("a"), /^Expected number$/],
+        [exact.get("a"), /^Expected an entry/],
+        [anything.get("a"), /^JSON nested more than/]
+      ]
+      for (const [read, message] of reads) {
         const error = yield* Effect.flip(Effect.provideService(read, GhostDB, deep))
-        assert.match(error.message, /^Expected an entry|^JSON nested more than/)
+        assert.match(error.message, message)
       }
     }).pipe(Effect.provide(GhostDBTest))
   )
