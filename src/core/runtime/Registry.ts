@@ -20,32 +20,32 @@ export const current: Effect.Effect<Registry> = Effect.map(
 )
 
 /**
- * A counter's series in one registry, for counts that each hit makes. Effect reads the context twice for each update, to
- * find the registry and the series' key, and this keeps both. It does not keep the series, which a program may remove.
+ * A metric's series in one registry, for updates that each call makes. Effect reads the context twice for each update,
+ * to find the registry and the series' key, and this keeps both. It does not keep the series, which a program may remove.
  */
 export class Series {
-  readonly #counter: Metric.Counter<number>
+  readonly #metric: Metric.Metric<number, unknown>
   readonly #registry: Registry
   readonly #all: Metric.MetricRegistry
   #key: string | undefined
 
-  constructor(counter: Metric.Counter<number>, registry: Registry) {
-    this.#counter = counter
+  constructor(metric: Metric.Metric<number, unknown>, registry: Registry) {
+    this.#metric = metric
     this.#registry = registry
     this.#all = Context.get(registry, Metric.MetricRegistry)
   }
 
-  add(count: number): void {
+  add(amount: number): void {
     this.#key ??= this.#findKey()
     const series = this.#all.get(this.#key)
-    if (series === undefined) this.#counter.updateUnsafe(count, this.#registry)
-    else series.hooks.update(count, this.#registry)
+    if (series === undefined) this.#metric.updateUnsafe(amount, this.#registry)
+    else series.hooks.update(amount, this.#registry)
   }
 
   /** An update of an empty registry shows under which key Effect keeps the series. */
   #findKey(): string {
     const empty: Metric.MetricRegistry = new Map()
-    this.#counter.updateUnsafe(0, Context.add(this.#registry, Metric.MetricRegistry, empty))
+    this.#metric.updateUnsafe(0, Context.add(this.#registry, Metric.MetricRegistry, empty))
     return empty.keys().next().value ?? ""
   }
 }

@@ -7,7 +7,7 @@ import type * as Result from "effect/Result"
 import { Hit, Miss } from "../model/Answer.ts"
 import type { GhostDBService } from "../model/GhostDBService.ts"
 import { counter, histogram, type Labels, upDownCounter } from "../runtime/Instrument.ts"
-import type { Registry } from "../runtime/Registry.ts"
+import { type Registry, Series } from "../runtime/Registry.ts"
 
 /**
  * The commands, by their names in the service, and the `count` of a rate limiter.
@@ -84,15 +84,17 @@ const instrumentsOf = memoize((operation) => ({
 
 const nothing = () => {}
 
-/** The recorder of a command; without a registry, it does nothing. */
+/** The recorder of a command; without a registry, it does nothing. It is meant to be kept for many commands. */
 export const recorder = (operation: Operation, registry: Registry | undefined): Recorder => {
   if (registry === undefined) return { operation, succeeded: nothing, failed: nothing }
   const { done, duration, failed, failedAfter } = instrumentsOf(operation)
+  const durations = new Series(duration, registry)
+  const outcomes = memoize((outcome) => new Series(done(outcome), registry))
   return {
     operation,
     succeeded: (answer, seconds) => {
-      duration.updateUnsafe(seconds, registry)
-      done(outcomeOf(answer)).updateUnsafe(1, registry)
+      durations.add(seconds)
+      outcomes(outcomeOf(answer)).add(1)
     },
     failed: (errorType, seconds) => {
       failedAfter(errorType).updateUnsafe(seconds, registry)
