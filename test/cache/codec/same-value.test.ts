@@ -46,6 +46,22 @@ describe("with any schema and value", () => {
     }).pipe(Effect.provide(GhostDBMemory())))
 })
 
+describe("a miss drops what JSON drops, as a hit does", () => {
+  const Row = Schema.Struct({ amounts: Schema.Array(Schema.Number), note: Schema.optional(Schema.String) })
+  const cases = [
+    ["a negative zero", { amounts: [-0] }, { amounts: [0] }],
+    ["an undefined member", { amounts: [1], note: undefined }, { amounts: [1] }]
+  ] as const
+  for (const [name, loaded, expected] of cases)
+    test(name, () =>
+      Effect.gen(function* () {
+        const read = GhostDB.store("s", Row, hour).getOrElse("k", Effect.as(Effect.yieldNow, loaded))
+        const values = [...(yield* Effect.all([read, read], all)), yield* read]
+        expect(values).toStrictEqual([expected, expected, expected])
+      }).pipe(Effect.provide(GhostDBMemory()))
+    )
+})
+
 const Nullish = Schema.NullishOr(Schema.String)
 const [User, Banned] = [Schema.Struct({ id: Schema.Number }), Schema.Struct({ id: Schema.Number, at: Schema.Date })]
 const Rounded = Schema.Number.pipe(
