@@ -3,7 +3,6 @@
  * load and the reads inside it, so a read finds its enclosing load through the frame that its fiber inherits.
  */
 import type * as Context from "effect/Context"
-import * as Effect from "effect/Effect"
 import { version } from "../../core/backend/Backend.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
@@ -52,14 +51,6 @@ export const entered = <R>(
     for (const { frames } of flights) frames.push(own)
     return own
   })
-
-/** Runs an effect in such a frame. */
-export const enter = <A, E, R>(
-  loads: Frame["loads"],
-  flights: ReadonlyArray<Framed>,
-  effect: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> =>
-  Effect.updateContext(effect, (context: Context.Context<R>) => entered(context, loads, flights))
 
 export function* outwards(first: Frame | undefined): Iterable<Frame> {
   for (let frame = first; frame !== undefined; frame = frame.outer) {

@@ -7,6 +7,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import { identity } from "effect/Function"
 import * as Scheduler from "effect/Scheduler"
 import * as Supervisor from "effect/Supervisor"
 import { perProcess } from "../../core/model/perProcess.ts"
@@ -162,18 +163,24 @@ export const without = <R>(context: Context.Context<R>, flag: Flag): Context.Con
   // A reference is no requirement of an effect, so the context keeps its type.
   Context.get(context, flag) ? (Context.omit(flag)(context) as typeof context) : context
 
-/** Runs an effect, watches its fiber and its forks, and takes a flag of a batch from it. */
-export const run = <A, E, R>(effect: Effect.Effect<A, E, R>, cleared: Flag): Effect.Effect<A, E, R> =>
+/** Runs an effect in a changed context, watches its fiber and its forks, and takes a flag of a batch from it. */
+export const run = <A, E, R>(
+  effect: Effect.Effect<A, E, R>,
+  cleared: Flag,
+  change: (context: Context.Context<R>) => Context.Context<R> = identity
+): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
-    const watched = Effect.updateContext(effect, (context: Context.Context<R>) => supervised(without(context, cleared)))
+    const watched = Effect.updateContext(effect, (context: Context.Context<R>) =>
+      change(supervised(without(context, cleared)))
+    )
     if (isWatched(fiber)) return watched
     const own = EffectInternals.supervisorOf(fiber)
     EffectInternals.setSupervisor(fiber, withWatcher(own))
     watcher.awake.add(fiber)
-    return Effect.onExit(watched, () => {
+    return Effect.onExitPrimitive(watched, () => {
       EffectInternals.setSupervisor(fiber, own)
       watcher.awake.delete(fiber)
-      return Effect.void
+      return undefined
     })
   })
 

@@ -4,7 +4,6 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Result from "effect/Result"
 
 /** Whether an effect already is a success. */
 export const isSuccess = <A, E, R>(effect: Effect.Effect<A, E, R>): effect is Exit.Success<A, E> =>
@@ -16,21 +15,17 @@ export const valueOf = <A, E, R>(effect: Effect.Effect<A, E, R>): A | undefined 
 
 const concurrency = 128
 
-/** The result of each effect, in order. Only the effects that have not succeeded yet are run. */
-export const results = <A, E, R>(
-  effects: ReadonlyArray<Effect.Effect<A, E, R>>
-): Effect.Effect<ReadonlyArray<Result.Result<A, E>>, never, R> => {
-  const known = effects.map((effect) => (isSuccess(effect) ? Result.succeed(effect.value) : undefined))
-  if (known.every((result) => result !== undefined)) return Effect.succeed(known)
-  const open = effects.filter((_, at) => known[at] === undefined)
-  return Effect.map(
-    Effect.forEach(open, (effect) => Effect.result(effect), { concurrency }),
-    (later) => {
-      let next = 0
-      // There is a later result for each effect that had none.
-      return known.map((result) => result ?? (later[next++] as Result.Result<A, E>))
-    }
-  )
+/** The value of each effect, in order. Only the effects that have not succeeded yet are run. */
+export const values = <A, R>(
+  effects: ReadonlyArray<Effect.Effect<A, never, R>>
+): Effect.Effect<ReadonlyArray<A>, never, R> => {
+  if (effects.every(isSuccess)) return Effect.succeed(effects.map(({ value }) => value))
+  const open = effects.filter((effect) => !isSuccess(effect))
+  return Effect.map(Effect.all(open, { concurrency }), (later) => {
+    let next = 0
+    // There is a later value for each effect that had none.
+    return effects.map((effect) => (isSuccess(effect) ? effect.value : (later[next++] as A)))
+  })
 }
 
 /**
@@ -48,6 +43,4 @@ export const toEffect = <A extends object, R>(maybe: Maybe<A, R>): Effect.Effect
 export const all = <A extends object, R>(
   maybes: ReadonlyArray<Maybe<A, R>>
 ): Effect.Effect<ReadonlyArray<A>, never, R> =>
-  maybes.every(isThere)
-    ? Effect.succeed(maybes)
-    : Effect.mapEager(results(maybes.map(toEffect)), (all) => all.map(Result.getOrThrow))
+  maybes.every(isThere) ? Effect.succeed(maybes) : values(maybes.map(toEffect))

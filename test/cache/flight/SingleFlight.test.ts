@@ -1,6 +1,6 @@
 /** Which flight a caller may join, and how it waits, in orders of events that a program can hardly bring about. */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, Fiber, type Scope } from "effect"
+import { Clock, type Context, Effect, Fiber, type Scope } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as Frames from "../../../src/cache/context/Frames.ts"
 import type { Asker, Flight, Joined, Load } from "../../../src/cache/flight/Flight.ts"
@@ -294,7 +294,10 @@ describe("a wait", () => {
   test("skips a load that has begun to wait for the caller, and only while it does", ({ flights, running, wait }) =>
     Effect.gen(function* () {
       const [one, other] = [yield* running(), yield* running()]
-      const inside = (own: Flight, effect: Effect.Effect<unknown>) => Frames.enter([], [own], Effect.as(effect, "over"))
+      const inside = (own: Flight, effect: Effect.Effect<unknown>) =>
+        Effect.updateContext(Effect.as(effect, "over"), (context: Context.Context<never>) =>
+          Frames.entered(context, [], [own])
+        )
       yield* start(inside(one, wait([other], "during", 10)))
       expect(yield* within(1, inside(other, wait([one])))).toBe("over")
       yield* pass(10)
