@@ -112,7 +112,7 @@ export class Follower {
     if (catalog === undefined || seen === undefined) return queries.inspect(seen)
     if (checksAll || !this.mayWatch) return this.#compare(catalog, seen)
     const { epoch, members } = catalog.inspected
-    return Effect.flatMap(queries.confirm(seen, members), ({ answer, marker }) => {
+    return Effect.flatMap(queries.confirm(seen, epoch, members), ({ answer, marker }) => {
       if (answer !== undefined && !catalog.isOfEpoch(answer)) return queries.inspect(seen)
       // A new marker may be younger than its answer's snapshot, so the versions need a query of their own.
       if (!catalog.trusts(marker)) return this.#compare(catalog, seen, marker)

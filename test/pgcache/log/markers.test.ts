@@ -98,6 +98,29 @@ suite("the DDL marker of all definitions", (test) => {
 })
 
 suite("a confirmation", (test) => {
+  for (const mayReadLoss of [true, false]) {
+    test(`of a role that ${mayReadLoss ? "may" : "may not"} read the last loss sees each drop by hand`, function* () {
+      const w = yield* world
+      const role = yield* w.role("reader")
+      yield* w.sql(`grant select on items to ${role}; grant execute on function ${log}_confirm to ${role}`)
+      const one = yield* w.process({ driver: yield* pool(w.port, w.database, mayReadLoss ? {} : { user: role }) })
+      // Only one `nextval` in 32 has a transaction id, so the others leave the snapshot as it is.
+      for (let drops = 0; drops < 4; drops++) {
+        yield* Effect.replicateEffect(one.warm(1), 4)
+        yield* w.sql(`select nextval('${log}_last_loss')`)
+        assert.isFalse(yield* one.isHit(1))
+      }
+    })
+  }
+
+  test("does not wait for a lock on the last loss", function* () {
+    const w = yield* world
+    const [one, other] = [yield* w.process(), yield* w.session()]
+    yield* Effect.replicateEffect(one.warm(1), 4)
+    yield* other(`begin; drop sequence ${log}_last_loss`)
+    assert.isFalse(yield* one.isHit(1))
+  })
+
   for (const prepares of [true, false]) {
     test(`that is ${prepares ? "" : "never "}prepared calls no function until a write, and then reads no version`, function* () {
       const w = yield* world
