@@ -44,18 +44,20 @@ export const unnamed = [
     hashOf(`${name} where ${isOwn()}`)
   ),
   hashOf(`pg_ts_config_map where ${isOwn("mapcfg")}`),
+  hashOf(`pg_constraint where ${isOwn("contypid")}`),
   hashOf("pg_auth_members"),
   hashOf("pg_roles where rolsuper or rolbypassrls or not rolinherit", "concat(oid, rolsuper, rolbypassrls, rolinherit)")
 ].join(", ")
 
-/** The tables that have triggers of this package, and the views. All their columns and indexes matter. */
-const watched = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union select ev_class from pg_rewrite where ${isOwn()}`
+/** The tables that have triggers of this package, the views, and the composite types. All their columns and indexes matter. */
+const watched = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union select ev_class from pg_rewrite where ${isOwn()}
+  union select oid from pg_class where relkind = 'c'`
 
 /**
  * An expression that changes with the row `c` of `pg_class`. `TRUNCATE`, `REFRESH` and `VACUUM FULL` write that row too.
  * So only what a stored result can read counts by its `xmin`, and any other relation by the fields that matter.
  */
-export const versionOfRelation = `case when c.relkind = 'c' or c.relkind <> 'm' and c.oid in (${watched}) then c.xmin::text
+export const versionOfRelation = `case when c.relkind <> 'm' and c.oid in (${watched}) then c.xmin::text
   else concat_ws(' ', c.oid, relname, relnamespace, relnatts, relowner, relacl, relrowsecurity) end`
 
 /**
@@ -101,6 +103,5 @@ export const ddlMarker = (markerOf: (oids: string) => string): string =>
     hashOf(`pg_proc where ${isOwn()}`),
     hashOf(`pg_namespace where nspname !~ '^pg_'`),
     hashOf(`pg_type where ${isOwn()} and typelem = 0 and typrelid = 0`),
-    hashOf(`pg_constraint where ${isOwn("contypid")}`),
     hashOf("pg_inherits")
   ].join(", ")})`

@@ -103,8 +103,6 @@ export interface Answer {
   readonly server: string
   /** Changes with what a statement may depend on without naming it. */
   readonly unnamed: string
-  /** Changes with what only a plan may depend on in that way: the extensions, and the fields of the rows that serve as types. */
-  readonly structure: string
   /** The schemas of the layer's `search_path`. The texts of views and policies leave those out. */
   readonly schemas: ReadonlyArray<string>
   readonly hasPlanFunction: boolean
@@ -204,6 +202,7 @@ const operators = `select json_agg(json_build_object('spelling', spelling, 'rout
   ) as operators (spelling, routine, source, target) join pg_proc as p on p.oid = routine join pg_language as l on l.oid = prolang
   where ${isDoubtful}`
 
+/** The hashes of the extensions, and of the fields of the rows that serve as types. */
 const structure = [
   hashOf("pg_extension"),
   hashOf(
@@ -221,8 +220,8 @@ export const query = `with recursive family (root, member, at) as (
     select root, root, at - 1 from json_array_elements_text($1::text::json) with ordinality as listed (name, at),
       cast(to_regclass(name) as oid) as root
     union select root, inhrelid, at from family join pg_inherits on inhparent = member)
-  select case when set_config('lock_timeout', '50', true) > '' then json_build_object('version', ${version}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}),
-    'structure', concat_ws(' ', ${structure}), 'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
+  select case when set_config('lock_timeout', '50', true) > '' then json_build_object('version', ${version}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}, ${structure}),
+    'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
     'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query}, 'sideEffects', ${SideEffects.query},
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),

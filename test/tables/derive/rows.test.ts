@@ -278,6 +278,8 @@ suite("derived rows", (test) => {
       `create view names as select id, name from users;
       create function label(int) returns text language sql stable as 'select name from users where id = $1';
       create type mood as enum ('sad'); create table moods (m mood); insert into moods values ('sad');
+      create type spot as (x int); alter table moods add at spot default row(1);
+      create domain small as int;
       create table parts (key int) partition by list (key); create table part1 (key int); insert into part1 values (1);
       create text search configuration mine (copy = english); grant select on users, todos to public;
       create policy p on users using (exists (select from todos where author = users.id))`,
@@ -297,6 +299,8 @@ suite("derived rows", (test) => {
         "create or replace function label(int) returns text language sql stable as 'select min(title) from todos'"
       ],
       ["select m::text from moods", "alter type mood rename value 'sad' to 'blue'"],
+      ["select to_json(at)::text from moods", "alter type spot rename attribute x to y"],
+      ["select at::text from moods", "alter type spot add attribute z int"],
       [
         "select to_tsvector('mine', title || 's')::text from todos",
         "alter text search configuration mine alter mapping for asciiword with simple"
@@ -317,6 +321,9 @@ suite("derived rows", (test) => {
       assert.isUndefined(t.log.follower.epochOf(read.tags), `another process does not take ${text}`)
       yield* t.sql(PgCache.migration(["parts"]))
     }
+    const cast = yield* t.read("select id::small from users")
+    yield* t.alter("alter domain small add check (value < 0)")
+    assert.isFalse(yield* cast.isKept)
     yield* t.check("select label(1)", [], rename(3), "update todos set title = 'Ale'")
     yield* t.check("select count(*) from users", [], undefined, "delete from todos", { settings: [["role", role]] })
   })
