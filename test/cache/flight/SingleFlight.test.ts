@@ -1,6 +1,6 @@
 /** Which flight a caller may join, and how it waits, in orders of events that a program can hardly bring about. */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, type Context, Effect, Fiber, type Scope } from "effect"
+import { Clock, Effect, Fiber, type Scope } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as Frames from "../../../src/cache/context/Frames.ts"
 import type { Asker, Flight, Joined, Load } from "../../../src/cache/flight/Flight.ts"
@@ -295,7 +295,7 @@ describe("a wait", () => {
     Effect.gen(function* () {
       const [one, other] = [yield* running(), yield* running()]
       const inside = (own: Flight, effect: Effect.Effect<unknown>) =>
-        Effect.updateContext(Effect.as(effect, "over"), (context: Context.Context<never>) =>
+        Effect.updateContext<string, never, never, never>(Effect.as(effect, "over"), (context) =>
           Frames.entered(context, [], [own])
         )
       yield* start(inside(one, wait([other], "during", 10)))
