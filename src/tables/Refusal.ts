@@ -49,7 +49,7 @@ const sentences = {
   "time/stored": () =>
     `it casts a stored text to a time, and that text may be 'now'; store times in a column of their type, cast them after the read, or ${lags}`,
   "time/ignored": (column: string) =>
-    `it reads the ignored column ${column}, whose changes leave no note; leave that out of the statement or of ignoredColumns, or ${lags}`,
+    `it reads the ignored column ${column}, whose changes are not recorded; leave that out of the statement or of ignoredColumns, or ${lags}`,
   random: () => "it reads Effect's random numbers; draw them outside the query",
   mutated: (what: string) =>
     `${what} has changed during the load; change it only outside the query, and give each call a value of its own`,

@@ -26,7 +26,7 @@ import type { Declarations } from "./Declarations.ts"
 import { Drops } from "./Drops.ts"
 import { Catalog } from "./InspectedCatalog.ts"
 import type { Meter } from "./Meter.ts"
-import type { Answer, ChangeRecord, Inspected, Queries, Stamped } from "./Queries.ts"
+import type { Answer, ChangeRecord, Inspected, Queries, WithVersions } from "./Queries.ts"
 
 /** Whether a change record may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
 const isOfRecord = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
@@ -122,7 +122,7 @@ export class Follower {
 
   /** Confirms with the catalog versions, and inspects the triggers if those have changed. Otherwise it trusts the marker. */
   #compare(catalog: Catalog, seen: string, marker?: string): Session.Query<Answer | Inspected> {
-    return Effect.flatMap(this.queries.stamp(seen), (answer) => {
+    return Effect.flatMap(this.queries.versions(seen), (answer) => {
       if (!catalog.holdsFor(answer)) return this.queries.inspect(seen)
       if (marker !== undefined) catalog.trust(marker)
       return Effect.succeed(answer)
@@ -150,7 +150,7 @@ export class Follower {
     })
   }
 
-  #apply(answer: Answer | Stamped | Inspected, position: Position): void {
+  #apply(answer: Answer | WithVersions | Inspected, position: Position): void {
     const before = this.catalog
     if ("mayWatch" in answer) this.mayWatch = answer.mayWatch
     if ("working" in answer) {

@@ -14,7 +14,7 @@ import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
 import * as KeptColumns from "../sql/KeptColumns.ts"
 import { type Declarations, tagOf } from "./Declarations.ts"
-import type { Answer, Inspected, Stamped } from "./Queries.ts"
+import type { Answer, Inspected, WithVersions } from "./Queries.ts"
 
 export class Catalog {
   readonly inspected: Omit<Inspected, "notes">
@@ -30,7 +30,7 @@ export class Catalog {
   readonly #rules: ReadonlyArray<Rule>
   /** For each table whose declarations all work, by its quoted name: the columns that can narrow it, with their kinds. */
   readonly #columns = new Map<string, Set<string>>()
-  /** For each such table, by its name in tags: a hash of the epoch, its declarations and their stamps. */
+  /** For each such table, by its name in tags: a hash of the epoch, its declarations and their catalog versions. */
   readonly #epochs = new Map<string | undefined, string>()
   /** By a declaration's name: what reads the kept columns from its records. */
   readonly #kept = new Map<string, ReturnType<typeof KeptColumns.reader>>()
@@ -50,10 +50,10 @@ export class Catalog {
         else this.inexact.push({ rule, column })
       }
       for (const column of rule.isNamed ? (working[rule.name] ?? []) : []) columns.add(NamedTable.nameOf(column))
-      const stamped = rules.flatMap((other, at) =>
+      const versions = rules.flatMap((other, at) =>
         tagOf(other) === tagOf(rule) ? `${other.name} ${stamps?.[at]}` : []
       )
-      const hash = Sha256.hex([epoch, ...stamped.sort()].join()).slice(0, 16)
+      const hash = Sha256.hex([epoch, ...versions.sort()].join()).slice(0, 16)
       for (const table of declarations.tablesOf(rule.name)) this.#epochs.set(TableTagPrefix.tableOf(table), hash)
     }
   }
@@ -70,11 +70,11 @@ export class Catalog {
     return epoch === this.inspected.epoch
   }
 
-  holdsFor(answer: Stamped): boolean {
+  holdsFor(answer: WithVersions): boolean {
     return this.isOfEpoch(answer) && String(answer.stamps) === String(this.inspected.stamps)
   }
 
-  /** The declarations for which an earlier inspection has found another stamp, or other columns. */
+  /** The declarations for which an earlier inspection has found another catalog version, or other columns. */
   changedSince(earlier: Catalog): ReadonlyArray<Rule> {
     return this.#rules.filter(({ name }, at) => {
       const [now, then] = [this, earlier].map(({ inspected }) => [inspected.stamps?.[at], inspected.working[name]])

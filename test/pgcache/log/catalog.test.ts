@@ -1,4 +1,4 @@
-/** A change of a declared table that fires no trigger counts from its commit, by the tokens and the catalog's stamps. */
+/** A change of a declared table that fires no trigger counts from its commit, by the DDL markers and the catalog versions. */
 import { assert } from "@effect/vitest"
 import { Effect, Exit } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
@@ -56,7 +56,7 @@ const missed = (create: string, changes: Readonly<Record<string, string>>) =>
     return failed.map(({ name }) => name)
   })
 
-suite("the catalog's stamps", (test) => {
+suite("the catalog versions", (test) => {
   test("show each change of a table, its columns and its triggers", function* () {
     assert.deepStrictEqual(yield* missed(createItems("@"), ofTables), [])
   })

@@ -44,8 +44,9 @@ suite("a plan", (test) => {
     const { confirm, log, read } = yield* processOn(t, ["users", "todos"], t.app, { driver })
     const { isKept } = yield* read("select name from people")
     yield* Effect.replicateEffect(Effect.andThen(confirm, log.deriver.refresh), 8)
+    // The layer's DDL marker of all definitions reads that catalog too, once a second has passed.
     const prepared = yield* Effect.promise(() =>
-      driver.query("select from pg_prepared_statements where statement ~ 'pg_enum'")
+      driver.query("select from pg_prepared_statements where statement ~ 'pg_enum' and statement !~ 'as marker'")
     )
     assert.strictEqual(prepared.rowCount, 1)
     yield* Effect.andThen(t.sql("create or replace view people as select '' as name"), log.deriver.refresh)
