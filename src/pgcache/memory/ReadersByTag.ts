@@ -25,6 +25,9 @@ interface Tag {
 /** Sizes on V8's heap in bytes, without the texts. A `member` is a place in a half-full `Set` or `Map`. */
 const sizes = { tag: 110, reader: 100, reference: 8, condition: 56, collection: 150, member: 30 }
 
+/** The readers of a tag whose last one has been removed. Such a tag is unlisted, so it gets no other. */
+const nobody = new Set<Reader>()
+
 const sizeOf = ({ plain }: Tag) => sizes.tag + plain.length
 
 /** The tags of one entry, or of its joins. */
@@ -62,27 +65,36 @@ export class ReadersByTag {
 
   add(tags: ReadonlyArray<string>): Reader {
     const reader = new Reader()
+    this.bytes += sizeOfReader(reader)
+    this.extend(reader, tags)
+    return reader
+  }
+
+  /** Gives further tags to a reader that has not been removed. */
+  extend(reader: Reader, tags: ReadonlyArray<string>): void {
     let condition = ""
-    reader.tags = tags.map((text) => {
+    const added = tags.map((text) => {
       const own = conditionOf(text)
       if (own !== condition) condition = DecodedSize.detached(own)
       return this.#subscribe(reader, own === "" ? text : plainOf(text), condition)
     })
+    this.bytes -= sizeOfReader(reader)
+    reader.tags = reader.tags.length === 0 ? added : reader.tags.concat(added)
     this.bytes += sizeOfReader(reader)
-    return reader
   }
 
   /** Must be called once, when the reader's entry leaves memory. */
   remove(reader: Reader): void {
     this.bytes -= sizeOfReader(reader)
-    // A list may name a tag twice.
-    for (const tag of new Set(reader.tags)) {
+    for (const tag of reader.tags) {
       if (tag.readers instanceof Set) {
-        tag.readers.delete(reader)
+        // A list may name a tag twice.
+        if (!tag.readers.delete(reader)) continue
         this.bytes -= sizes.member
         if (tag.readers.size > 0) continue
         this.bytes -= sizes.collection
       }
+      tag.readers = nobody
       this.bytes -= sizeOf(tag)
       if (this.#find(tag.plain, tag.condition) === tag) this.#unlist(tag)
     }

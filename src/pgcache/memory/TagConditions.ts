@@ -42,6 +42,12 @@ export const plainOf = (tag: string): string => {
   return length === 0 ? tag : tag.slice(0, start) + tag.slice(start + length)
 }
 
+/** Whether a tag has nothing after its table, apart from a condition. */
+export const isOfAllRows = (tag: string): boolean => {
+  const start = tag.indexOf("/")
+  return start < 0 || (tag[start + 1] === "?" && !tag.includes("/", start + 1))
+}
+
 /** The reverse of {@link plainOf} and {@link conditionOf}. */
 export const withCondition = (plain: string, condition: string): string => {
   if (condition === "") return plain

@@ -26,9 +26,7 @@ import { type DeferredJoins, type Entry, type Memory, tagsOfJoins } from "../mem
 import type { Call } from "./QueryCall.ts"
 import type { Tally } from "./Tally.ts"
 
-type Tags = ReadonlyArray<string>
-
-const running = new WeakMap<DeferredJoins, Fiber.Fiber<Tags | undefined>>()
+const running = new WeakMap<DeferredJoins, Fiber.Fiber<boolean>>()
 
 /** No call's key begins with this, since a key escapes a percent sign. */
 export const lookupPrefix = "%!"
@@ -55,40 +53,45 @@ const lookUp = Effect.fnUntraced(function* (
   slot: string,
   entry: Entry,
   { asOf, joins }: DeferredJoins
-): Effect.fn.Return<Tags | undefined> {
-  const [deadline, found] = [RealTime.now() + limits.wait, new Set<string>()]
+): Effect.fn.Return<boolean> {
+  const deadline = RealTime.now() + limits.wait
+  const found: Array<string> = []
   for (const join of joins) {
     const lookup = join.lookup.unpack()
-    if (lookup === undefined) for (const tag of join.tags) found.add(tag)
+    if (lookup === undefined) for (const tag of join.tags) found.push(tag)
     for (const rows of lookup === undefined
       ? []
       : yield* lookup.run(deadline, undefined, memoOf(log, memory, join.lookup))) {
       tally.narrowed.addCause(rows)
-      for (const tag of tagsOf(log, rows) ?? join.tags) found.add(tag)
+      for (const tag of tagsOf(log, rows) ?? join.tags) found.push(tag)
     }
   }
-  const [lookedUp, tags] = [[...found], [...found.union(new Set(entry.tags.keys))]]
-  tally.onLookedUp(tagsOfJoins(joins), tags)
-  const isUnchanged = () => {
-    const changed = lookedUp.find((tag) => !memory.history.isUnchangedSince(asOf, [tag]))
-    tally.onEnded(changed)
-    return changed === undefined && entry.tags.changed === undefined && memory.find(slot) === entry
+  tally.onLookedUp(tagsOfJoins(joins), [...entry.tags.tags.map(({ plain }) => plain), ...found])
+  const isUnchangedSince = (sequenceNumber: number) => {
+    const { history } = memory
+    if (history.isUnchangedSince(sequenceNumber, found))
+      return entry.tags.changed === undefined && memory.find(slot) === entry
+    tally.onEnded(found.find((tag) => !history.isUnchangedSince(sequenceNumber, [tag])))
+    return false
   }
-  if (!isUnchanged() || !(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchanged()) return undefined
-  memory.keep(slot, entry.content, tags)
-  return tags
+  if (!isUnchangedSince(asOf)) return false
+  // The second check covers only what the first could not.
+  const checked = log.follower.position?.sequenceNumber ?? asOf
+  if (!(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchangedSince(checked)) return false
+  memory.narrow(slot, found)
+  return true
 })
 
 /**
- * Gives all tags of an entry, and stores it with those. It gives undefined if the entry has ended, or may have. An entry
+ * Adds the joined rows to the `tags` of an entry. It gives false instead if the entry has ended, or may have. An entry
  * has one lookup for all callers, which outlasts those that leave.
  */
 export const narrow = (
   { cache, slot, tally }: Pick<Call<unknown, unknown, unknown>, "cache" | "slot" | "tally">,
   entry: Entry
-): Effect.Effect<Tags | undefined> => {
+): Effect.Effect<boolean> => {
   const [{ log, memory }, { deferred }] = [cache, entry]
-  if (log === undefined || deferred === undefined) return Effect.succeed(entry.tags.keys)
+  if (log === undefined || deferred === undefined) return Effect.succeed(true)
   return Fiber.join(
     running.getOrInsertComputed(deferred, () => Effect.runFork(lookUp(log, memory, tally, slot, entry, deferred)))
   )

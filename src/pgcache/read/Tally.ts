@@ -7,7 +7,7 @@ import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import { shown } from "../../core/model/shown.ts"
 import type * as Refusal from "../../tables/Refusal.ts"
-import { plainOf } from "../memory/TagConditions.ts"
+import { isOfAllRows } from "../memory/TagConditions.ts"
 import * as DuplicateNames from "./DuplicateNames.ts"
 import { Narrowed } from "./Narrowed.ts"
 
@@ -86,7 +86,7 @@ export class Tally {
 
   onLoaded(tags: ReadonlyArray<string>): void {
     for (const tag of tags) {
-      const table = plainOf(tag).includes("/") ? undefined : tableOf(tag)
+      const table = isOfAllRows(tag) ? tableOf(tag) : undefined
       if (table !== undefined) this.#whole.add(table)
     }
   }

@@ -15,7 +15,9 @@ it("flags what a search of all readers finds, and forgets all with its last read
     for (let step = 0; step < 200; step++) {
       if (dice.chance(0.4)) {
         const own = [dice.pick(tags), dice.pick(tags), dice.pick(tags)]
-        live.set(index.add(own), { own })
+        const [reader, further] = [index.add(own), dice.chance(0.3) ? [dice.pick(tags), dice.pick(tags)] : []]
+        index.extend(reader, further)
+        live.set(reader, { own: [...own, ...further] })
       } else if (dice.chance(0.3)) {
         const [plain, spared] = [plainOf(dice.pick(tags)), dice.pick(["/?a", "/?b&c=1", "/?other"])]
         index.flag(plain, (condition) => condition !== spared)

@@ -130,7 +130,7 @@ export const processOn = (
         const holds = Effect.gen(function* () {
           const entry = memory.find(slot)
           if (entry === undefined || entry.tags.changed !== undefined) return false
-          return !isInDoubt(entry) || (yield* DeferredLookups.narrow({ cache, slot, tally }, entry)) !== undefined
+          return !isInDoubt(entry) || (yield* DeferredLookups.narrow({ cache, slot, tally }, entry))
         })
         return {
           ...derived,
