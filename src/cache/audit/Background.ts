@@ -55,7 +55,10 @@ class Audits {
 
 const auditsOf = ClientContext.slot(() => new Audits())
 
-/** Identifies a candidate's entry by its origin and key, since behind a wrapper one key may stand for several entries. */
+/**
+ * Identifies a candidate's entry by its origin and key, since behind a user's wrapper of the client one key may stand
+ * for several entries.
+ */
 const placeOf = ({ found, key }: Candidate): string => `${found.origin?.name ?? ""}${key}`
 
 const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Round.Subject<A, E, R>): boolean => {

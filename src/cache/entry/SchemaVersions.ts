@@ -122,7 +122,8 @@ interface Write {
 
 /**
  * Adds to each new entry the other schema versions that are stored under its key. Those versions are read again, unless
- * the lookup found none, because the fence guards only what is read after it was handed out.
+ * the lookup found none, because the fence (the token for a conditional write) guards only what is read after it was
+ * handed out.
  */
 const besideOthers = Effect.fnUntraced(function* (
   backend: Backend,

@@ -135,7 +135,7 @@ class NodeKeeper implements Keeper {
     const [before, listedBefore, statesBefore, lackedHints] = [this.#own, this.#listed, this.#states, this.#lacksHints]
     const { states } = nodes
     const isReplicated = states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey === true)
-    // The client forgets that a node has no fences whenever its connection ends.
+    // The client forgets that a node has no fences (conditional writes) whenever its connection ends.
     this.#lacksHints =
       !isReplicated && states.some(({ fences }) => fences === false || (lackedHints && fences === undefined))
     const failsOver = (one: NodeView) =>

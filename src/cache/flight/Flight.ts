@@ -130,7 +130,9 @@ export class OwnedFlight implements Flight {
   reports = 0
   overtakenBy: Set<string | undefined> | undefined = undefined
   load: Load | undefined = undefined
-  /** Set if the first caller's read through a wrapper has not shown which entry the key stands for. */
+  /**
+   * Set if the first caller's read through a user's wrapper of the client has not shown which entry the key stands for.
+   */
   doubt: Doubt | undefined = undefined
   readonly frames: Array<Frame> = []
   /** The next older flight of the same key. The flights of one key form a linked list. */

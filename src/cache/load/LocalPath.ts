@@ -21,7 +21,7 @@ export interface Use<A, R> {
 
 /** Follows the writes of tags from its start on. */
 export interface TagWatch {
-  /** Whether these tags are known to be unwritten, up to the last confirmation. */
+  /** Whether these tags are known to be unwritten, as of the last round trip that collected the servers' reports. */
   isUnwritten(tagKeys: ReadonlyArray<string>): boolean
   /** Lets the watch outlast one more {@link release}. */
   retain(): void
@@ -51,5 +51,5 @@ const paths = perProcess("LocalPath", () => new WeakMap<Memory, LocalPath>())
 
 export const provide = (memory: Memory, path: LocalPath): void => void paths.set(memory, path)
 
-/** The local path of a back end. There is none if a wrapper is above or beneath its near cache. */
+/** The local path of a back end. There is none if a user's wrapper of the client is above or beneath its near cache. */
 export const of = ({ memory }: Backend): LocalPath | undefined => memory && paths.get(memory)

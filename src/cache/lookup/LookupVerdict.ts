@@ -19,7 +19,8 @@ export const errorReply = (error: CommandError): Reply => ({ _tag: "Error", erro
 export type Verdict<A, E> = Answer<A, E> | Miss<A>
 
 /**
- * A verdict in which the entry answers the call. `previous` is set if the value should be reloaded in the background.
+ * A verdict in which the entry answers the call: with a value, a cached error (`Failure`), or the cached fact that a
+ * batch load found no value (`Absence`). `previous` is set if the value should be reloaded in the background.
  */
 export type Answer<A, E> =
   | {
@@ -36,8 +37,9 @@ export interface Miss<A> extends Missing {
   /** The call fails with this error instead of loading, because of its key or its options. */
   readonly error?: CommandError | Schema.SchemaError | undefined
   /**
-   * A value that `keepStale` has kept is a miss inside a load, which would store it as part of a fresh value. The value
-   * is held here so that the call can fall back on it if its reload fails.
+   * A value that was invalidated with `keepStale: true`, and so may be served while it is reloaded. For a read inside
+   * another key's load it is a miss, since that load would store it as part of a fresh value. The call falls back on it
+   * if the reload fails.
    */
   readonly kept?: Kept<A> | undefined
 }
@@ -62,9 +64,9 @@ export interface Missing extends Located {
   readonly outage?: NoMoreServers | undefined
   /** True if the entry in `found` must stay, so that the loaded value is not stored. */
   readonly keepsEntry?: boolean | undefined
-  /** The fence that the server has handed out with the miss, if any. */
+  /** The server's token for storing the loaded value, like a lease in memcached. A write of the key voids it. */
   readonly fence?: Fence | undefined
-  /** The tag versions that the lookup has read, if any. */
+  /** The current versions of the entry's tags, if the lookup has read them to check that the entry is valid. */
   readonly compared?: Compared | undefined
 }
 

@@ -31,7 +31,8 @@ export const consult = <A, E, R, B, F, S>(
   if (memory === undefined || readOptions.fresh === true || keys.length === 0) return next(none, readOptions)
   const access = memory.accessOf(fiber)
   if (access === "open") return next(serve(call, memory, keys), readOptions)
-  // A confirmation takes a round trip too, so a call waits for one only if memory has all its keys.
+  // A confirmation, which checks that memory has heard of all earlier writes, takes a round trip too. So a call waits
+  // for one only if memory has all its keys.
   if (access === "closed" || find(call, memory, keys).includes(undefined)) return next(none, readOptions)
   return Effect.flatMap(memory.confirm(entries.settings.readTimeout), (isConfirmed) =>
     isConfirmed

@@ -52,7 +52,8 @@ export const mayHaveMissedRemoval = <A, E, R>(call: Call<A, E, R>, found: Found,
   const { compared, entry, key, origin } = found
   if (call.entries.isOnlyCopy === true && entry._tag === "Success" && entry.success._tag === "Value") return false
   const keys = () => [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  // A wrapper that renames keys does not show where the tags are. A batch's many inner keys are not worth a search.
+  // A user's wrapper that renames keys does not show where the tags are. The many cached keys that a batch load has
+  // read are not worth a search.
   const isAnywhere = isElsewhere(origin?.name) || compared?.entry?.shared !== undefined
   return clientsOf(call, [found]).some((one) => one.mayHaveMissedRemoval(faultEpoch, isAnywhere ? undefined : keys))
 }

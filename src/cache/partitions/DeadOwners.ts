@@ -6,7 +6,10 @@ import type { Backend } from "../../core/backend/Backend.ts"
 import { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as Ring from "../../core/ring/Ring.ts"
 
-/** The outage of the key's owner, if it is dead. A wrapper may rename the key, so behind one any dead node counts. */
+/**
+ * The outage of the key's owner, if it is dead. A user's wrapper of the client may rename the key, so behind one any
+ * dead node counts.
+ */
 export const outageOf = ({ context, wrapper }: Backend, key: string): NoMoreServers | undefined => {
   const view = (context.behind ?? context).nodes?.state.current
   // Each raft member and each gateway has all keys.

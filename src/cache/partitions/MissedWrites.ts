@@ -24,7 +24,7 @@ export const mayAffect = (
 ): boolean => {
   if (origin === undefined)
     return Gossip.of(context)?.hasNews === true && onClient(context, loaded, () => [key, ...(tagKeys ?? [])])
-  // A wrapper may have several clients, whose exchanges nothing else would start.
+  // A user's wrapper of the service may have several clients, whose exchanges nothing else would start.
   for (const { backend } of origin.places) Gossip.of(backend.context)?.catchUp()
   // It renames all keys alike. If it hashes them, the tags may be on any node.
   return origin.places.some((place) =>

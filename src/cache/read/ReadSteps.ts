@@ -184,7 +184,7 @@ export const afterWaiting = <A, E, R>(reader: Reader<A, E, R>, one: Awaited<A>, 
   // All lookups end with a reply, and all loads of one key and shape with a result of one type.
   if (flight.kind === "lookup") {
     const reply = ended as Reply | undefined
-    // Another caller may have looked into memory before this one's confirmation came.
+    // Another caller may have looked into memory before the near cache had caught up for this one.
     const isUseless = reply === undefined || reader.local !== undefined || isOutdated(reader, one)
     return isUseless ? Effect.succeed(toAsk) : toJudge(key, reply, "caller")
   }

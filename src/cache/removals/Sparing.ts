@@ -109,7 +109,8 @@ const removeOnce = Effect.fnUntraced(function* (
   const isRetry = conditional.some(({ key }) => (spares.get(key)?.since ?? Infinity) > 0)
   const options = isRetry ? { strict: true } : ofLoads
   const stored = conditional.length === 0 ? [] : yield* fill.store(conditional, options, { holdsWrites })
-  // Without a fence, only `add` is conditional. A wrapper may count or forward removals, so it gets one.
+  // Without a fence, only `add` is conditional. A user's wrapper of the client may count or forward removals, so it
+  // gets one.
   const empty = due.filter(({ key }) => missed.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
   const added = empty.length === 0 ? [] : yield* backend.add(empty, { strict: true })
   const answers = new Map([
@@ -188,7 +189,8 @@ export const remove = Effect.fnUntraced(function* (
   for (let attempt = 0; attempt < attempts && open.length > 0; attempt++) {
     const [asked, targets] = [open, open.map((key) => ({ key }))]
     const once = (fill: Fill.Fill) => removeOnce(backend, fill, asked, spares, results)
-    // A wrapper may count or forward removals, so it gets a plain one unless that must be conditional.
+    // A user's wrapper of the client may count or forward removals, so it gets a plain one unless that must be
+    // conditional.
     open = yield* announce(backend.context, asked, undefined, () =>
       backend.wrapper === undefined || asked.some(endsOnlyLoads)
         ? Fill.run(backend, targets, { kind: "replace", isExact: true }, once)

@@ -44,7 +44,10 @@ const loadedOf = <A, R, K>({ onlyLoads, views }: Store<A, R, K>): OutsideEntries
   return onlyLoads || areCopies === true ? "all" : format.isExact ? "flagged" : "plain"
 }
 
-/** Whether no write crosses the border: plain JSON may be an only copy, and a wrapper hides which entries were loaded. */
+/**
+ * Whether no write crosses the border: plain JSON may be an only copy, and a user's wrapper of the client hides which
+ * entries were loaded.
+ */
 const staysApart = <A, R, K>(store: Store<A, R, K>, client: Backend): boolean => {
   const { isOnlyCopy, lacksRule } = store.views.root.entries
   return loadedOf(store) === "plain" && (lacksRule !== true || isOnlyCopy === true || client.wrapper !== undefined)

@@ -80,8 +80,8 @@ export class TagPatterns {
         if (pattern.score > 0) others.push(pattern)
       }
     }
-    // A store's first entry is all that is known of the store, so that entry's patterns are used at once. So are
-    // those of the first entry that has tags besides its inner keys.
+    // A store's first entry is all that is known of the store, so that entry's patterns are used at once. So are those
+    // of the first entry that has tags besides the cached keys that its load has read.
     const [isNew, hadTags] = [this.#isNew, this.#hasTags]
     const scoreOf = (key: string) => (isNew || !(hadTags || KeyVersion.is(key)) ? scores.trusted : 1)
     this.#hasTags ||= !tagKeys.every(KeyVersion.is)

@@ -34,8 +34,8 @@ export const expire = (
     Effect.andThen(GenerationWrites.closeOutside(backend, keys), TagVersions.expireWithoutPromise(backend, keys)),
     (before) => {
       const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
-      // This fill stores nothing. It only finds out which servers have fences. On other servers, versions are never
-      // renewed, so an unrenewed version proves nothing.
+      // This fill stores nothing. It only finds out which servers have fences (conditional writes). On other servers,
+      // versions are never renewed, so an unrenewed version proves nothing.
       return Fill.run(backend, targets, { kind: "load", isExact: false }, (fill) => {
         const useOf = (key: string, state: TagState.TagState): Use => {
           if (promisesNothing(state)) return fill.isFenced(key) ? "unused" : "unknown"

@@ -26,7 +26,10 @@ export const watch = ({ context }: Backend, keys: ReadonlyArray<string>): void =
   for (const key of keys) watched.keys.set(key, { isPut: false })
 }
 
-/** Whether a put is the client's last write of a watched key. Behind a wrapper, that may have been another tenant's. */
+/**
+ * Whether a put is the client's last write of a watched key. Behind a user's wrapper of the client, that may have been
+ * another tenant's.
+ */
 export const has = ({ context, wrapper }: Backend, key: string): boolean =>
   wrapper === undefined && watchedBy(context).keys?.use(key)?.isPut === true
 

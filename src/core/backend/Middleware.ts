@@ -24,7 +24,7 @@ export type Middleware = Commands & Partial<Omit<Backend, keyof Commands>>
  */
 export const withMiddleware = (backend: Backend, middleware: Middleware): Backend => ({ ...backend, ...middleware })
 
-/** Applies middleware that changes only the writes. Entries lie where those of `backend` do, which `base` says. */
+/** Applies middleware that changes only the writes. `base` names the back end beneath, which has the same entries. */
 export const withWrites = (backend: Backend, writes: Pick<Commands, "put" | "add" | "delete">): Backend => {
   const { count, fences, get, getMany, holds, release, base = backend } = backend
   return withMiddleware(backend, { ...writes, base, count, fences, get, getMany, holds, release })
@@ -51,8 +51,8 @@ export const aroundWrites = (backend: Backend, around: AroundWrite): Pick<Comman
 })
 
 /**
- * Runs after each write that invalidates the entries that were made from its keys. It gives the results that the
- * write's caller gets.
+ * A hook that runs after a write, to invalidate the cached values that were computed from the written keys. It gives
+ * the results that the write's caller gets.
  */
 export type AfterWrite = <A extends string>(
   backend: Backend,
@@ -61,13 +61,19 @@ export type AfterWrite = <A extends string>(
   results: ReadonlyArray<KeyResult<A>>
 ) => Results<A>
 
-/** A client gets `afterWrite` from its first store that writes, so that plain programs lack its code. */
+/** A client's hooks. The first store that writes sets `afterWrite`, so a program without stores does not bundle it. */
 export const hooksOf: (context: ClientContext) => { afterWrite?: AfterWrite | undefined } = perOwner(
   "Middleware/hooks",
   () => ({})
 )
 
-/** Tells the write listeners of each write and flush. Every client has this middleware, beneath all others. */
+/**
+ * Tells the write listeners of each write and flush, so that they cancel the loads in flight of those keys, except the
+ * ones that `spares` accepts. Every client has this middleware, beneath all others.
+ *
+ * A write with the option `fill` stores a computed value, after a miss (`"load"`) or for a `refresh` (`"replace"`). It
+ * ends a load, and so cancels none.
+ */
 export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
   withMiddleware(backend, {
     get: backend.get,

@@ -35,7 +35,10 @@ export class FlushMarker {
     this.#reports++
   }
 
-  /** Makes the marker if it is missing, and says whether it is there. `confirm` waits for a confirmation. */
+  /**
+   * Makes the marker if it is missing, and says whether it is there. `confirm` waits until Redis has reported all
+   * earlier writes.
+   */
   ensure(backend: Backend, confirm: () => Effect.Effect<boolean>): Effect.Effect<boolean> {
     const now = this.now()
     if (!this.isThere) return now - this.#refusedAt < interval ? Effect.succeed(false) : this.#make(backend, confirm)

@@ -82,7 +82,7 @@ export class Drops {
     const ofAll = causes.get(undefined)
     if (ofAll !== undefined) {
       this.memory.dropAll(position)
-      // Before the first confirmation, there was nothing to drop.
+      // Before the log was first read, there was nothing to drop.
       if (before !== undefined) this.meter.dropped(ofAll)
       return
     }

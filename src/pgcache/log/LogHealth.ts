@@ -46,7 +46,7 @@ export class Health {
   private readonly rules: ReadonlyArray<Rule>
   /** With the option `migrate`, `Migrator.ts` says why a migration is missing, unless it is about to run. */
   private readonly migrates: boolean
-  /** The declarations that lack their migration, by the last confirmation that could tell. */
+  /** The declarations that lack their migration, as of the last read of the log that could tell. */
   unmigrated: ReadonlyArray<Rule> = []
   /** What only a change of the set-up can fix, with its remedy. An audit reports it. */
   mistake: string | undefined

@@ -1,4 +1,7 @@
-/** Counts a layer's confirmations, its memory, and its drops of entries by their causes, for `stats` and as metrics. */
+/**
+ * Counts a `PgCache` layer's confirmations (its queries for new changes), its memory, and its drops of entries by their
+ * causes, for `stats` and as metrics.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { constVoid } from "effect/Function"

@@ -1,7 +1,7 @@
 /**
  * Decides which misses of a query are worth caching. Any other miss is **skipped**: it runs the function as a program
- * without a cache would, with no confirmation, observation or copy. **That only decides what a call costs, and never
- * which value it gets.** A valid entry is always used.
+ * without a cache would, with no query for new changes, no recording of its statements, and no copy of its result.
+ * **That only decides what a call costs, and never which value it gets.** A valid entry is always used.
  *
  * New keys and repeated ones each have an {@link Account}, which closes when their loads are wasted. A miss is admitted if
  * one of these holds:

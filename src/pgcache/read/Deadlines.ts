@@ -1,7 +1,7 @@
 /**
- * Ends a result when the clock may change it, since nothing shows that a load has called `new Date()`. **A comparison
- * of the clock with a time gives the same answer until that time has come.** So a result lasts until the first time in
- * its rows that had not passed when its load began:
+ * Expires a cached result when the clock may change it, since nothing shows whether its **load**, the run of the
+ * query's function, has called `new Date()`. **A comparison of the clock with a time gives the same answer until that
+ * time has come.** So a result lasts until the first time in its rows that had not passed when its load began:
  *
  * 1. At 12:00:00, a load reads a session that was made at 11:00 and ends at 12:00:20, and finds it valid.
  * 2. Its entry ends at 12:00:20, and so do the entries of the queries around it.
@@ -24,21 +24,24 @@ export const begin = <A, E, R>({ clock }: Call<A, E, R>, load: Load, recording: 
   recording.timesSince = Math.min(load.began.real, load.began.ofClock)
 }
 
-/** A parameter that changes within so many milliseconds is rounded to a minute at most, and so follows the clock. */
+/** An SQL parameter that is due to change within so many milliseconds counts as computed from the clock. */
 const minute = 60_000
 
 const moving = Refusal.make("time", "the clock for a parameter")
 
-/** Gives a load that has ended, and the loads around it, the times that it has read or sent. */
+/**
+ * Limits the lifetime of a finished load's result, and of the cached queries that have called it, by the times in its
+ * rows. If an SQL parameter seems computed from the clock and the query has no `ttl`, the result is not stored.
+ */
 export const apply = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, exit: Exit.Exit<A, E>): void => {
   const { hasUnseenWait, statements, timesSince } = recording
   const endBy = (times: ReadonlyArray<number> | undefined) => {
     if (times === undefined || times.length === 0) return
-    // A load around it may have read the clock earlier.
+    // An enclosing load began earlier, so it judges for itself which times had passed.
     for (const one of [load, ...call.outer]) one.onTimes(times)
   }
   for (const { times } of statements) endBy(times)
-  // Of rows that were not seen, there is only what the result has kept.
+  // The load may have got rows from a driver that is not observed, so look for times in its result too.
   if (hasUnseenWait && Exit.isSuccess(exit)) endBy(RowTimes.of(exit.value, timesSince))
 
   const found = load.began && ClockParameters.judge(call, load, statements, load.began.real)

@@ -3,6 +3,9 @@
  * as hung, when another load of the same key may begin, and whether a miss may skip its confirmation. **That only
  * decides how soon a caller is answered, and never which value it may get.**
  *
+ * A **load** is one run of the query's function, and a **flight** is a load that callers share. A **confirmation** is
+ * the round trip that fetches the latest changes from PostgreSQL's log table, which a read normally waits for.
+ *
  * Suppose that loads take 800 ms. A load then counts as hung after 1,600 ms. If a write makes one useless to later
  * callers, the next begins 200 ms after it at the earliest, so that at most four run at once.
  */
@@ -24,7 +27,7 @@ export const limits = {
   missesAfterChange: 32,
   /** Misses skip the confirmation only for this long after one that has not, so the process keeps up with the log. */
   longestLead: 250,
-  /** How long a leader waits for the plans that follow its load. */
+  /** How long the caller who ran a load waits for its statements' plans, before it gets the value anyway. */
   longestDelay: 100
 }
 
@@ -36,7 +39,10 @@ export class LoadTiming {
   #usualTime: number | undefined
   #missesToConfirm = limits.firstMisses
   #confirmedAt = -Infinity
-  /** The layer's `Sources.drops` when it last stored a result. While that differs, it takes no shared entry. */
+  /**
+   * How often a pool's change of state, as by `SET`, had emptied the cache (`Sources.drops`) when this query last
+   * stored a result. After a further one, the query uses no other process's entry until it has stored one again.
+   */
   storedAfter = 0
 
   onStart(isConfirmed: boolean, now: number): void {
@@ -55,8 +61,8 @@ export class LoadTiming {
   }
 
   /**
-   * Whether a known miss should load without a confirmation. The next one invalidates its entry even for a write from
-   * before the load, so that pays only while the query's rows are quiet.
+   * Whether a known miss should load without a confirmation. The next confirmation then invalidates its entry even for
+   * a write from before the load, so skipping pays only while the query's rows are quiet.
    */
   maySkipConfirmation(): boolean {
     return this.#missesToConfirm <= 0 && RealTime.now() - this.#confirmedAt < limits.longestLead

@@ -8,7 +8,10 @@ import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
 import * as AsyncStorage from "../../tables/observe/AsyncStorage.ts"
 
-/** Whether a fiber goes on with its own stores after a wait. Else it would get those of whoever shares its confirmation. */
+/**
+ * Whether a fiber keeps its own `AsyncLocalStorage` stores after a wait. Else it would get those of another caller who
+ * has waited for the same query.
+ */
 const keepsStores = FeatureTests.once(() => {
   const storage = AsyncContext.ownStorage<true>()
   let goOn = () => {}

@@ -8,7 +8,8 @@
  *
  * Take `select name from todos join users on users.id = author where org = $1`, with 7. Its plan **narrows** `todos` to
  * the rows with `org = 7`. A further query, the **key lookup**, finds that their authors are 1 and 2, which narrows
- * `users` to those ids. Only **listed** tables, those given to the layer, have triggers. `../README.md` has the rules.
+ * `users` to those ids. Only **listed** tables have triggers: those given to the **layer**, the `PgCache` or `Outbox`
+ * that uses this file. `../README.md` has the rules.
  */
 
 import * as Effect from "effect/Effect"
@@ -54,17 +55,18 @@ export interface Derived {
   /** The rows of the listed tables. After a refusal, they are those that could be found all the same. */
   readonly rows: ReadonlyArray<Rows>
   /**
-   * The listed tables that a plan leaves out for the sake of a constraint, each as a whole. A caller who heeds the
-   * `definitions` needs none of them, since those change with the constraint.
+   * The listed tables that PostgreSQL has optimized out of a plan, as a unique index allows for an unused left join.
+   * They matter again if that constraint is dropped. A caller who tags the result with `definitions` needs none of
+   * them, since those tags change with the constraint.
    */
   readonly omitted: ReadonlyArray<Rows>
   /** The key lookups that were deferred, whose rows belong to it too. */
   readonly lookups: ReadonlyArray<KeyLookup.KeyLookup>
   /** The scans of each statement, which tell by which columns it is narrowed. */
   readonly narrowings: ReadonlyArray<ReadonlyArray<Scans.Scan>>
-  /** The tables that it reads and the layer lacks, as `schema.table`. */
+  /** The tables that the load reads and that are not listed, as `schema.table`. */
   readonly unlisted: ReadonlyArray<string>
-  /** The tags of the definitions that it relies on, such as those of views. */
+  /** A cache tag for each schema object that the load relies on, such as a view. DDL on the object outdates it. */
   readonly definitions: ReadonlyArray<string>
   /** The names of those definitions. */
   readonly names: ReadonlyArray<string>
@@ -72,9 +74,11 @@ export interface Derived {
   readonly time: string | undefined
   /** Whether it may read a setting by `current_setting`. */
   readonly readsSettings: boolean
-  /** An ignored column that it reads, as `table.column`. */
+  /** A column of `ignoredColumns`, whose changes are not recorded, that the load reads, as `table.column`. */
   readonly ignored: string | undefined
-  /** Why its result must not be stored. The reason is `unmigrated` only if there is no other. */
+  /**
+   * Why its result must not be stored. A missing migration (`unmigrated`) is given only if there is no other reason.
+   */
   readonly refusal: Refusal.Refusal | undefined
 }
 
@@ -113,7 +117,10 @@ export interface Deriver {
   readonly changesBy: (text: string) => ReadonlyArray<Change>
   /** Tells the transactions of wrapped drivers which tables their statements may write, until the scope closes. */
   readonly followWrites: Effect.Effect<void, never, Scope.Scope>
-  /** Whether a source leads to the layer's database. It is undefined if there is no answer. If not, its plans go. */
+  /**
+   * Whether a source, an application's pool or client, is connected to the layer's database; undefined if it does not
+   * answer. If it is connected elsewhere, its cached plans are discarded.
+   */
   readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
   /** Reads the catalog if its version has changed. A load that begins before the first call is refused. */
   readonly refresh: Session.Query<void>
@@ -165,7 +172,7 @@ interface Load {
   readonly covered: ReadonlySet<string> | undefined
 }
 
-/** Of several refusals, the first one counts. These two give way to any other. */
+/** Of several refusals, the first one counts. `unmigrated` and `changed` give way to any other. */
 const rankOf = (refusal: Refusal.Refusal | undefined): number =>
   refusal === undefined ? 0 : refusal.reason === "unmigrated" ? 1 : refusal.reason === "changed" ? 2 : 3
 
@@ -257,7 +264,8 @@ export const make = ({
     }
     checkedAt = sentAt
   }).pipe(
-    // Confirmations go on if the role may not read the catalog, or a table behind a view is locked.
+    // If the role may not read the catalog, or a table behind a view is locked, loads are refused. `refresh` still
+    // succeeds, so that its caller goes on reading the log of changes.
     Effect.catchIf(
       (error) => isRefusal(error) || hasCode(error, /^55P03$/),
       (error) =>
@@ -291,7 +299,7 @@ export const make = ({
       }
       const found = catalog && remembered(writes, text, () => ({ tables: tablesWrittenBy(catalog, text) }))
       if (found !== undefined && now - checkedAt <= 2 * checkInterval) return found.tables
-      // What a write sets off may have changed since, but a read stays a read.
+      // The catalog is too old to tell which tables a write reaches, as by triggers. But a read stays a read.
       return !hasWritten && (found ? found.tables : Targets.of(text))?.length === 0 ? [] : undefined
     })
   })

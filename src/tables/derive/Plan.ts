@@ -39,7 +39,7 @@ export interface Plan {
   readonly columns: number
   /** The listed tables that it may read apart from its scans. */
   readonly hidden: ReadonlyArray<Rows>
-  /** The listed tables that it leaves out for the sake of a constraint. */
+  /** The listed tables that PostgreSQL has optimized out, as a unique index allows for an unused left join. */
   readonly omitted: ReadonlyArray<Rows>
   readonly unlisted: ReadonlyArray<string>
   /** The words that name its relations, functions and domains, and the constraints on which it may rely. */

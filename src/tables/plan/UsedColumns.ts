@@ -2,6 +2,9 @@
  * Tells which columns of a scanned table a query may use, so that an update of other columns leaves its cached result
  * alone. `EXPLAIN VERBOSE` prints nearly each use. Where it may hide one, each column that the SQL text names counts
  * too.
+ *
+ * One such use is a subquery's **test**, the comparison with its rows, as in `org in (select …)`. Plans print that only
+ * from PostgreSQL 17 on (`printsTests`).
  */
 import type { Reach } from "../catalog/Reach.ts"
 import { keyOf } from "../text/Words.ts"
@@ -16,7 +19,7 @@ export interface Used {
   readonly isByWords: boolean
 }
 
-/** Whether a node is a scan that lists all its columns as its output, which it does if its parent picks from them. */
+/** Whether a scan's `Output` lists unused columns too. PostgreSQL passes whole rows to a parent that projects them. */
 const isPadded = ({ node, path }: Placed) =>
   node["Relation Name"] !== undefined &&
   (sideOf(node) === "Outer" || sideOf(node) === "Inner") &&
@@ -29,7 +32,10 @@ const token = new RegExp(String.raw`'[^']*'|::${name}|${name}\(|(?:(${name})\.)?
 
 const unquoted = (text: string) => (text[0] === '"' ? text.slice(1, -1).replaceAll('""', '"') : text)
 
-/** The aliases under which a plan prints each column, or `*` for a whole row. A plan of one table prints the empty one. */
+/**
+ * The aliases under which a plan prints each column, or `*` for a whole row. A plan of one table prints no alias, which
+ * is `""` here.
+ */
 const printedIn = (all: ReadonlyArray<Placed>): ReadonlyMap<string, ReadonlySet<string>> => {
   const printed = new Map<string, Set<string>>()
   for (const one of all) {
@@ -59,7 +65,7 @@ export const make = (
   return ({ node, path }) => {
     const own = path.findLast((one) => sideOf(one) === "SubPlan") ?? root
     const isTested = mayTest && subqueries.some((other) => other.node !== own && other.path.includes(own))
-    // A partial index stands in for its condition.
+    // The index may be partial, and the plan then omits the conditions that its predicate implies.
     const isByWords = hidesAnywhere || isTested || "Index Name" in node
     // Above a union, the column has the alias of another scan.
     const isInUnion = path.some((one) => /Append/.test(one["Node Type"]))

@@ -1,17 +1,19 @@
 /**
- * The SQL for a table that is given by its name alone. Its migration finds the columns, and writes them into the
- * trigger function. A comment in the function lists them, which is how a layer learns them.
+ * The SQL that chooses which columns a table's trigger records, if the user has given only the table's name. A write
+ * then leaves alone the results that were filtered by other values of those columns. The migration writes the names
+ * into the trigger function, with a comment that lists them, from which `PgCache` reads them at run time.
  */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import { literal } from "../declare/Quote.ts"
 import { membersOf } from "./Triggers.ts"
 
-/** Each further column costs each write a digest. The primary key comes first. */
+/** Each write hashes the value of each recorded column, so their number is limited. The primary key comes first. */
 const maxColumns = 32
 
 /**
- * An expression for the names of a table's columns that are in a key or an index, and can narrow it. A name with a
- * quote or a backslash is left out, since it would need escapes in the function. `root` is an expression for the table.
+ * An expression for the names of a table's columns that are in a key or an index, and whose type allows invalidation by
+ * value. A name with a quote or a backslash is left out, since it would need escapes in the function. `root` is an
+ * expression for the table.
  */
 export const of = (root: string) => `array(select attname::text from (
         select name, bool_or(is_primary) as is_primary from (${membersOf(root)}) as members, lateral (
@@ -29,6 +31,6 @@ export const of = (root: string) => `array(select attname::text from (
 /** The comment begins with this, and goes on with the names as JSON. */
 export const comment = "-- The noted columns are "
 
-/** An expression for the columns that a function's source lists. It is empty for a declared table. */
+/** An expression for the columns that a function's source lists. It is empty if the user has declared the columns. */
 export const listedIn = (source: string): string =>
   `array(select json_array_elements_text(('[' || nullif(split_part(split_part(${source}, '${comment}[', 2), E'\\n', 1), ''))::json)::name)`
