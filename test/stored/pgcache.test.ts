@@ -13,10 +13,18 @@ import { recorder } from "../support/recorder.ts"
 import { until } from "../support/until.ts"
 import { expectDerivedRows } from "./derivedRows.ts"
 import { type Entry, fixture } from "./places.ts"
-import { inRecordedDatabase, sharedWords, startViewing } from "./sharedEntries.ts"
+import { addAdmins, inRecordedDatabase, sharedWords, startReadingAdmins, startViewing } from "./sharedEntries.ts"
 import { filledIn, logFactsSql, logWordsOf } from "./words.ts"
 
 const recordedSql = fixture("0.12.0-1e84336/pgcache.sql")
+
+/** Puts the shared entries of a fixture on the servers. */
+const putEntries = Effect.fnUntraced(function* (text: string, words: Readonly<Record<string, string>>) {
+  const { entries }: { entries: Array<Entry> } = filledIn(text, words)
+  yield* Service.backendOf(yield* GhostDB).put(
+    entries.map(({ key, value }) => ({ key, value: JSON.parse(value), ttl: 3600 }))
+  )
+})
 
 /**
  * Starts a process, restores the shared entries of the users 1 and 2, and gives the effect that reads their names. The
@@ -38,10 +46,7 @@ const restore = (file: string, version?: number) =>
     // A process can judge only the entries that were loaded after it has begun to follow the log.
     yield* inProcess(nameOf(3))
     const words = logWordsOf(yield* value(logFactsSql(users.name)), users.name)
-    const { entries }: { entries: Array<Entry> } = filledIn(fixture(file), words)
-    yield* Service.backendOf(yield* GhostDB).put(
-      entries.map(({ key, value }) => ({ key, value: JSON.parse(value), ttl: 3600 }))
-    )
+    yield* putEntries(fixture(file), words)
     return inProcess(Effect.forEach([1, 2], (id) => nameOf(id)))
   })
 
@@ -223,12 +228,25 @@ describe.skipIf(!isInstalled)("with PostgreSQL, and a table that 0.13.0 has migr
         yield* run("insert into users values (1, 'row'), (2, 'row')", byNameSql)
         const read = yield* startViewing(release)
         const words = { ...(yield* sharedWords), ...spoiled }
-        const { entries }: { entries: Array<Entry> } = filledIn(fixture("0.13.0-a6505fa/pgcache.json"), words)
-        yield* Service.backendOf(yield* GhostDB).put(
-          entries.map(({ key, value }) => ({ key, value: JSON.parse(value), ttl: 3600 }))
-        )
+        yield* putEntries(fixture("0.13.0-a6505fa/pgcache.json"), words)
         yield* run("update users set name = 'new' where id = 2")
         assert.deepStrictEqual([yield* read(1, role), yield* read(2, role)], [expected, "new"])
+      }).pipe(inRecordedDatabase, isolated())
+    )
+
+    it.effect.each([
+      ["outlasts the writes that its condition leaves out", (text: string) => text, "stored"],
+      ["ends at its next time", (text: string) => text.replace(/(?<=nextTime\\":)\d+/g, "1"), "row"]
+    ] as const)("a shared entry of 0.14.0 %s", ([, change, expected]) =>
+      Effect.gen(function* () {
+        yield* Effect.andThen(addAdmins("row"), run(secondFormatSql))
+        const read = yield* startReadingAdmins
+        yield* putEntries(change(fixture("0.14.0-ced62f5/pgcache.json")), yield* sharedWords)
+        yield* run("update users set bio = 'unread' where id = 1", "update users set name = 'new' where id = 2")
+        assert.deepStrictEqual([yield* read(1), yield* read(2)], [expected, "new"])
+        // A further value counts only once the entry is in memory.
+        yield* run("insert into users (id, team, role) values (3, 1, 'member')")
+        assert.strictEqual(yield* read(1), expected)
       }).pipe(inRecordedDatabase, isolated())
     )
   })

@@ -1,9 +1,10 @@
-/** The query whose shared entries 0.13.0 has recorded. It names no rows, and reads a service. */
+/** The queries whose shared entries 0.13.0 and 0.14.0 have recorded. They name no rows. */
 import { Context, Effect, Schema } from "effect"
 import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as NamedTable from "../../src/tables/declare/NamedTable.ts"
 import { connect, run, Server, value } from "../outbox/support.ts"
+import { withSql } from "../pgcache/bare.ts"
 import { findName, start } from "../pgcache/support.ts"
 import { inOwnProcess } from "../support/inOwnProcess.ts"
 import { definitionFactsSql, definitionOf, logFactsSql, logWordsOf } from "./words.ts"
@@ -35,6 +36,34 @@ export const startViewing = (release: string) =>
     // By its first load, a process learns of the services, and begins to follow the log.
     return yield* Effect.as(read(0, "guest"), read)
   })
+
+/** Gives the teams 1 and 2 an admin, whose term begins now and lasts for another half hour. */
+export const addAdmins = (name: string) =>
+  run(
+    "alter table users add team int, add role text, add bio text, add since timestamptz, add until timestamptz",
+    "create index on users (team, role)",
+    `insert into users select id, '${name}', id, 'admin', '', now(), now() + interval '30 minutes'
+      from generate_series(1, 2) as id`
+  )
+
+/** Starts a process, and gives the function that reads a team's admin there, by two equalities and the clock. */
+export const startReadingAdmins = Effect.gen(function* () {
+  const load = (team: number) =>
+    Effect.map(
+      withSql(
+        (sql) => sql<{ name: string }>`select name, since, until from users
+          where team = ${team} and role = 'admin' and until > now()`
+      ),
+      ([row]) => row?.name ?? null
+    )
+  const adminOf = inOwnProcess(() =>
+    PgCache.query("admin", load, { args: Schema.Number, schema: Schema.NullOr(Schema.String), ttl: "1 hour" })
+  )
+  const inProcess = yield* start(PgCache.layerShared(["users"], { release: "1", timeout: "1 minute" }))
+  const read = (team: number) => inProcess(adminOf(team))
+  // By its first load, a process also learns which columns the id in a condition stands for.
+  return yield* Effect.as(read(0), read)
+})
 
 export const sharedWords = Effect.gen(function* () {
   const { name } = NamedTable.make("users")
