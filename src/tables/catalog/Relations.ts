@@ -101,8 +101,10 @@ export interface Operator {
 export interface Answer {
   readonly version: string
   readonly server: string
-  /** Changes with what a statement may depend on without naming it. */
+  /** Changes with what a statement may depend on without naming it. Shared entries hold a hash of it. */
   readonly unnamed: string
+  /** Changes with the extensions. Only plans depend on that, since results have the tags of an extension's objects. */
+  readonly extensions: string
   /** The schemas of the layer's `search_path`. The texts of views and policies leave those out. */
   readonly schemas: ReadonlyArray<string>
   readonly hasPlanFunction: boolean
@@ -202,15 +204,12 @@ const operators = `select json_agg(json_build_object('spelling', spelling, 'rout
   ) as operators (spelling, routine, source, target) join pg_proc as p on p.oid = routine join pg_language as l on l.oid = prolang
   where ${isDoubtful}`
 
-/** The hashes of the extensions, and of the fields of the rows that serve as types. */
-const structure = [
-  hashOf("pg_extension"),
-  hashOf(
-    `pg_attribute where attrelid = any (array(select typrelid from pg_type as t where ${isOwn()} and typtype = 'c' and exists (
-      select from pg_depend where refclassid = t.tableoid and refobjid in (t.oid, typarray) and deptype = 'n'
-      union all select from pg_class where oid = typrelid and relkind = 'c')))`
-  )
-].join(", ")
+/** A hash of the fields of the rows that serve as types. */
+const fields = hashOf(
+  `pg_attribute where attrelid = any (array(select typrelid from pg_type as t where ${isOwn()} and typtype = 'c' and exists (
+    select from pg_depend where refclassid = t.tableoid and refobjid in (t.oid, typarray) and deptype = 'n'
+    union all select from pg_class where oid = typrelid and relkind = 'c')))`
+)
 
 /**
  * Gives an {@link Answer}. `$1` is a JSON array of the listed tables' quoted names, and `$2` the planning function's
@@ -220,8 +219,8 @@ export const query = `with recursive family (root, member, at) as (
     select root, root, at - 1 from json_array_elements_text($1::text::json) with ordinality as listed (name, at),
       cast(to_regclass(name) as oid) as root
     union select root, inhrelid, at from family join pg_inherits on inhparent = member)
-  select case when set_config('lock_timeout', '50', true) > '' then json_build_object('version', ${version}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}, ${structure}),
-    'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
+  select case when set_config('lock_timeout', '50', true) > '' then json_build_object('version', ${version}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}, ${fields}),
+    'extensions', ${hashOf("pg_extension")}::text, 'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
     'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query}, 'sideEffects', ${SideEffects.query},
     'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),

@@ -23,10 +23,10 @@ export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => strin
   const ofMember = (one: Relation) => [one, catalog.isHeir(one), catalog.looseColumnsOf(one), listed.recordedOf(one)]
   const ofFamily = (root: Relation) =>
     families.getOrInsertComputed(root, () => hashOf(catalog.familyOf(root).map(ofMember)))
-  const { schemas, unnamed } = catalog.answer
+  const { extensions, schemas, unnamed } = catalog.answer
   return ({ hidden, relations, ...reach }) =>
     hashOf([
-      [schemas, unnamed],
+      [extensions, schemas, unnamed],
       reach,
       // A word that has named nothing may have come to name a table or a function.
       [...reach.words, ...reach.definitions].map((word) => catalog.tagOf(word)),
