@@ -110,7 +110,7 @@ describe("flush", () => {
       assert.deepStrictEqual([code, stdout], [1, "ERR_FLUSH\n"])
       assert.strictEqual(
         stderr,
-        `ghostdb: not flushed: ${addresses[1]} (connection refused: nothing listens there), ${stubborn.address} (answers ERR_FLUSH)\n`
+        `ghostdb: not flushed: ${addresses[1]} (connection refused: nothing listens there), ${stubborn.address} (answers ERR_FLUSH). A node of ghostdb serve that is down drops its entries before it serves again\n`
       )
     })
   )
