@@ -3,7 +3,7 @@
 # standard of pods:
 #
 #   npm ci && npm pack --pack-destination examples/deploy
-#   docker build --tag $REGISTRY/ghostdb:0.14.0 examples/deploy && docker push $REGISTRY/ghostdb:0.13.0
+#   docker build --tag $REGISTRY/ghostdb:0.14.0 examples/deploy && docker push $REGISTRY/ghostdb:0.14.0
 #   kubectl create namespace cache
 #   kubectl --namespace cache create secret generic ghostdb --from-literal=token=$(openssl rand -hex 24)
 #   sed "s|NAMESPACE|cache|; s|REGISTRY|$REGISTRY|" examples/deploy/kubernetes.yaml | kubectl apply --filename -

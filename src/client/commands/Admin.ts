@@ -97,7 +97,11 @@ const flush = (env: Environment): Admin["flush"] =>
     return flushLive.pipe(
       // Only the nodes that a flush names as dead learn of it when they return, so a flush that has found a node dead
       // is repeated.
-      Effect.tap(() => (deadBefore.isSupersetOf(new Set(dead())) ? Effect.void : Effect.ignore(flushLive))),
+      Effect.tap(({ answered }) =>
+        hasMissedNode(env, answered) && dead().some((node) => !deadBefore.has(node))
+          ? Effect.ignore(flushLive)
+          : Effect.void
+      ),
       Effect.map(({ answered, complete }) => (complete && !hasMissedNode(env, answered) ? "FLUSHED" : "ERR_FLUSH")),
       Effect.ensuring(Effect.sync(() => writes.forEach((write) => void write.end())))
     )
