@@ -151,12 +151,15 @@ export const inherited = <A>(
   const merged = new WeakMap<object, A>()
   const valueIn = (context: Context.Context<never>): A => {
     const latest = Context.get(context, ref)
-    if (merge === undefined || latest === initial) return latest
+    return merge === undefined || latest === initial ? latest : mergedIn(context, latest, merge)
+  }
+  // Inside `valueIn`, these closures would make each of its calls allocate a scope.
+  const mergedIn = (context: Context.Context<never>, latest: A, combine: NonNullable<typeof merge>): A => {
     const entries = entriesIn(context)
     if (entries.every((entry) => entry[1] === latest)) return latest
     // Only `withValue` adds these keys.
     const all = [...new Set([latest, ...entries.map(([, service]) => service)])] as Array<NonNullable<A>>
-    return merged.getOrInsertComputed(context, () => merge(all))
+    return merged.getOrInsertComputed(context, () => combine(all))
   }
   const withValue = <R>(context: Context.Context<R>, change: (value: A) => A): Context.Context<R> => {
     const [own, before] = [context as Context.Context<never>, valueIn(context as Context.Context<never>)]

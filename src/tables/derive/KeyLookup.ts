@@ -162,7 +162,7 @@ export class KeyLookup {
     const isWhole = cause === Causes.ofValues
     if (isWhole && memo?.answer !== undefined)
       return Effect.succeed(this.#rowsOf(query.read(memo.answer).textsOf, cause))
-    const call = { settings: [...this.#settings, ...KeyLookupQuery.settings], queries: [query.text], deadline }
+    const call = { settings: [...this.#settings, ...KeyLookupQuery.settings], queries: [query.text()], deadline }
     const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, source, call), {
       onSuccess: ([text]) => text,
       onFailure: ({ code }) => {

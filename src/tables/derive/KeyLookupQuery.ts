@@ -6,7 +6,7 @@
  * Only the equalities that an index serves stand in the `where`, so the limit bounds the rows that a step reads.
  */
 import { identifier, literal } from "../declare/Quote.ts"
-import type { Equality, Known, LookedUp, Scan, Texts } from "./Scans.ts"
+import type { Equality, Known, Scan, Texts } from "./Scans.ts"
 import type { Settings } from "./Statement.ts"
 
 /** A step with more rows than this **overflows**, and narrows no table that is joined to it. */
@@ -26,7 +26,8 @@ export interface Answer {
 }
 
 export interface KeyLookupQuery {
-  readonly text: string
+  /** Builds its SQL, which a remembered answer does not need. */
+  readonly text: () => string
   readonly read: (answer: string) => Answer
 }
 
@@ -50,6 +51,14 @@ interface Step {
 
 /** The column of a step that tells whether a row passes its filter. */
 const passes = "ghostdb_passes"
+
+const textOf = (steps: ReadonlyArray<Step>): string => {
+  const lists = steps.map(({ columns, name }) => {
+    const texts = columns.map((column) => `to_jsonb(${identifier(column)}) #>> '{}'`)
+    return `(select coalesce(json_agg(case when ${passes} then to_json(array[${texts}]) end), '[]') from ${name})`
+  })
+  return `with ${steps.map(({ name, query }) => `${name} as materialized (${query})`)} select array_to_json(array[${lists}])`
+}
 
 /** There is no query if it has no step: if no value is certain that it could start from, or each would overflow. */
 export const make = (scans: ReadonlyArray<Scan>, known: Known, options: Options): KeyLookupQuery | undefined => {
@@ -93,29 +102,29 @@ export const make = (scans: ReadonlyArray<Scan>, known: Known, options: Options)
   if (steps.size === 0) return undefined
 
   const all = [...steps.values()]
-  const lists = all.map(({ columns, name }) => {
-    const texts = columns.map((column) => `to_jsonb(${identifier(column)}) #>> '{}'`)
-    return `(select coalesce(json_agg(case when ${passes} then to_json(array[${texts}]) end), '[]') from ${name})`
-  })
   return {
-    text: `with ${all.map(({ name, query }) => `${name} as materialized (${query})`)} select array_to_json(array[${lists}])`,
+    text: () => textOf(all),
     read: (answer) => {
       const results: ReadonlyArray<ReadonlyArray<ReadonlyArray<string | null> | null>> = JSON.parse(answer)
       const hasOverflowed = (step: Step) => (results[all.indexOf(step)]?.length ?? Infinity) > step.limit
-      const lookedUpTexts = ({ column, scan }: LookedUp): Texts => {
-        const step = steps.get(scan)
-        if (step === undefined || hasOverflowed(step) || !step.indexed.every(textsOf)) return undefined
-        const at = step.columns.indexOf(column)
-        return results[all.indexOf(step)]?.flatMap((row) => (row === null ? [] : [row[at] ?? null]))
-      }
       const found = new Map<Equality, Texts>()
       const textsOf = (equality: Equality): Texts =>
         found.getOrInsertComputed(equality, () => {
-          const [own, lists] = [known.get(equality), equality.lookedUp.map(lookedUpTexts)]
-          if (own === undefined || !lists.every((texts) => texts !== undefined)) return undefined
-          const lookedUp = lists.flat()
-          if (equality.countsNulls && lookedUp.includes(null)) return undefined
-          return [...new Set([...own, ...lookedUp.filter((text) => text !== null)])]
+          const own = known.get(equality)
+          if (own === undefined) return undefined
+          const texts = new Set(own)
+          for (const { column, scan } of equality.lookedUp) {
+            const step = steps.get(scan)
+            if (step === undefined || hasOverflowed(step) || !step.indexed.every(textsOf)) return undefined
+            const at = step.columns.indexOf(column)
+            for (const row of results[all.indexOf(step)] ?? []) {
+              if (row === null) continue
+              const text = row[at] ?? null
+              if (equality.countsNulls && text === null) return undefined
+              if (text !== null) texts.add(text)
+            }
+          }
+          return [...texts]
         })
       return { textsOf, overflows: all.filter(hasOverflowed).map(({ key }) => key) }
     }
