@@ -1,6 +1,8 @@
 /**
- * The change records whose cache entries this process has invalidated for good. They are deleted from the outbox only
- * after their writers have returned, so other writers and polls may still read them, and must not apply them again.
+ * Remembers which change records (rows that triggers write to the table `ghostdb_outbox`) this process has applied, by
+ * invalidating their cache entries for good. They are deleted only after their writers have returned, so other writers
+ * and polls may still read them, and must not apply them again. A tracked transaction is one under
+ * `Transactions.track`, which reads its own records before its commit.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,8 +1,8 @@
 /**
- * The loop that empties the outbox: it polls for change records, and invalidates their cache entries. One query polls
- * all lanes, which are the rules' queues. If they have only a few records, one query takes them all, as for a waiting
- * writer. Otherwise each lane that has records gets a fiber of its own, so that one rule's hanging cache does not hold
- * up the others.
+ * The loop that empties the outbox: it polls for the change records that triggers write for changed rows, and
+ * invalidates their cache entries. One query polls all lanes, which are the queues of the rules (each maps a table's
+ * rows to entries). If they have only a few records, one query takes them all, as for a waiting writer. Otherwise each
+ * lane that has records gets a fiber of its own, so that one rule's hanging cache does not hold up the others.
  */
 import type * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -153,7 +153,7 @@ export const make = Effect.fnUntraced(function* ({
     }
     const ages = new Map<string, number>()
     for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
-    // Older records may be waiting, so a partial poll does not make the layer healthy.
+    // Older records may be waiting, so a poll that has left them out does not count for the health gauge.
     if (!isPartial) yield* health.polled(ages)
     if (found.length > 0 || isPartial) yield* isWaiting.open
   })

@@ -1,18 +1,20 @@
 /**
- * Keeps a layer from deleting or postponing change records that belong to another cache, even if its own cache has lost
- * the ownership of their queue while the process was paused.
+ * Keeps a process from deleting or postponing change records (the triggers' log of changed rows) that another cache
+ * needs. Each table's queue of records is owned by one cache, and this process's cache may have lost it while the
+ * process was paused.
  *
- * The epoch is a number in the database that grows with each change of an owner. Each write compares it with the epoch
- * that the layer knows, in the same query. If they are equal, the records were committed before any other cache became
- * the owner. This cache has also announced that it deletes records, so the next owner invalidates their table. A lease
- * needs no fence: one that outlasts a change of the owner only delays the new owner.
+ * The epoch is a fencing token: a number in the database that grows with each change of an owner. Each write compares
+ * it with the epoch that the process knows, in the same query. If they are equal, the records were committed before any
+ * other cache became the owner. Before its first delete, an owner also announces in the database that it deletes
+ * records, so the next owner invalidates their table. Leasing a record needs no such check: a lease that outlasts a
+ * change of the owner only delays the new owner.
  */
 import * as Effect from "effect/Effect"
 import type { Query, QueryError } from "../../tables/connection/Session.ts"
 import { type CatalogWatch, derived } from "../check/CatalogWatch.ts"
 import type { Fenced, Records } from "./Records.ts"
 
-/** Wraps the queries that `records` makes for the watch's current installation. */
+/** Adds the check to the queries of `records`, anew whenever `watch` has read the outbox's state again. */
 export const around = (records: () => Records, watch: CatalogWatch): (() => Records) => {
   const write = Effect.fnUntraced(function* <A extends { readonly rule: string }>(
     all: ReadonlyArray<A>,

@@ -1,7 +1,8 @@
 /**
- * The SQL of the queries that each poll and each waiting writer sends: the peeks, which read a few change records of
- * all rules, and the delete. `QueryFunction.ts` installs the same texts in the database, so their aliases are a stored
- * format. All parameters are texts.
+ * The SQL that each poll and each waiting writer sends to the table of change records, which triggers write for changed
+ * rows: the peeks, which read a few records of all rules (the tables' mappings to cache entries), and the delete.
+ * `QueryFunction.ts` installs the same texts in the database, so their aliases are a stored format. All parameters are
+ * texts.
  */
 import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../../tables/connection/Session.ts"
 import { literal } from "../../tables/declare/Quote.ts"
@@ -12,14 +13,17 @@ import { batchSize, leased } from "./RecordLeases.ts"
 /** What a query's text depends on. */
 export interface QueryVariant extends Peek.Extent {
   readonly schema: string
-  /** The expression of `CatalogVersions.coarseWithStartTime`. */
+  /** An expression whose value changes when a migration alters the outbox, or the server restarts. */
   readonly coarseVersion: string
   readonly isRepeatableRead: boolean
-  /** The function in the database has none, since its caller adds it. */
+  /** The function in the database has no fence, since its caller adds it. */
   readonly fence?: Fence | undefined
 }
 
-/** The parts of a query that `EpochFence.ts` relies on. */
+/**
+ * The parts of a query that keep it from deleting another cache's records. They read the epoch, a number in the
+ * database that grows whenever a queue of records passes to another cache.
+ */
 export interface Fence {
   /** The column `epoch`, with a comma before it. It comes last, so that it is read after the records. */
   readonly column: string

@@ -1,7 +1,8 @@
 /**
- * In-memory leases on the change records that this process is applying. Writers take records without a lease in the
- * database, so this keeps two of one process from applying the same record. Like that lease it only saves work, and
- * ends after a short time, since its holder may be waiting for a server of the cache that the record does not need.
+ * In-memory leases on the change records (the triggers' log of changed rows) whose cache entries this process is
+ * invalidating. Writers take records without a lease in the database, so this keeps two of one process from applying
+ * the same record. Like that lease it only saves work, and ends after a short time, since its holder may be waiting for
+ * a server of the cache that the record does not need.
  */
 import * as Effect from "effect/Effect"
 import * as RealTime from "../../tables/connection/RealTime.ts"

@@ -1,9 +1,10 @@
 /**
- * Serves a waiting writer on a table whose change records another cache owns. It applies the records to this layer's
- * cache, and leaves them in the outbox for the owner.
+ * Lets a writer read its own write when its table's change records (the triggers' log of changed rows) belong to
+ * another cache, their owner. It invalidates their entries in this process's cache, and leaves the records for the
+ * owner.
  *
- * The layer may wrongly take its cache for another than the owner, as after a flush. The owner's readers then use this
- * very cache, and must see the write when it has returned.
+ * The process may wrongly take its cache for another than the owner, as after a flush. The owner's readers then use
+ * this very cache, and must see the write when it has returned.
  */
 import * as Effect from "effect/Effect"
 import type { QueryError } from "../../tables/connection/Session.ts"

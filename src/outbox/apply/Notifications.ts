@@ -1,6 +1,6 @@
 /**
- * Lets commits wake the layer, and warns where they cannot. The migration adds `NOTIFY` only when asked to, since that
- * makes commits wait for each other.
+ * Lets commits wake `Outbox.layer` between its polls for changed rows, and warns where they cannot. The migration adds
+ * `NOTIFY` only when asked to, since that makes commits wait for each other.
  *
  * A layer with a long `pollInterval` and no option `listen` listens if its triggers notify, which costs the writers
  * nothing more.
@@ -24,7 +24,7 @@ export const defaultPollInterval = 200
 const maxPollsWithoutNotify = 100
 
 export interface Settings {
-  /** Undefined if the layer runs on a driver. */
+  /** Undefined if the layer runs on a plain driver such as node-postgres, without Effect's SQL client. */
   readonly sql: SqlClient.SqlClient | undefined
   readonly listen: boolean | undefined
   readonly pollInterval: number

@@ -1,8 +1,9 @@
 /**
- * Invalidates the cache entries for a transaction's own change records, before a `withTransaction` under
- * `Transactions.track` returns. The triggers list the records in a setting of the transaction. Reading that setting
- * before the commit cannot wait, or conflict with another transaction, as a read of the table could. A transaction
- * whose records are too many for that list waits like any other writer, in `CatchUp.ts`.
+ * Invalidates the cache entries for a transaction's own change records (the rows that triggers write to the outbox
+ * table), before a `withTransaction` under `Transactions.track` returns. The triggers list the records in a setting of
+ * the transaction. Reading that setting before the commit cannot wait, or conflict with another transaction, as a read
+ * of the table could. A transaction whose records are too many for that list waits like any other writer, in
+ * `CatchUp.ts`. A rule maps a table's rows to entries, and a layer is one running `Outbox.layer`.
  */
 
 import type * as Cause from "effect/Cause"
@@ -80,7 +81,10 @@ const readLists = (sql: SqlClient.SqlClient, listeners: ReadonlyArray<CommitList
 /** The outbox layers on each SQL client. They share one query before each commit. */
 const commitListeners = new WeakMap<SqlClient.SqlClient, Set<CommitListener>>()
 
-/** Listens to the transactions of a layer's own SQL client until the scope closes, and gives the step for another's. */
+/**
+ * Listens to the transactions of a layer's own SQL client until the scope closes, and gives the function that makes the
+ * step before the commit for any other SQL client.
+ */
 const listen = Effect.fnUntraced(function* (sql: SqlClient.SqlClient, listener: CommitListener) {
   const all = commitListeners.get(sql) ?? new Set()
   commitListeners.set(sql, all)

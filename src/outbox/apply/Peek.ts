@@ -1,6 +1,8 @@
 /**
- * A peek is one query that reads the change records of all rules by the primary key. A record's id follows from its
- * transaction's id, so the transactions that a cursor covers are a few ranges of ids, whatever the number of rules.
+ * A peek is one query that reads the change records (the triggers' log of changed rows) of all rules, which map tables
+ * to cache entries, by the primary key. A cursor names the transactions that may still have records: all ids from
+ * `from` on, and the single ids in `open`. A record's id follows from its transaction's id, so a cursor is a few ranges
+ * of ids, whatever the number of rules.
  */
 
 import * as Names from "../declare/Names.ts"
@@ -13,7 +15,7 @@ import type * as Cursor from "./Cursor.ts"
 export const maxRecords = 200
 
 export interface Extent {
-  /** Whether the peek's cursor may have single transactions. */
+  /** Whether the peek's cursor may have ids in `open`. */
   readonly hasOpen: boolean
   /** The most records that it reports. */
   readonly limit: number

@@ -1,6 +1,7 @@
 /**
- * The function in the database that runs the layer's frequent queries. Planning is most of their cost, and a session
- * keeps the plans of a function, also behind a pooler that loses prepared statements. The layer works without it too.
+ * The function in the database that runs the queries by which `Outbox.layer` reads and deletes the triggers' records of
+ * changed rows. Planning is most of their cost, and a session keeps the plans of a function, also behind a pooler that
+ * loses prepared statements. The layer works without it too.
  */
 import * as Effect from "effect/Effect"
 import * as Sha256 from "../../core/model/Sha256.ts"
@@ -67,7 +68,7 @@ export type Run = <Row>(
   sendText: () => Query<ReadonlyArray<Row>>
 ) => Query<ReadonlyArray<Row>>
 
-/** The function's result, with the column of the fence. */
+/** The function's result. `epoch` is the number that grows whenever a queue of records passes to another cache. */
 interface Answer {
   readonly answer: string
   readonly epoch?: string
@@ -77,7 +78,10 @@ const rowOf = ({ answer, epoch }: Answer) => Object.assign(JSON.parse(answer), {
 
 export const make = (session: Session, installation: () => Installation): Run => {
   const names = new Map<string, string>()
-  /** The catalog's hash when a call was refused and its text worked. The next call waits for another one. */
+  /**
+   * The catalog's hash when the function was refused and the plain query worked. The function is not called again until
+   * the catalog changes.
+   */
   let refusedAt: string | undefined
   return (query, [first = "", second = "", third = "", fourth = ""], fence, sendText) => {
     const { catalogHash, queryFunctions, schema, serverInfo } = installation()

@@ -1,7 +1,8 @@
 /**
  * The queries on `ghostdb_outbox`, the table of change records, whose columns `RecordsTable.ts` explains. A trigger
- * writes a record for some changed rows, and to apply it is to invalidate their cache entries. A peek is one query that
- * reads a few records of all rules.
+ * writes a record for some changed rows, and to apply it is to invalidate their cache entries. A rule maps one table's
+ * rows to entries, and rules are applied in the order of their list. A peek is one query that reads a few records of
+ * all rules. A cursor names the transaction ids at which there may still be records.
  */
 import * as Effect from "effect/Effect"
 import type { Query, Session } from "../../tables/connection/Session.ts"
@@ -27,7 +28,7 @@ export interface Listed extends PrimaryKey {
 export interface ChangeRecord extends PrimaryKey {
   /** The JSON text of the rule's columns, for each changed row. */
   readonly rows: ReadonlyArray<string>
-  /** The column `replicas`, which `RecordsTable.ts` explains. */
+  /** Null until the record has been applied. Then a digit for each replica, 1 if that had the record by then. */
   readonly replicas: string | null
 }
 
@@ -66,7 +67,7 @@ export interface Head {
   readonly position: number
   readonly xid: number
   readonly age: number
-  /** Whether the record has been applied once. Only a peek says so, whose heads are all records. */
+  /** Whether the record has been applied once. Only a peek tells that. */
   readonly isApplied?: boolean
 }
 
@@ -102,12 +103,9 @@ export interface Unapplied {
 
 export interface VersionedSnapshot {
   readonly snapshot: Cursor.Snapshot
-  /**
-   * The value of `CatalogVersions.coarseWithStartTime` in that snapshot, which changes when a migration alters the
-   * outbox.
-   */
+  /** A value of that snapshot which changes when a migration alters the outbox, or the server restarts. */
   readonly coarseVersion: string
-  /** The ownership epoch, which grows with each change of a queue's owner, unless the outbox has none. */
+  /** A number that grows whenever a queue passes to another cache. An outbox without ownership tables has none. */
   readonly epoch?: string | undefined
 }
 
@@ -293,9 +291,7 @@ const takeable = (seen: ReadonlyArray<Peek.PeekedRecord>, span: XidRange) => {
   return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !blocked.has(xid))
 }
 
-/**
- * Makes the queries for one installation. `coarseVersion` is the expression of `CatalogVersions.coarseWithStartTime`.
- */
+/** Makes the queries for the outbox in `schema`. `coarseVersion` is the SQL for the field of that name. */
 export const make = (
   query: Session,
   { schema, standing }: Pick<Installation, "schema" | "standing">,

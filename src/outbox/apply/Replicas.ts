@@ -1,6 +1,6 @@
 /**
- * Asks the database's replicas which change records they have, and with them the changed rows. Until a replica has a
- * record, a load from it could store the old row again.
+ * Asks the database's replicas which change records (the triggers' log of changed rows) they have, and with them the
+ * changed rows. Until a replica has a record, a load from it could store the old row again.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

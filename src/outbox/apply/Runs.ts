@@ -1,8 +1,8 @@
 /**
- * Schedules the runs of waiting writers. A run applies the change records that were committed before it began
- * (`CatchUp.ts`). A few start at once. Further writers share the next run, so that the layer sends no more queries than
- * the database answers, however many write. A writer never joins a run that has begun, whose query may not have seen
- * its commit.
+ * Schedules the work for writers who wait until the cache reflects their writes. A run invalidates the entries of all
+ * rows that were committed before it began (`CatchUp.ts`). A few runs start at once. Further writers share the next
+ * run, so that the process sends no more queries than the database answers, however many write. A writer never joins a
+ * run that has begun, whose query may not have seen its commit.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -1,6 +1,6 @@
 /**
- * Notices that the layer's own queries are stalled, as when a pooler has no connection for them. They are stalled if
- * one has been pending for half a second in which none has been answered.
+ * Notices that the database queries of `Outbox.layer` are stalled, as when a pooler has no connection for them. They
+ * are stalled if one has been pending for half a second in which none has been answered.
  *
  * That time is counted in ticks of a timer, and not by the clock. A pause of the process is then a single tick, after
  * which the answers that have arrived meanwhile are read.

@@ -1,8 +1,8 @@
 /**
- * Makes this process's reads of a declared table miss while it knows that some of the table's change records are stuck:
- * their writer has returned before they were applied, or the cache has refused them. The table's tags are listed in
- * `PendingRemovals`, as after a failed invalidation by hand, but the retries are left to the polls. The entries stay in
- * the cache.
+ * Keeps old values from being served while a table's invalidations are stuck. Triggers write a change record for
+ * changed rows, and it is stuck if its writer has returned before the rows' entries were invalidated, or the cache has
+ * refused that. This process's reads that depend on such a table (one of `Outbox.table`) then miss: its tags are listed
+ * in `PendingRemovals`, which reads consult. The entries stay in the cache, and the retries are left to the polls.
  *
  * Any process may apply the records, so only the database can tell when that has happened. It is asked about a range of
  * transactions, so that neither an earlier backlog nor later writes keep the misses going.
@@ -27,7 +27,7 @@ import type { Unapplied, XidRange } from "./Records.ts"
 const pause = 200
 
 export interface Settings {
-  /** The layer's rules, each with the name of its queue. */
+  /** The tables and rules of `Outbox.layer`, each with the name of its queue of records. */
   readonly rules: ReadonlyArray<Rule>
   readonly cache: ClientContext
   /** Asks the database about a range for each queue. An answer that does not count is undefined. */
@@ -38,7 +38,7 @@ export interface Settings {
 export interface StuckRecords {
   /**
    * Reports that the records of some transactions are stuck in these queues, or in any queue. A range without `before`
-   * has all that have committed so far. The queues of rules other than declared tables are ignored.
+   * has all that have committed so far. The queues of `Outbox.rule` are ignored.
    */
   readonly add: (range: XidRange, queues?: ReadonlyArray<string>) => void
   /** Asks at once whether the stuck records have been applied, if there are any. */
@@ -85,7 +85,7 @@ export const make = Effect.fnUntraced(function* ({
   const remove = (table: Rule, sender: PendingRemovals.Sender) => {
     stuck.delete(table)
     for (const key of TableTags.keysOfAllReaders(table)) unsent.delete(key, sender)
-    // A near cache's earlier confirmation does not cover what another process has applied since.
+    // A near cache must ask anew what has changed, since another process may have applied the records meanwhile.
     ReadGroups.restartAll()
   }
 

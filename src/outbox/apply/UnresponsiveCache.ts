@@ -1,13 +1,13 @@
 /**
- * Lets writers stop waiting for their invalidations ("give way") if the cache is unresponsive, or the layer's queries
- * are stalled. A library keeps its connection until its commit has returned, so these writers would leave the
- * application's other callers without a connection. A transaction that awaits such a writer could also reach
- * `idle_in_transaction_session_timeout`.
+ * Lets writers stop waiting for their invalidations ("give way") if the cache is unresponsive, or the queries of
+ * `Outbox.layer` are stalled. A database library keeps its connection until its commit has returned, so these writers
+ * would leave the application's other callers without a connection. A transaction that awaits such a writer could also
+ * reach `idle_in_transaction_session_timeout`.
  *
  * The outbox's own commands cannot tell that the cache is unresponsive: they may be queued behind large replies of a
- * healthy server, or another process may have leased the writer's records. So a writer's long wait starts probes, which
- * are reads with a `readTimeout`. On Redis they also remove their keys, because a server that prepares a failover
- * answers only reads.
+ * healthy server, or another process may have leased the writer's rows of the outbox table. So a writer's long wait
+ * starts probes, which are reads with a `readTimeout`. On Redis they also remove their keys, because a server that
+ * prepares a failover answers only reads.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -39,7 +39,7 @@ const reasons = {
     "the layer's queries get no answer, and another caller needs the writer's database connection. A pooler in session mode needs two slots for the layer of each process"
 }
 
-/** `backends` are the strict back ends that the outbox invalidates. The probes end with the scope. */
+/** `backends` are those that the outbox invalidates, and must not fail open. The probes end with the scope. */
 export const make = Effect.fnUntraced(function* (
   backends: ReadonlyArray<Backend>,
   health: Health,

@@ -1,6 +1,7 @@
 /**
  * The effects by which a writer waits until the cache entries of its changes are invalidated. Each joins a run, which
- * applies the change records that were committed before it began (`CatchUp.ts`).
+ * does that for all changes that were committed before it began (`CatchUp.ts`). If a run gives up, the changes count as
+ * `stuck`, and reads of their tables miss until a poll has dealt with them.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -13,7 +14,10 @@ import * as CatchUp from "./CatchUp.ts"
 import * as Runs from "./Runs.ts"
 import type { StuckRecords } from "./StuckRecords.ts"
 
-/** How many writers each get a run at once. Two can use the layer's connections while the third waits for the cache. */
+/**
+ * How many writers each get a run at once. Two can use the outbox's two connections while the third waits for the
+ * cache.
+ */
 const concurrency = 3
 
 const message = "a writer has not waited for its invalidations, which are left to the next poll"

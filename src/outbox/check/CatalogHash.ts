@@ -1,4 +1,4 @@
-/** A cheap hash of PostgreSQL's catalog, which tells whether that has changed since `Inspection.ts` has read it. */
+/** A cheap hash of PostgreSQL's catalog, which tells whether the outbox must inspect its triggers again. */
 
 import { literal } from "../../tables/declare/Quote.ts"
 import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
@@ -19,7 +19,7 @@ const sum = (rows: string, text = "xmin::text") => `(select sum(hashtextextended
 
 /**
  * An expression whose text changes with each row that an inspection may read. `tables` is a query for the oids of the
- * rules' tables. Two servers may give the same text for different catalogs, since each counts its own transactions.
+ * watched tables. Two servers may give the same text for different catalogs, since each counts its own transactions.
  */
 export const of = (tables: string): string => {
   const withTriggers = `array(select tgrelid from pg_trigger where tgname ^@ ${literal(Names.trigger("row", ""))})`

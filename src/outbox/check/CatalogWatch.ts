@@ -1,7 +1,7 @@
 /**
- * Keeps the layer's view of its installation up to date: the outbox's table, its triggers, and which cache owns each
- * queue of change records. One reading of these is called a check. It sends no queries to an idle database, so that the
- * database can sleep.
+ * Keeps a running `Outbox.layer` informed of its installation: the table in which triggers record changed rows, those
+ * triggers, and which cache owns each table's queue of records, and so may delete them. One reading of these is called
+ * a check. It sends no queries to an idle database, so that the database can sleep.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -42,7 +42,7 @@ export interface CatalogWatch {
   readonly check: Query<void>
   /** The same, and announces that this layer deletes records of these queues, if its cache owns them. */
   readonly checkAndTake: (queues: ReadonlyArray<string>) => Query<void>
-  /** Reads the installation at once, unless it is of the epoch that a query has reported. */
+  /** Reads the installation at once, unless it has this epoch, a number that grows with each change of an owner. */
   readonly checkEpoch: (epoch: string | undefined) => Query<void>
   /** Reads the installation at once if the server is another, or a migration has moved or replaced the outbox. */
   readonly checkIfChanged: Query<void>
@@ -51,8 +51,8 @@ export interface CatalogWatch {
    */
   readonly used: Effect.Effect<unknown>
   /**
-   * Reports a load of a declared table. A non-owner's loads go to the database, and keep it awake, so they count as a
-   * use.
+   * Reports a load that reads a table of `Outbox.table`. If another cache owns a queue, its table is not cached here,
+   * so loads keep the database awake and count as a use.
    */
   readonly onLoad: () => void
   /** Runs the periodic checks until it is interrupted. */

@@ -1,6 +1,9 @@
 /**
  * The outbox's metrics and alarms. The gauges are worked out from how long ago the loops last reported, by a fiber that
  * waits for nothing but the clock. So they go bad by themselves when a loop hangs.
+ *
+ * Triggers write a change record for changed rows, and a rule maps a table's records to cache entries. One loop polls
+ * for records, and another checks the installation: whether the triggers work, and which cache gets their records.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"

@@ -1,8 +1,9 @@
 /**
- * Tells a client's stores which database its declared tables are in, and warns if they keep finding entries of another.
+ * Keeps two databases that share a cache from getting each other's values. It tells the cache client's stores which
+ * database the tables of `Outbox.table` are in, and warns if they keep finding entries of another.
  *
  * A database's id is a stored format: `oid/start/branch`, followed by `/system/timeline` with `trustRestarts`. It has
- * no address or name, which poolers change. A field is empty if the server refuses it to the layer's role.
+ * no address or name, which poolers change. A field is empty if the server refuses it to the outbox's role.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -38,7 +39,9 @@ const mayBeSame = (one: string, other: string) => {
   )
 }
 
-/** Lists the database until the scope closes. It returns the function to call after each check. */
+/**
+ * Lists the database until the scope closes. It returns the function to call after each periodic check of the server.
+ */
 export const register = Effect.fnUntraced(function* ({
   backend,
   health,

@@ -1,5 +1,6 @@
 /**
- * Finds the other tables whose change records go to the same queue as a rule's. This happens when tables of the same
+ * Finds the other tables whose triggers log their changed rows to the same queue as a rule's. A rule is what
+ * `Outbox.rule` makes (a plain rule) or `Outbox.table` (a declared table). Queues are shared when tables of the same
  * name are in different schemas, because a queue's name does not say which one the `search_path` has found. Each record
  * is applied only once, so a program with the other table and another cache would discard this program's records.
  */

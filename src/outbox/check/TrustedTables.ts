@@ -1,8 +1,9 @@
 /**
- * Keeps the cached values of declared tables from going stale when the catalog shows a problem. A load may depend on a
- * table only if its triggers work and no other program takes its change records, and on a column only if its type is of
- * the declared kind. A table's entries are invalidated whenever a change may have left no record, and
- * `fingerprints/RuleFingerprints.ts` does the like for rules.
+ * Keeps the cached values of declared tables (those of `Outbox.table`) from going stale when the catalog shows a
+ * problem. Triggers write a change record for each changed row. A load may depend on a table only if its triggers work
+ * and no other program takes its records, and on a column only if its type is of the declared kind, such as
+ * `"integer"`. A table's entries are invalidated whenever a change may have left no record, and
+ * `fingerprints/RuleFingerprints.ts` does the like for `Outbox.rule`. "The layer" is the running `Outbox.layer`.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -33,7 +34,10 @@ export interface Settings {
 }
 
 export interface TrustedTables extends Pick<Reconciler.Reconciler, "start"> {
-  /** The tables whose changes reach the cache, or all, each with the columns by which readers can narrow it. */
+  /**
+   * The tables whose changes reach the cache, or all, each with the columns by which a load can depend on only some
+   * rows.
+   */
   readonly tables: (includesUncached?: boolean) => ReadonlyMap<string, ReadonlySet<string>>
   readonly onChecked: (installation: Installation) => Effect.Effect<void>
 }

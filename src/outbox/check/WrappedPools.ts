@@ -1,8 +1,8 @@
 /**
- * Notices that a wrapped pool writes to another database than the layer's, such as a copy, or the old server after a
- * failover. It looks for the pool's backends among those of the layer's database, and so sends nothing on the
- * application's connections. A pooler makes up the ids of backends, so a pool that seems to be behind one is left
- * alone.
+ * Notices that a pool that the user has wrapped with `Outbox.driver` writes to another database than the one that
+ * `Outbox.layer` watches, such as a copy, or the old server after a failover. It looks for the pool's backends among
+ * those of the layer's database, and so sends nothing on the application's connections. A pooler makes up the ids of
+ * backends, so a pool that seems to be behind one is left alone.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"

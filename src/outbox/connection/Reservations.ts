@@ -1,7 +1,8 @@
 /**
- * Gets a layer's queries through the queue of a pool that it shares with the application. While change records are
- * stuck (not yet applied), all reads of their tables miss, and those loads can fill that queue. The layer's queries
- * would time out behind them, so each write would leave further stuck records, and the misses would never end.
+ * Gets the queries of `Outbox.layer` through the queue of a pool that it shares with the application. While the records
+ * that triggers write for changed rows are stuck (their cache entries are not invalidated yet), all reads of their
+ * tables miss, and those loads can fill that queue. The layer's queries would time out behind them, so each write would
+ * leave further stuck records, and the misses would never end.
  *
  * So the layer reserves connections ahead of need, at a steady pace, and a query takes whichever reservation is served
  * next. A connection that no query waits for goes back at once. Keeping one would shrink a pool that is too small

@@ -1,4 +1,7 @@
-/** `Outbox.query`: a cached function whose option `reads` declares its rows, so that no load can forget to. */
+/**
+ * `Outbox.query`: a cached function whose option `reads` says which database rows it depends on, so that no load can
+ * forget to. The rows become tags of the entry, which a change of them expires.
+ */
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
 import * as Defaults from "../../cache/options/Defaults.ts"
@@ -23,7 +26,10 @@ interface Store<Self> {
 /** The options, as untyped code may give them. */
 type Given = Readonly<Record<string, unknown>>
 
-/** Makes the test of an entry's tags. An entry in memory keeps its list of tags, and so is tested once. */
+/**
+ * Makes the test of whether an entry's tags cover all rows that `reads` names now. An entry in memory keeps its list of
+ * tags, and so is tested once.
+ */
 const coverageBy = (rowsOf: (key: unknown) => ReadonlyArray<DeclaredTable.Rows>) => {
   const covering = new WeakSet<ReadonlyArray<string>>()
   return (tags: ReadonlyArray<string>, key: unknown): boolean => {

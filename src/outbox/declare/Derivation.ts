@@ -1,8 +1,9 @@
 /**
- * Derives from the plans of a load's SQL statements which rows it has read, and adds them to those that it declares, so
- * that a forgotten table or a wrong `where` leaves no old value. A load that cannot be observed or planned is stored by
- * its declarations, and one that declares no table is left to its other invalidations. A load is not stored if it got
- * an answer from a resolver's batch whose statements it could not observe.
+ * Works out from the query plans of a load's SQL statements which rows it has read (a derivation), and adds them to
+ * those that it has declared with `Outbox.reads`. So a forgotten table or a wrong `where` leaves no old value in the
+ * cache. A load that cannot be observed or planned depends only on what it has declared, and one that declares no table
+ * is left to its other invalidations. A load is not stored if it got an answer from a `RequestResolver`'s batch whose
+ * statements it could not observe. An audit, which checks loads for undeclared reads, gets the findings too.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -27,7 +28,7 @@ import * as Names from "./Names.ts"
 /** For each client, the functions by which its outboxes begin a derivation. */
 const outboxesOf = perOwner<ClientContext, Set<() => Derive.Finish>>("Outbox/derivations", () => new Set())
 
-/** These refusals leave no doubt of the tables. */
+/** A derivation that is refused for one of these reasons still knows which tables were read. */
 const certain = ["unlisted", "changed", "writes", "locks"]
 
 const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): DerivedRows.Found => ({
@@ -62,7 +63,8 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
       if (!addsRows || declared.length === 0 || statements.length === 0 || isInTransaction || isInterrupted) return exit
       return Effect.flatMap(derived, (answers) => {
         all = answers
-        // No definition ends an entry of the outbox, so it cannot rely on the constraint by which a plan omits a table.
+        // A change of a constraint invalidates no entry, so a table that the planner omits because of one counts as
+        // read.
         const rows = answers.flatMap(({ omitted, rows }) => [...rows, ...omitted])
         return Effect.andThen(DeclaredTable.reads(rows.filter(({ table }) => !covered.has(table))), exit)
       })
@@ -78,7 +80,7 @@ export interface Options {
   /** The outbox's schema. */
   readonly schema: string
   readonly query: Session.Session
-  /** The layer's client, which the application may share. */
+  /** The SQL client of `Outbox.layer`, which the application may share. */
   readonly sql: SqlClient.SqlClient | undefined
   /** The columns that the triggers record, by the quoted names of the tables. */
   readonly columns: () => ReadonlyMap<string, ReadonlySet<string>>

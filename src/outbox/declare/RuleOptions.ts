@@ -1,6 +1,6 @@
 /**
- * The rules of `Outbox.rule`, which derive keys and tags from a row. This module checks them, and decodes the rows in
- * their change records.
+ * The rules of `Outbox.rule`, which say which cache keys and tags a changed row invalidates. This module checks them,
+ * and decodes the rows in the change records that their triggers write.
  */
 
 import * as Predicate from "effect/Predicate"

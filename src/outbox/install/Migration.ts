@@ -1,4 +1,10 @@
-/** The statements that install the outbox and remove a rule. Each is one statement, which any driver can run. */
+/**
+ * The statements that install the outbox and remove a rule. Each is one statement, which any driver can run.
+ *
+ * The outbox is a table in which triggers write a change record for changed rows, so that `Outbox.layer` can invalidate
+ * their cache entries. A rule names a table and the columns to record. One with `kinds` comes from `Outbox.table`, and
+ * is called a declared table. The ownership tables say which cache gets its records.
+ */
 
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"

@@ -1,8 +1,8 @@
 /**
- * The SQL that makes the ownership tables, which say which cache takes each declared table's change records. The SQL
- * calls an ownership a claim. They are unlogged, so that no publication includes them. Layers use them only through two
- * functions, and so need no grant. Row-level security would do that too, but it fails the `pg_dump` of a role that only
- * reads.
+ * The SQL that makes the ownership tables, which say which cache takes each table's queue of change records (the
+ * triggers' log of changed rows). The SQL calls an ownership a claim. They are unlogged, so that no publication
+ * includes them. Layers (each running `Outbox.layer`) use them only through two functions, and so need no grant.
+ * Row-level security would do that too, but it fails the `pg_dump` of a role that only reads.
  *
  * | column         | meaning                                                                                 |
  * | -------------- | --------------------------------------------------------------------------------------- |

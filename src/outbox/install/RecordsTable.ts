@@ -1,6 +1,7 @@
 /**
- * The SQL that makes `ghostdb_outbox`, the table of change records. Triggers insert them, and layers delete them once
- * the cache entries of their rows are invalidated.
+ * The SQL that makes `ghostdb_outbox`, the table of change records. Triggers insert them, and each `Outbox.layer`
+ * deletes them once the cache entries of their rows are invalidated, which is called applying them. `rule` names the
+ * mapping from the rows to entries.
  *
  * COMPAT(0.2.0, data): `create` makes the table of 0.2.0 and `upgrade` completes it, so that new and old tables take
  * the same path.

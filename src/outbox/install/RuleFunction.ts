@@ -1,7 +1,8 @@
 /**
- * The SQL of a rule's trigger function, which writes the change records. Its source is a stored format, and calls a
- * record a `note`. It runs inside the user's write, so it catches its own errors, waits only briefly for a lock, reads
- * no shared table, and leaves `lastval()` alone.
+ * The SQL of the trigger function that writes change records: the changed rows' columns, from which `Outbox.layer`
+ * works out the cache entries to invalidate. A rule names the table and those columns. Its source is a stored format,
+ * and calls a record a `note`. It runs inside the user's write, so it catches its own errors, waits only briefly for a
+ * lock, reads no shared table, and leaves `lastval()` alone.
  */
 
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
@@ -59,7 +60,10 @@ const openPacks = (rule: Rule) => {
             end || ${literal(` as r) as texts (${names})) as once) as packed group by pack`)};`
 }
 
-/** The PL/pgSQL that opens the cursor `packs` for a declared table. Its one row is the data of a single record. */
+/**
+ * The PL/pgSQL that opens the cursor `packs` for a table of `Outbox.table`. Its one row sums all changed rows up in a
+ * single record.
+ */
 const openSummary = (rule: Rule) => `
             open packs no scroll for execute ${summary(rule)};`
 

@@ -1,4 +1,8 @@
-/** The SQL that puts a rule's triggers on its table, and replaces those that write to another outbox. */
+/**
+ * The SQL that puts a rule's triggers on its table, and replaces those that write to another outbox. A rule names a
+ * table whose changed rows the triggers record in the outbox, for cache invalidation. The table's members are itself,
+ * its partitions and its children.
+ */
 import { quoted } from "../../core/model/shown.ts"
 import { array, literal } from "../../tables/declare/Quote.ts"
 import { describe, type Rule } from "../../tables/declare/Rule.ts"

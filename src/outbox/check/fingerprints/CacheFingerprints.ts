@@ -1,12 +1,13 @@
 /**
  * The fingerprints of the events by which the cache itself can bring old values back. A fingerprint is a text in the
- * cache, and a declared table is invalidated when one of its own is missing or differs.
+ * cache, and all entries that depend on a table of `Outbox.table` are invalidated when one of the table's fingerprints
+ * is missing or differs.
  *
  * - A server's restart from a snapshot gives each table a further fingerprint, which that snapshot cannot have. The
  *   first process to see the restart invalidates the table and stores the fingerprint, and the others find it.
- * - On nodes, a fingerprint says on which ring the table was last invalidated. It only serves a process that starts.
- *   One that follows a new list invalidates in any case, since it may have written to the keys' former owners until
- *   then.
+ * - On GhostDB nodes, a fingerprint says on which hash ring the table was last invalidated. It only serves a process
+ *   that starts. One that follows a new list of nodes invalidates in any case, since it may have written to the keys'
+ *   former owners until then.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"

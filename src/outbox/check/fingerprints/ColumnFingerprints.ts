@@ -1,7 +1,7 @@
 /**
- * The fingerprint of a table's columns: a text in the cache, whose change invalidates the table. It is needed since
- * `ALTER TABLE` changes the columns' values without firing a trigger. The text is a stored format:
- * `identity:version:files` for each column, with spaces between them.
+ * The fingerprint of a table's columns: a text in the cache, whose change invalidates all entries that depend on the
+ * table. It is needed since `ALTER TABLE` changes the columns' values without firing a trigger. The text is a stored
+ * format: `identity:version:files` for each column, with spaces between them.
  *
  * | field      | changes when                                                           |
  * | ---------- | ---------------------------------------------------------------------- |
@@ -16,8 +16,8 @@ import * as Triggers from "../../../tables/triggers/Triggers.ts"
 import type { Fingerprint } from "./Fingerprint.ts"
 
 /**
- * An expression for the texts of a table's columns. The catalog's hash leaves the files out, so they are read again
- * only with another change of the catalog. That can cost a needless invalidation, but hides no change.
+ * An expression for the texts of a table's columns. A change of the files alone does not make the outbox read the
+ * catalog again, so it is seen only with another change. That can cost a needless invalidation, but hides no change.
  */
 export const textsSql = (table: string): string => `array(
   select concat_ws(':', left(md5(concat_ws(' ', attrelid, attnum, atttypid, attcollation, attname)), 12), xmin,
@@ -41,7 +41,7 @@ const keepsValues = (earlier: string, later: string) => {
   })
 }
 
-/** The fingerprint that all declarations of a queue's table share. */
+/** The fingerprint that all `Outbox.table` calls for one table share. `queue` identifies the table. */
 export const of = (queue: string, texts: ReadonlyArray<string>): Fingerprint => {
   const value = [...new Set(texts)].sort().join(" ")
   return {

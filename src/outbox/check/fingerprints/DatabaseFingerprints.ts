@@ -1,7 +1,8 @@
 /**
- * Computes the declared tables' fingerprints from a check of the database. A fingerprint is a text that changes when
- * rows may have changed without a change record, as by a restore or while a trigger was disabled. `Reconciler.ts` then
- * invalidates the table.
+ * Computes the fingerprints of the declared tables (those of `Outbox.table`) from an `Installation`, which is one
+ * reading of the database's catalog. Triggers write a change record for changed rows, to one queue for each table. A
+ * fingerprint is a text that changes when rows may have changed without a record, as by a restore or while a trigger
+ * was disabled. `Reconciler.ts` then invalidates the table's cache entries.
  */
 
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
@@ -33,13 +34,13 @@ export const recoveryOf = ({ serverInfo }: Installation, trustsRestarts: boolean
 
 /**
  * Computes each declared table's tags and three fingerprints. The first covers the database's history, the last lost
- * record with its in-doubt transactions, and the partitions, and all declarations of the table share it. The second
- * covers one declaration's triggers and columns, so a deploy with other columns does not change it. The third is that
- * of `ColumnFingerprints.ts`.
+ * record with the transactions that may still commit its change (those in doubt), and the partitions, and all
+ * declarations of the table share it. The second covers one declaration's triggers and columns, so a deploy with other
+ * columns does not change it. The third changes with an `ALTER TABLE` that changes values.
  *
  * If restarts are trusted, the last recovery is a fourth fingerprint. The server forgets it at a clean restart, which
- * must change nothing, so the fingerprint is then left out. A cache that has missed records while another was the owner
- * also has the fingerprint from `Election.ts`.
+ * must change nothing, so the fingerprint is then left out. A cache that has missed records while another cache owned
+ * the queue has a further one, its `mark`.
  */
 export const tableStatesOf = (
   rules: ReadonlyArray<Rule>,

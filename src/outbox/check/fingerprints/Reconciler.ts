@@ -1,7 +1,8 @@
 /**
- * Invalidates a declared table when its fingerprints change. A fingerprint is a text that changes when a change of the
- * table may have left no change record, as after a restore or while a trigger was disabled. The cache keeps the
- * fingerprints under which its entries were made, since no process may have seen the change.
+ * Invalidates all cache entries that depend on a table of `Outbox.table` when the table's fingerprints change. A
+ * fingerprint is a text that changes when a change of the table may have escaped the outbox's triggers, as after a
+ * restore or while a trigger was disabled. The cache keeps the fingerprints under which its entries were made, since no
+ * process may have seen the change.
  *
  * A process compares with the cache only at its start, and when it has seen a fingerprint change itself. So processes
  * that disagree, as those of two databases do, cannot keep invalidating each other.
@@ -32,7 +33,7 @@ const renewalPause = 60_000
 
 /**
  * The pause after the cache has failed or restarted, in milliseconds. After a restart, it also lets the reads that have
- * waited for the server end while their tables are hidden.
+ * waited for the server end while reads of their tables still miss.
  */
 const retryDelay = 200
 
@@ -53,8 +54,8 @@ export interface TableState {
   /** False while the table's changes may not reach this cache. */
   readonly isReliable: boolean
   /**
-   * A layer whose cache does not own the table's records only makes its own reads miss. If it is mistaken, an
-   * invalidation would cost the owner its entries.
+   * Whether another cache gets the table's changes. This process then only makes its own reads miss. If it is mistaken,
+   * an invalidation would cost that cache its entries.
    */
   readonly isNonOwner?: boolean
 }
@@ -73,15 +74,15 @@ export interface Settings {
   /** The back end of the cache, which must not fail open. */
   readonly backend: Backend
   readonly health: Health
-  /** What the layer has found at its start. */
+  /** What `Outbox.layer` has found at its start. */
   readonly tableStates: ReadonlyArray<TableState>
 }
 
 export interface Reconciler {
   /**
    * Waits until the stored fingerprints have been compared, and the tables whose fingerprints differ are invalidated.
-   * It then runs `backlog`, which applies the waiting records. Until that ends, this process's reads of the tables'
-   * entries miss.
+   * It then runs `backlog`, which invalidates the changes that the triggers have logged. Until that ends, this
+   * process's reads of the tables' entries miss.
    */
   readonly start: (backlog: Effect.Effect<unknown>) => Effect.Effect<void>
   /**

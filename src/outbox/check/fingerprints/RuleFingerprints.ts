@@ -1,7 +1,7 @@
 /**
- * Makes up for the changes that the rules of `Outbox.rule` have missed, as by a restore or a failed trigger. A rule may
- * name any key or tag, so there is nothing to invalidate its entries by. The layer therefore begins a fault epoch
- * (`FaultEpochs`) for all keys, after which every value that was loaded earlier is loaded again.
+ * Makes up for the changes that the rules of `Outbox.rule` have missed, as by a restore or a failed trigger. A rule
+ * maps a changed row to any keys or tags, so there is nothing to invalidate all its entries by. The outbox therefore
+ * begins a fault epoch: it raises a number, after which every value that was loaded under a lower one is loaded again.
  *
  * Each rule has a fingerprint in the cache, since no process may have seen the loss. It names the state of the database
  * and the fault epoch that accounts for it, so the other processes adopt that epoch and begin none.
@@ -41,8 +41,8 @@ const message =
   "the rules may have missed changes, so all values that were loaded before are loaded again. With declared tables, only their own values are"
 
 /**
- * A fingerprint's JSON, which is a stored format. `recovery` is that of `DatabaseFingerprints.ts`, and `era` the fault
- * epoch.
+ * A fingerprint's JSON, which is a stored format. `recovery` identifies PostgreSQL's last recovery, and `era` is the
+ * fault epoch.
  */
 interface Stored {
   readonly state: string
@@ -54,24 +54,27 @@ const isStored = (json: unknown): json is Stored =>
   isRecord(json) && typeof json.state === "string" && Number.isSafeInteger(json.era)
 
 export interface Settings {
-  /** These have functions, and declare no tables. */
+  /** Only those of `Outbox.rule`. */
   readonly rules: ReadonlyArray<Rule>
-  /** The back end of the layer's client, which must not fail open. */
+  /** The back end of the cache client, which must not fail open. */
   readonly backend: Backend
   readonly health: Health
   readonly installation: Installation
   readonly trustsRestarts: boolean
 }
 
-/** Follows the layer's checks until the scope closes. `start` makes the first attempt to compare the fingerprints. */
+/**
+ * Follows the periodic checks of the database until the scope closes. `start` makes the first attempt to compare the
+ * fingerprints.
+ */
 export const make = Effect.fnUntraced(function* ({ backend, health, installation, rules, trustsRestarts }: Settings) {
   const clock = yield* Clock.Clock
   const contexts = rules.map(({ client }) => (client === undefined ? backend : Service.backendOf(client)).context)
   const clients = [...new Set(contexts)].flatMap((context) => NodeKeeper.use(context) ?? [])
   const keys = rules.map(({ name }) => ReservedKeys.ofOutbox(`rule/${name}`))
   /**
-   * The loss that the fingerprints showed to be settled at the start. Whichever transactions are open then are not in
-   * doubt.
+   * The time of a trigger's failure that the fingerprints already accounted for at the start. The transactions that are
+   * open then cannot be the one whose change was missed.
    */
   let settledLoss: number | undefined
   const statesOf = (found: Installation) => {

@@ -1,8 +1,8 @@
 /**
- * Tells a starting layer whether the last lost change record has been dealt with. When a trigger fails to write a
- * record, all open transactions are in doubt, and the tables are invalidated whenever one ends (`InDoubt.ts`). The loss
- * is settled once all have ended. But the database remembers it for good, so each start would otherwise doubt whichever
- * transactions are open just then.
+ * Tells a starting `Outbox.layer` whether the last loss has been dealt with. A loss is a trigger's failure to record a
+ * changed row. All open transactions are then in doubt, since any may commit that change, and the tables' cache entries
+ * are invalidated whenever one ends (`InDoubt.ts`). The loss is settled once all have ended. But the database remembers
+ * it for good, so each start would otherwise doubt whichever transactions are open just then.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -20,8 +20,9 @@ const withoutInDoubt = (installation: Installation): Installation => ({ ...insta
 
 /**
  * Gives a function that removes an installation's in-doubt transactions, if they are those of a loss that was settled
- * at the start. It was if the cache has a table's first fingerprint for that loss without such transactions. A cache
- * that does not answer in time proves nothing, which costs a few invalidations.
+ * at the start. A table's first fingerprint, a hash in the cache, covers the loss and those transactions. So the loss
+ * was settled if the cache has the hash for it without any. A cache that does not answer in time proves nothing, which
+ * costs a few invalidations.
  */
 export const make = Effect.fnUntraced(function* (
   backend: Backend,

@@ -1,8 +1,9 @@
 /**
- * Tells whether the owner that the database names for a table's change records is this layer's cache. A cache is known
- * by random ids: each layer makes one up, and stores it in its cache before it names it to anybody. So a cache can have
- * several ids, and no two layers race for one. A layer keeps the ids that it has found, and puts them back after a
- * flush or an eviction, for the layers that start later.
+ * Only one cache, the owner, gets the changes that a table's triggers record. This tells whether the owner that the
+ * database names is the cache of this `Outbox.layer`. A cache is known by random ids: each layer makes one up, and
+ * stores it in its cache before it names it to anybody. So a cache can have several ids, and no two layers race for
+ * one. A layer keeps the ids that it has found, and puts them back after a flush or an eviction, for the layers that
+ * start later.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

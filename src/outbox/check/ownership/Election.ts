@@ -1,6 +1,7 @@
 /**
- * Decides which cache owns a declared table's queue of change records. Whoever applies a record deletes it, so a queue
- * can serve only one cache. A layer with another cache is a non-owner, and reads the table from the database.
+ * Decides which cache owns a table's queue of change records, which triggers write for changed rows. Whoever
+ * invalidates a record's entries deletes it, so a queue can serve only one cache. A running `Outbox.layer` with another
+ * cache is a non-owner, and reads the table from the database.
  *
  * **Invariant: only the last of a queue's listed owners takes records, and before it deletes one, every earlier owner
  * has got a new fingerprint.** So a cache that gets the queue back can tell whether it has missed a change.
@@ -71,7 +72,7 @@ export interface LayerCache {
 }
 
 /**
- * The id of all caches that live in a process. It is listed as a owner only to show that they take records. Nobody
+ * The id of all caches that live in a process. It is listed as an owner only to show that they take records. Nobody
  * counts as running under it, so they give way to any cache on a server.
  */
 export const inProcess = "in-process"

@@ -1,6 +1,7 @@
 /**
- * Takes, renews and releases the ownership of a layer's queues in the database. Each declared table has a queue of
- * change records, and only one cache, its owner, may delete them. `Election.ts` decides which.
+ * Takes, renews and releases the ownership of queues in the database, for one running `Outbox.layer`. Each table of
+ * `Outbox.table` has a queue of change records, which triggers write for changed rows, and only one cache, its owner,
+ * may delete them. `Election.ts` decides which.
  *
  * It queries only along with the layer's checks of the catalog, so that it wakes no sleeping database. No clock decides
  * about correctness: an ownership that lapses can only go to another cache. That raises the epoch, a number in the
@@ -44,7 +45,7 @@ export interface Settings {
 
 /** The end of an update. */
 export interface Updated {
-  /** It also holds after a failure. */
+  /** Which queues this cache owns. It is valid after a failure too. */
   readonly standing: OwnershipState.Standing
   readonly exit: Exit.Exit<void, QueryError>
   /** For how many milliseconds the update has waited for the cache. */
@@ -56,7 +57,10 @@ export interface Negotiator {
   readonly update: (installation: Installation, taken: ReadonlyArray<string>) => Effect.Effect<Updated>
   /** Waits until the cache has said whether it is the owner. */
   readonly decided: Effect.Effect<void>
-  /** Keeps the cache's ids in it until it is interrupted, and runs `check` when the cache tells something new. */
+  /**
+   * Keeps the random ids by which the cache is known stored in that cache, until it is interrupted. It runs `check`
+   * when an owner's id turns out to be this cache's, or not to be.
+   */
   readonly run: (check: Query<void>) => Effect.Effect<never>
 }
 

@@ -1,7 +1,9 @@
 /**
- * What a layer knows of the owners of its queues, as an immutable value with its transitions. Each declared table has a
- * queue of change records, and only one cache, its owner, may delete them. `Election.ts` chooses the owner, and
- * `Negotiator.ts` has the queries and the waits.
+ * What a running `Outbox.layer` knows of the owners of its queues, as an immutable value with its transitions. Each
+ * table of `Outbox.table` has a queue of change records, which triggers write for changed rows, and only one cache, its
+ * owner, may delete them. `Election.ts` chooses the owner, and `Negotiator.ts` has the queries and the waits. The
+ * database names an owner by a random id, which is stored in that cache, so the layer asks its cache whether it has the
+ * id.
  */
 import * as Election from "./Election.ts"
 
