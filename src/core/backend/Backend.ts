@@ -2,9 +2,10 @@
  * The interface between the cache layer and whatever stores its entries. Nodes and Redis implement it, middleware such
  * as the near cache turns one back end into another, and `Service.ts` derives the public service from it.
  *
- * Two words recur. A **fence** is a token that is taken before a value is loaded from its source, so that the server
+ * Three words recur. A **fence** is a token that is taken before a value is loaded from its source, so that the server
  * can refuse the value if its key was written meanwhile. A **tag version** is a small entry that is replaced when its
- * tag expires, which ends all entries that have recorded the old one.
+ * tag expires, which ends all entries that have recorded the old one. A **wrapper** is a service that a user has
+ * written around a client, as in `{ ...client, get }`.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -110,7 +111,10 @@ export interface Backend extends Commands {
   readonly keepsOrder?: (() => boolean) | undefined
   /** Whether the key's server may be one without fences. A wrapper knows that only once it has written. */
   readonly mayLackFences?: ((key: string) => boolean) | undefined
-  /** Whether a write of the key may leave the key's version, which Redis and this package's nodes remove themselves. */
+  /**
+   * Whether a write of the key may leave the key's version: the tag version beside it, which entries that were computed
+   * from the key record. Redis and this package's nodes remove that themselves.
+   */
   readonly leavesVersion?: ((key: string) => boolean) | undefined
   /**
    * If a store has added middleware of its own, such as a read timeout, this is the back end without that middleware.
@@ -139,7 +143,10 @@ export interface Memory {
   readonly isConsistent: boolean
   /** Whether memory may answer the running fiber now, only after {@link confirm}, or not at all, as inside a load. */
   readonly accessOf: (caller: Fiber.Fiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
-  /** Waits for a confirmation, and says whether it has come. `readTimeout` is in milliseconds. */
+  /**
+   * Waits for the servers to confirm that they have reported all earlier writes, and says whether it has come.
+   * `readTimeout` is in milliseconds.
+   */
   readonly confirm: (readTimeout: number | undefined) => Effect.Effect<boolean>
   /** The time of the near cache's monotonic clock. */
   readonly now: () => number

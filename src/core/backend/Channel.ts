@@ -38,7 +38,9 @@ export interface Invalidations {
   readonly isImmediate?: boolean | undefined
   /** @internal It is missing if the channel cannot confirm. A consistent near cache then listens to its client's. */
   readonly confirm?: Confirm | undefined
-  /** @internal Whether a confirmation may miss the first write of a key, so that it says nothing of absences. */
+  /**
+   * @internal Whether a confirmation may miss the first write of a key, so that a remembered miss cannot be trusted.
+   */
   readonly missesNewKeys?: boolean | undefined
   /** @internal */
   readonly direct?: Direct | undefined
@@ -48,14 +50,13 @@ export interface Invalidations {
 
 /**
  * Asks the servers to confirm that they have reported every write that has returned so far. When all have, the stream
- * has a message whose `confirms` is the sequence number. Otherwise `refuse` is called, with a reason if that may not
- * pass by itself, or the stream has an `All`.
+ * has a message whose `confirms` is the sequence number. Otherwise `refuse` is called, with a reason if the trouble may
+ * last, or the stream has an `All`.
  *
  * @internal
  */
 export type Confirm = (sequenceNumber: number, refuse: (lastingReason?: string) => void) => void
 
-/** Takes a message of a channel. */
 export type Receive = (message: Timed) => void
 
 /**

@@ -53,7 +53,10 @@ export interface ClientContext {
   readonly snapshotRestarts?: SnapshotRestarts | undefined
   /** Only a client of nodes has this. Redis moves its keys with their values. */
   readonly ringChanges?: RingChanges | undefined
-  /** Knows which loaded entries may have missed a removal. A client of nodes gets it from its first store. */
+  /**
+   * Knows which loaded entries may be old, since their server may have missed a removal. A client of nodes gets it from
+   * its first store.
+   */
   faultEpochs?: FaultEpochs | undefined
   /** Only a client of nodes has this. */
   readonly nodes?: Nodes | undefined
@@ -76,7 +79,10 @@ export interface ClientContext {
 export interface WriteListener {
   /** Returns an effect if the write has to wait, because an older value of one of its keys is being stored. */
   beforeWrite(keys: ReadonlyArray<string>, spares?: Spares): Effect.Effect<void> | undefined
-  /** Hears of each `put` and `delete` but a load's, with the servers' keys. A fenced one is `isConditional`. */
+  /**
+   * Hears of each `put` and `delete` but a load's, with the keys as the servers get them. It `isConditional` if the
+   * server refuses it after another write of the key, as for a `refresh`.
+   */
   beforeReplace?(targets: ReadonlyArray<Target>, isConditional: boolean): void
   beforeFlush(): void
 }
@@ -89,7 +95,7 @@ export interface Target {
 
 /**
  * Returns true for a flight (a lookup or load in progress) that a write to the flight's key does not affect, and so
- * must not cancel. `origin` is the `name` of the flight's `Origin`, if that is known.
+ * must not cancel. `origin` names the clients and keys that the flight's read has really reached, if that is known.
  */
 export type Spares = (flight: { readonly kind: string; readonly origin: string | undefined }) => boolean
 
@@ -149,8 +155,8 @@ export const slot = <A>(make: (context: ClientContext) => A): ((context: ClientC
 type Place = Pick<ClientContext, "scope" | "tasks">
 
 /**
- * Whether something will end the background work at shutdown: the client's own scope or, for a user's wrapper, the
- * closing of a client that it wraps.
+ * Whether something will end the background work at shutdown: the client's own scope or, for a user's service around
+ * clients, the closing of a client that it wraps.
  */
 export const willClose = ({ scope, tasks }: Place): boolean => scope !== undefined || tasks.hasOpenClient()
 

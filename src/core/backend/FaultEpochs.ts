@@ -1,6 +1,10 @@
 /**
- * Decides which loaded entries may have missed a removal, because their server has. An entry records the latest epoch
- * that its client knew when the load began. It is a miss if the ledger has a later epoch for its key or for a tag:
+ * Keeps old values from being served after a **fault**: an event, such as a failover, in which a server may have missed
+ * removals. Each fault begins an **epoch**, a rising number. The **ledger** has the latest epoch of each **scope**, a
+ * name for the keys that a fault concerns. Servers and clients hold copies of it, which a **sync** merges.
+ *
+ * An entry records the latest epoch that its client knew when the load began. It is a miss if the ledger has a later
+ * epoch for its key or for a tag:
  *
  * 1. A process loads a key in epoch 0, and Redis saves a snapshot.
  * 2. Another process removes the key, and exits. Redis crashes, and starts from the snapshot.
@@ -25,7 +29,7 @@ export interface Keeper {
    * once, when reads may go on.
    */
   readonly sync: (onRead: () => void) => void
-  /** If this is true, each caller has a sync of its own: see `ClientContext`. */
+  /** Gives each caller a sync of its own, since work may end with its request, as on Cloudflare Workers. */
   readonly isolatesCallers?: boolean | undefined
 }
 

@@ -1,11 +1,12 @@
 /**
- * The back end of a service that a user has written, or has wrapped around a client. It calls the service's commands,
- * one key at a time.
+ * The back end of a service that a user has written, or has wrapped around a client. It calls the commands of that
+ * service, the **wrapper**, one key at a time.
  *
  * A slow load must not overwrite a newer write. So this adapter records which clients and keys each read reaches (its
- * places), takes fences there (tokens by which a server refuses a value if its key was written since), and adds them to
- * the puts that arrive at the same places. A wrapper may therefore rename keys, or forward to any client. If a loaded
- * value is stored in any other way, the adapter warns once. If a read shows no such place, its callers share no result.
+ * places, which together are its origin), takes fences there (tokens by which a server refuses a value if its key was
+ * written since), and adds them to the puts that arrive at the same places. A wrapper may therefore rename keys, or
+ * forward to any client. If a loaded value is stored in any other way, the adapter warns once. If a read shows no such
+ * place, its callers share no result.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -57,7 +58,10 @@ interface Adapted {
   hasClient: boolean
   /** True once the service has passed on another value than it has got. */
   rewritesValues: boolean
-  /** True once a write has reached no client under a name that ends with its key, beside which the version would be. */
+  /**
+   * True once a write has reached no client under a name that ends with its key. No server has then removed the key's
+   * version, the small entry beside it whose removal ends the values that were computed from the key.
+   */
   leavesVersions: boolean
   /** True once a write has reached no client, or a server that may lack fences. */
   mayLackFences: boolean

@@ -1,7 +1,7 @@
 /**
  * Access to each node of a client, bypassing the hash ring. The cache layer uses it for two records that every node
- * holds: the gossip record of which nodes clients cannot reach, and the ledger of faults in which nodes may have missed
- * removals.
+ * holds: the gossip record of which nodes clients cannot reach, and the record of the outages in which nodes may have
+ * missed removals.
  */
 import type * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -53,7 +53,7 @@ export interface NodeView {
   readonly node: string
   readonly dialect: Dialect | undefined
   readonly death: NodeFailure | undefined
-  /** False for a server without fences and hints. */
+  /** False for a server that neither refuses outdated loads nor records what is written in an owner's place. */
   readonly fences?: boolean | undefined
   /** True for a gateway. */
   readonly fencesByKey?: boolean | undefined

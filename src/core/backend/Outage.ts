@@ -10,7 +10,6 @@ import type * as ClientContext from "./ClientContext.ts"
 import * as Congestion from "./Congestion.ts"
 import { warn } from "./WarningLog.ts"
 
-/** Whether an error is an outage. */
 export const isOutage = (error: unknown): error is NoMoreServers =>
   typeof error === "object" && error !== null && "_tag" in error && error._tag === "NoMoreServers"
 

@@ -169,8 +169,9 @@ export const takeUrgency = (fiber: AnyFiber): boolean => {
 }
 
 /**
- * Lets all groups of the process begin afresh. That follows a wait for the outbox, because another process may have
- * applied the writer's change records, and a driver's promise does not show whose write it was.
+ * Lets all groups of the process begin afresh. That follows a wait for the outbox, which removes entries after
+ * PostgreSQL's commits. Another process may have made those removals, and a driver's promise does not show whose write
+ * it was.
  */
 export const restartAll = (): void => {
   ticks.ofRestart = tick()

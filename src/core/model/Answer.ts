@@ -7,7 +7,6 @@ import type { Fence } from "./Fence.ts"
 import type { StoreResult } from "./GhostDBService.ts"
 import type { Json } from "./Json.ts"
 
-/** The server has an entry for the key. */
 export class Hit {
   readonly value: Json
   readonly timeLeft: (number | undefined) | undefined
@@ -20,7 +19,6 @@ export class Hit {
   }
 }
 
-/** The server has no entry for the key. */
 export class Miss {
   readonly fence: (Fence | undefined) | undefined
   readonly _tag = "Miss"
@@ -33,7 +31,6 @@ export class Miss {
 
 export type Read = Hit | Miss
 
-/** This miss has no fence. */
 export const miss: Miss = new Miss()
 
 /**

@@ -8,7 +8,7 @@ import { key as ledgerKey } from "./Ledger.ts"
 /** The key of the gossip record, on each node, in which clients say which nodes they cannot reach. */
 export const gossipKey = "\u0001roll:"
 
-/** Whether clients poll a key on each node: the gossip record, or the ledger of faults. */
+/** Whether clients poll a key on each node: the gossip record, or the record of outages that lost removals. */
 export const isPolled = (key: string | undefined): boolean => key === gossipKey || key === ledgerKey
 
 /** A node that owns a key on the ring, and that the client cannot reach. */

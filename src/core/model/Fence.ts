@@ -25,7 +25,7 @@ export const isForWrite = (text: string): boolean => text.startsWith("w")
 /** Flags a fence as belonging to a write that leaves alone the entries made from its key, as `keepStale` does. */
 export const keepingVersion = ({ text }: Fence): Fence => ({ text: `k${text}` })
 
-/** Stands in the place of a fence in a write that has none, and leaves the key's version. */
+/** Stands in the place of a fence in a write that has none, and leaves alone the entries made from its key. */
 export const onlyKeepingVersion: Fence = { text: "k" }
 
 export const keepsVersion = (text: string): boolean => /^w*k/.test(text)
@@ -60,9 +60,10 @@ export const byKey = "by key"
 export const issuerOf = (text: string | undefined): string | undefined => text?.split("-")[1] ?? text
 
 /**
- * Parses the fence that came with the miss of a tag version, to tell whether the node may have lost that version.
- * `since` is the time, in milliseconds since 1970, from which the node knows of all writes. `epoch` changes whenever
- * the node may have lost a version. The fences of other servers have neither, and give undefined.
+ * Parses the fence that came with the miss of a tag version (the small entry that records a tag's expiry), to tell
+ * whether the node may have lost that version. `since` is the time, in milliseconds since 1970, from which the node
+ * knows of all writes. `epoch` changes whenever the node may have lost a version. The fences of other servers have
+ * neither, and give undefined.
  */
 export const epochOf = (fence: Fence | undefined): { readonly since: number; readonly epoch: string } | undefined => {
   const text = fence?.text ?? ""

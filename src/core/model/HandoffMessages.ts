@@ -1,8 +1,8 @@
 /**
  * The messages of the route `/handover` and their replies, which clients and nodes share. They serve the hinted
- * handoff: while a key's owner is away, fallback nodes record which of its keys are written (the hints), and a client
- * passes these on when the owner returns. The messages are alike in all dialects. Times are sent as ages in
- * milliseconds, so that no two clocks need agree. `server/handoff/README.md` explains the handoff.
+ * handoff: while a key's owner is away, other nodes serve its keys. These fallback nodes record which keys are written
+ * (the hints), and a client passes these on when the owner returns. The messages are alike in all dialects. Times are
+ * sent as ages in milliseconds, so that no two clocks need agree. `server/handoff/README.md` explains the handoff.
  */
 import * as Schema from "effect/Schema"
 import { isRecord } from "./JsonCodec.ts"
@@ -28,9 +28,10 @@ export type Message =
   /** Asks a fallback node for its {@link Hints}. With `isBack`, the node also stops serving the owner's keys. */
   | { readonly _tag: "Collect"; readonly owner: string; readonly isBack: boolean }
   /**
-   * Makes an owner drop keys that were written on a fallback node. With `renewsVersions`, the client says that tag
-   * versions may expire, since it renews them. `times` has, for each key, a time of the owner's {@link Status.clock} by
-   * which that write had happened. A value that was written on the owner after it stays.
+   * Makes an owner drop keys that were written on a fallback node. With `renewsVersions`, the client says that the
+   * small entries which record tags' expiries may expire, since it renews them. `times` has, for each key, a time of
+   * the owner's {@link Status.clock} by which that write had happened. A value that was written on the owner after it
+   * stays.
    */
   | {
       readonly _tag: "Invalidate"
@@ -61,7 +62,8 @@ export type Message =
    */
   | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer>; readonly incarnation?: string | undefined }
   /**
-   * Asks a gateway for the fences of keys. This message shares the route `/handover`, but is no part of the handoff.
+   * Asks a gateway for the fences of keys: tokens by which it refuses a loaded value if its key was written since. This
+   * message shares the route `/handover`, but is no part of the handoff.
    */
   | {
       readonly _tag: "TakeFences"

@@ -48,7 +48,8 @@ export const textOf = (body: Body): JsonText | undefined => (typeof body === "fu
 export const withheld: Reply = { status: 0, body: "" }
 
 /**
- * The prefix under which a node tells near caches that it has evicted a tag's version. Under the plain key, the report
- * would count as a write, and clients would drop a version that is still valid.
+ * The prefix under which a node tells near caches that it has evicted a tag's version, the small entry that changes
+ * when the tag expires. Under the plain key, the report would count as a write, and clients would drop a version that
+ * is still valid.
  */
 export const evictedPrefix = "\u0001evicted:"
