@@ -36,7 +36,7 @@ export const prefixMarkedBy = (key: string): string | undefined => {
 /** Whether a prefix ends without a separator, so that any other program's keys may begin with it. */
 export const isOpenEnded = (prefix: string): boolean => prefix !== "" && !separator.test(prefix.slice(-1))
 
-/** Hears of each nested prefix whose entries a flush has left. The command knows no stores, so it tells its user. */
+/** Hears of each nested prefix whose entries a flush has left. The `ghostdb` command prints them. */
 export const OnSpared = Context.Reference<(prefix: string) => Effect.Effect<void>>("effect-ghostdb/Redis/OnSpared", {
   defaultValue: () => () => Effect.void
 })

@@ -1,4 +1,7 @@
-/** Scans of all keys under the prefix, but for those of nested prefixes. */
+/**
+ * Scans a client's keys, for `flush` and `nodeSize`. It leaves out **nested prefixes**, such as another client's
+ * `shop:staging:` within `shop:`. Such a client keeps a **marker**, a key that says that its prefix is in use.
+ */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { noMoreServers } from "../../client/commands/Command.ts"
@@ -40,7 +43,8 @@ const ownOf = Effect.fnUntraced(function* (env: CallEnvironment, keys: ReadonlyA
     markers.add(key)
     if (prefix.length > env.prefix.length) marked.add(prefix)
   }
-  // The ledger is no entry. Without it, the next client would take an old fault for a new one.
+  // The ledger, which records restarts and failovers, is no entry. Without it, the next client would take an old one
+  // for new. Nor are the receipts, by which a server recognizes a repeated write.
   const [ledger, prefixes] = [`${env.prefix}${Ledger.key}`, [...marked]]
   return keys.filter((key) => {
     if (markers.has(key) || holdsReceipts(key) || key.startsWith(ledger)) return false

@@ -158,8 +158,8 @@ export const counter = (env: CallEnvironment): Counter => {
     Effect.suspend(() => {
       if (refusedAt !== undefined && now(env) < refusedAt + askAgainAfter) return Effect.succeed(undefined)
       const command: RedisRequest<CountReply | undefined> = {
-        // The write is not recorded for a repair: other processes change the entry all the time, so there is nothing to
-        // compare it with after a failover.
+        // The write is not checked after a failover: other processes change the entry all the time, so there is nothing
+        // to compare it with.
         checksum: undefined,
         send: (connection, key, onReply) =>
           counting.run(connection, key, [JSON.stringify(request)], (fault, reply) =>

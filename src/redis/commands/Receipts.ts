@@ -6,6 +6,9 @@
  * A sender's receipts are lines in a few keys on each master. A script may use such a key although it is not among its
  * `KEYS`, and in a Cluster although it has another slot. Where a server refuses that, the write has no receipt.
  * `WriteTimes.ts` tells whether a late write has been overtaken.
+ *
+ * The script also removes the **key's version**: a small entry beside the key, whose removal ends the cached values
+ * that were computed from it.
  */
 import type { IdempotentWrite, WriteSequence } from "../../core/backend/IdempotentWrite.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"

@@ -1,4 +1,7 @@
-/** How the commands on keys run: their requests, their deadline, and what happens while no server answers. */
+/**
+ * How the commands on keys run: their requests, their deadline, and what happens while no server answers. A key whose
+ * last write a failover may have lost is first **repaired**: its entry is removed if it may be old.
+ */
 
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -28,7 +31,6 @@ import { arrivedLate, type Once, type Receipts } from "./Receipts.ts"
 import { Retries } from "./Retries.ts"
 import type { WriteKind } from "./WriteTimes.ts"
 
-/** What every command needs. */
 export interface CallEnvironment {
   readonly servers: Servers
   readonly repairs: Repairs
@@ -68,7 +70,10 @@ export interface RedisRequest<A> {
    * and the server learn what a waiting caller would have shown them.
    */
   readonly isReadOnly?: true
-  /** Whether the write leaves the key's version, as the storing of a loaded value does. */
+  /**
+   * Whether the write leaves the key's version, a small entry whose removal ends the values that were computed from the
+   * key. The storing of a loaded value leaves it.
+   */
   readonly keepsVersion?: boolean
   /** The size of the value that the request sends, if any. */
   readonly bytes?: number
@@ -80,7 +85,10 @@ export interface RedisRequest<A> {
   readonly read: (reply: unknown) => A
 }
 
-/** A tag's new version removes its entries, and its first version only serves a load. */
+/**
+ * Replacing the small entry of a tag (its version) ends the tag's entries, so that counts as a removal. The first
+ * version, which is written conditionally, only serves a load.
+ */
 const kindOf = (key: string, { checksum, isConditional, kind }: RedisRequest<unknown>): WriteKind => {
   if (kind !== undefined) return kind
   if (ReservedKeys.namesTagVersion(key)) return isConditional === true ? "load" : "removal"
@@ -89,7 +97,6 @@ const kindOf = (key: string, { checksum, isConditional, kind }: RedisRequest<unk
 
 export const now = ({ clock }: CallEnvironment): number => Fibers.now(clock)
 
-/** No reply came in time. */
 export const deadlineExceeded: Fault = { reason: "Deadline", detail: "no reply before the command's deadline" }
 const notJson: Fault = { reason: "BadReply", detail: "the reply is not JSON" }
 

@@ -2,8 +2,10 @@
  * A server may lose a `flush` like any other write. No list of keys says what it removed, so it is run again: only on
  * the server that may have lost it, a few times at most, and with a line in the log.
  *
- * The repetition does not remove tag versions. An old version that has come back does no harm, since the entries that
- * it was made for are gone from all servers. Local values record no versions, so their marker is removed.
+ * The repetition does not remove tag versions, the small entries against which tagged entries are checked. An old
+ * version that has come back does no harm, since the entries that it was made for are gone from all servers. Values
+ * that stores keep only in their processes' memory record no versions, so the marker key whose removal ends them all is
+ * removed.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

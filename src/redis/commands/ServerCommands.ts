@@ -40,7 +40,7 @@ const nodeSize =
     Effect.flatMap(mastersOf(env), (masters) => {
       const master = masters.find(({ name }) => name === node)
       if (master === undefined) return Effect.succeedNone
-      // Leases are lists, and do not count as entries.
+      // The marker that a running load puts on an empty key is a list, and does not count as an entry.
       return Effect.map(scan(env, master, Effect.succeed, ["TYPE", "string"]), ({ keys }) => Option.some(keys.size))
     })
 
@@ -99,7 +99,7 @@ export const serverCommands = (
     return {
       TotalRequests: field("total_commands_processed"),
       GetRequests: gets,
-      // Each script that asks for the time also sets a key of its own, such as that of a receipt.
+      // Each script that asks for the time also sets a key of its own, such as the one by which it recognizes a retry.
       PutRequests: Math.max(calls("set") - calls("time"), 0),
       DeleteRequests: field("cmdstat_unlink"),
       CacheMiss: misses

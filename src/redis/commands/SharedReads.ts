@@ -1,6 +1,7 @@
 /**
- * Lets the callers of one turn of the event loop share their reads of a tag version, since many entries have the same
- * tags. The process cannot learn of a write within a turn, so a shared read is new enough for each of its callers.
+ * Lets the callers of one turn of the event loop share their reads of a tag version (the small entry that changes when
+ * a tag expires), since many entries have the same tags. The process cannot learn of a write within a turn, so a shared
+ * read is new enough for each of its callers.
  */
 import type * as Result from "effect/Result"
 import type { Read } from "../../core/backend/Backend.ts"

@@ -1,7 +1,7 @@
 /**
- * Replaces a tag's version in one round trip. A new version must be later than the old one and live as long, so a
- * script reads the old one on the server. `successor` in `cache/tags/TagVersions.ts` has the same rules for a client
- * that reads first.
+ * Expires a tag in one round trip, by replacing its **version**: the small entry against which the tag's entries are
+ * checked. A new version must be later than the old one and live as long, so a script reads the old one on the server.
+ * `successor` in `cache/tags/TagVersions.ts` has the same rules for a client that reads first.
  */
 import type { Entry, WriteOptions } from "../../core/backend/Backend.ts"
 import type { Written } from "../../core/model/Answer.ts"
@@ -13,8 +13,8 @@ import type { RedisRequest } from "./RedisCall.ts"
 
 /**
  * Takes a version's JSON, its TTL in seconds, and the latest `until` that it may inherit, and replies with the text
- * that it has stored. It reads by `MGET`, for which a lease is a miss. It formats the times itself, since `cjson`
- * rounds them to 14 digits.
+ * that it has stored. It reads by `MGET`, for which the list that a running load leaves on an empty key is a miss. It
+ * formats the times itself, since `cjson` rounds them to 14 digits.
  */
 const script = new Script(`
 local new = cjson.decode(ARGV[1])
@@ -58,7 +58,7 @@ export class Successors {
     const args = [text, `${Ttl.toSeconds(entry.ttl)}`, `${inheritsUntil}`]
     let stored = text
     return {
-      // A repair would remove a version that differs from the checksum, so that is taken of what the script has stored.
+      // After a failover, a version that differs from this checksum is removed. So it is taken of the stored text.
       get checksum() {
         return checksumOf(stored)
       },

@@ -11,7 +11,7 @@ import { keptFor } from "../../core/model/IdempotencyKey.ts"
 /** What a write does. A `load` stores what nobody has written, so it overtakes nothing. */
 export type WriteKind = "write" | "removal" | "load"
 
-/** Takes the place of a sender and a group of lanes, so that the record counts as a key of receipts. */
+/** The end of the record's key. It has the form of the keys that record writes' outcomes, so that scans skip it too. */
 export const recordName = "written:0"
 
 const [buckets, keysPerBucket] = [1024, 8]

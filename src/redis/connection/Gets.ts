@@ -1,5 +1,6 @@
 /**
- * Reads entries by `MGET`. Unlike `GET`, it reports a miss for a key that holds only a load's lease, which is a list.
+ * Reads entries by `MGET`. Unlike `GET`, it reports a miss for a key that holds only a lease: the list by which a
+ * running load marks an empty key.
  */
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { OnReply, ServerConnection } from "./Connection.ts"
@@ -29,7 +30,6 @@ const answer = (key: string, fault: Fault | undefined, value: unknown, onReply: 
 const mayBeKeySpecific = (fault: Fault): boolean =>
   fault.reason === "BadReply" && !isTransient(fault) && !lacksCommand(fault)
 
-/** Gets some keys in one request. */
 export const mget = (to: Sender, keys: Array<string>, callbacks: Array<OnReply>): void =>
   to.send("mget", keys, (fault, values) => {
     const isSplit = fault !== undefined && keys.length > 1 && mayBeKeySpecific(fault)

@@ -71,7 +71,7 @@ const content = "(text and redis.sha1hex(text) or found)"
  * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the lease scripts
  * make. `hits` and `misses` are the server's counts of all reads, and `calls` gives the number of calls of a command.
  * Each run of the Lua in `inspectKey` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow
- * it. Each script that calls `TIME` also reads one key, such as that of a receipt, and `GETRANGE` reads
+ * it. Each script that calls `TIME` also reads one key, such as the outcome of an earlier attempt, and `GETRANGE` reads
  * when a key was written.
  */
 export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
@@ -115,7 +115,10 @@ elseif found or kind == 'none' then
 end
 return ${content}`)
 
-/** What the id of a watch begins with. */
+/**
+ * What the id of a watch begins with. A **watch** lets a removal that is repeated after a commit end a value of plain
+ * JSON that was loaded meanwhile, and spare one that was put.
+ */
 export const watchPrefix = `${leasePrefix}watch:`
 
 /**

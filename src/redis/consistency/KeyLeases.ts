@@ -1,7 +1,8 @@
 /**
  * Keeps a loaded value from replacing a newer one. Before a program reads its source, it takes a **lease** on the key
  * by putting a marker there, and the value is stored only if the marker is still there. A plain write by any program
- * removes the marker, so writes need no extra work. To the cache layer, a lease is a `Fence`.
+ * removes the marker, so writes need no extra work. The load holds a **fence**, a token that stands for its lease, and
+ * passes it back with the value.
  */
 import { randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
@@ -105,7 +106,8 @@ export class Leases {
 
   /**
    * Leases a key before its value is loaded. An `"exact"` entry records its own expiry, so the server may keep it until
-   * the load is over. `LeaseScripts.watch` explains a `"watch"`. The reply is a fence, if there can be one.
+   * the load is over. A `"watch"` leaves the key alone, and lets a later removal tell a value that was loaded meanwhile
+   * from one that was put. The reply is a fence, if there can be one.
    */
   take(
     route: Route,

@@ -1,6 +1,6 @@
 /**
  * Notices the Redis masters that may lack removals, after a restart from a snapshot or a replica's promotion, and
- * begins a fault epoch for their keys, which turns the entries that were loaded before into misses.
+ * begins a new **epoch** for their keys. Each loaded entry records its epoch, and one of an earlier epoch is a miss.
  *
  * The **ledger** lists those epochs (`core/backend/FaultEpochs.ts`), and each master has a copy. A **history** is a run
  * of writes on one server, which each restart and promotion ends. A copy's `holder` is `<history>@<time>`: the history

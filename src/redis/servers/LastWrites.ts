@@ -17,7 +17,6 @@ export const lossWindow = 20_000
 /** What a key holds after a write: the checksum of a text, or `deletedChecksum`. */
 export type Checksum = number
 
-/** The checksum of a key after a delete. */
 export const deletedChecksum: Checksum = 0
 
 export const checksumOf = (text: JsonText): Checksum =>

@@ -11,7 +11,6 @@ import type { Server } from "./Server.ts"
 export interface Changes {
   /** The current state, then its changes, until the scope closes. */
   readonly changes: Stream.Stream<Topology>
-  /** Updates the topology from the current state of the masters. */
   readonly changed: (masters: ReadonlyArray<Server>) => void
 }
 

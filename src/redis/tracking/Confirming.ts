@@ -1,4 +1,7 @@
-/** Asks a server, on its tracking connection, to confirm that it has reported every write that has returned. */
+/**
+ * Asks a server, on the connection with `CLIENT TRACKING`, to confirm that it has reported every write that has
+ * returned. A consistent near cache waits for that before it answers from this process's memory.
+ */
 import { faultOf, isTransient } from "../connection/Faults.ts"
 import { fieldOf } from "../connection/Fields.ts"
 import { type Reply, ReplyError } from "./Resp3.ts"

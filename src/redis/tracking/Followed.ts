@@ -1,14 +1,14 @@
 /**
- * Checks that a near cache's tracking connection leads to the same Redis process as its client's commands. A single
- * address may move to another server while the old one runs, and each connection stays where it was made. The near
- * cache would then listen to a server that answers as usual, but reports none of the writes.
+ * Checks that a near cache's **channel**, the connection on which Redis reports writes to it, leads to the same Redis
+ * process as its client's commands. A single address may move to another server while the old one runs, and each
+ * connection stays where it was made. The near cache would then listen to a server that answers as usual, but reports
+ * none of the writes.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Server } from "../servers/Server.ts"
 
-/** The server of a client's commands. */
 export type CommandServer = Pick<Server, "connection" | "name" | "process">
 
 export const otherServer: Fault = {
@@ -41,7 +41,10 @@ export class Followed {
     return own !== undefined && this.#servers.some(({ process = own }) => process !== own)
   }
 
-  /** Whether the channel's server may confirm. Commands without a connection may be on their way to another server. */
+  /**
+   * Whether the channel's server may confirm that all writes have been reported. Commands without a connection may be
+   * on their way to another server.
+   */
   get allowConfirming(): boolean {
     return this.#servers.every(({ connection }) => connection !== undefined) && !this.areElsewhere
   }

@@ -5,7 +5,6 @@ import * as KeyNames from "../connection/KeyNames.ts"
 import { type Reply, reader } from "./Resp3.ts"
 
 export interface Resp3Client {
-  /** Sends a command, and passes its reply on. */
   readonly send: (args: ReadonlyArray<string>, onReply: (reply: Reply) => void) => void
   /** Whether all commands are answered. */
   readonly isIdle: () => boolean
