@@ -57,8 +57,8 @@ export interface Absences {
   readonly newTerm: (node: string, redirect: Extract<Redirect, { _tag: "NewTerm" }>) => boolean
   /**
    * Extends `protocol` so that its requests tell the node `to` which dead owners it stands in for: the owners of `key`,
-   * or all dead nodes if there is no key. Returns `protocol` unchanged if there are none, or if the node keeps no
-   * hints.
+   * or all dead nodes if there is no key. Returns `protocol` unchanged if there are none, or if the node does not
+   * record what is written in an owner's place.
    */
   readonly protocolFor: (protocol: Protocol, to: ClusterState.NodeState, key?: string) => Protocol
   /** Extends `protocol` so that its requests tell `node` that it stands in for these owners. */

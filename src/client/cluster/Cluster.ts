@@ -30,7 +30,6 @@ import * as Routing from "./Routing.ts"
 import * as SharedHostName from "./SharedHostName.ts"
 import * as StateRef from "./StateRef.ts"
 
-/** The state of a client's cluster, and the operations on it. */
 export interface Cluster
   extends Handshake.Handshake,
     Revival.Revival,
@@ -52,7 +51,7 @@ export interface Cluster
   readonly disconnected: (node: string) => Effect.Effect<void>
   /**
    * Records that an idle connection to the node was closed. A restart of the node could go unnoticed without a
-   * connection, so the node is asked again whether it is the raft leader and whether it supports fences.
+   * connection, so the node is asked again whether it is the raft leader and whether it can refuse outdated loads.
    */
   readonly unwatched: (node: string) => Effect.Effect<void>
   /** Takes a new list of nodes, and closes the connections to nodes that are not in it. */

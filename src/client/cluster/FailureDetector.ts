@@ -18,7 +18,7 @@ import type { StateRef } from "./StateRef.ts"
  * - `dead`: the node is out of the ring; the key's next live owner is tried.
  * - `suspect`: the node stays; the command fails.
  * - `local`: not the node's fault, or the node refuses this request: nothing is counted against it; the command fails.
- * - `retry`: the node's dialect has changed; the same node is tried again.
+ * - `retry`: the node's dialect (its version of the protocol) has changed; the same node is tried again.
  * - `redirect`: the node does not lead its raft cluster; a leader search follows.
  */
 export type FailureVerdict = "dead" | "suspect" | "local" | "retry" | "redirect"
@@ -34,7 +34,6 @@ export interface Suspicion extends Pick<Verdicts, "suspect"> {
    * that `unanswered` has sent.
    */
   readonly isSilent: (node: string) => boolean
-  /** A command succeeded on the node. */
   readonly succeeded: (node: string) => Effect.Effect<void>
   /** A probe succeeded, so the node is not silent. Its failures stand, since other commands may still fail. */
   readonly probed: (node: string) => Effect.Effect<void>

@@ -35,7 +35,6 @@ interface FallbackWrite {
 /** The maximum number of keys that are remembered, whatever their size; beyond it, the oldest writes are forgotten. */
 export const maxKeys = 10_000
 
-/** The maximum number of concurrent deletes. */
 const concurrency = 64
 
 /**

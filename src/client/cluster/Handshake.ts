@@ -18,7 +18,6 @@ import { request } from "./ownRequest.ts"
 import type { RingCheck } from "./RingCheck.ts"
 import type { StateRef } from "./StateRef.ts"
 
-/** Why a ping has failed. */
 export interface PingFault extends Fault {
   /**
    * Whether the ping timed out and the node has sent nothing since it began, not even the reply to an older request.

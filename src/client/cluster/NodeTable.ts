@@ -1,6 +1,5 @@
 /** An immutable table of the nodes' states, which is cheap to update and to compare. */
 
-/** The properties of a state that the table needs. */
 interface Named {
   readonly node: string
 }

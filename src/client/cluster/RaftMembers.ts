@@ -15,7 +15,6 @@ import { type Contender, Votes } from "./LeaderVotes.ts"
 import { request } from "./ownRequest.ts"
 import type { StateRef } from "./StateRef.ts"
 
-/** The parts of the cluster that these requests need. */
 export interface RaftMembers {
   readonly ref: StateRef
   readonly handshake: Handshake
@@ -128,8 +127,8 @@ export const findLeading = (
   })
 
 /**
- * Pings those of `nodes` whose last known dialect was not raft, and records their dialect. A node that members name as
- * their leader must have become a raft member since.
+ * Pings those of `nodes` whose last known dialect (version of the protocol) was not raft, and records their dialect. A
+ * node that members name as their leader must have become a raft member since.
  */
 export const refreshDialects = (self: RaftMembers, nodes: ReadonlyArray<string>, endsAt: number): Effect.Effect<void> =>
   Effect.forEach(

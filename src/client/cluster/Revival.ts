@@ -1,4 +1,7 @@
-/** Revival: dead nodes are pinged on a schedule, and by commands that find no live node. */
+/**
+ * Takes dead nodes back into use. They are pinged on a schedule, and by commands that find no live node. Before such a
+ * node serves again, the client passes it the **hints**: its keys that were written on other nodes meanwhile.
+ */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -29,7 +29,7 @@ export interface Abandoned {
    * that, or when the client closes. If the result is undefined, its sender has to withdraw it.
    */
   readonly keep: (node: string, command: string, withdraw: () => void) => OnOutcome | undefined
-  /** Waits for a node's handshake in place of a caller who has left. */
+  /** Waits for a node's first ping in place of a caller who has left. */
   readonly takeOverHandshake: (node: string, deadline: number) => void
   /** Runs a wait for other shared work. If the caller leaves, the client waits in its place. */
   readonly waitFor: <A, E extends Fault>(node: string, shared: Effect.Effect<A, E>) => Effect.Effect<A, E>

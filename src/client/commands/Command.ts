@@ -1,4 +1,7 @@
-/** What all stages of a command share: its environment, its request, and how a reply becomes an answer. */
+/**
+ * What all stages of a command share: its environment, its request, and how a reply becomes an answer. A node's
+ * **dialect** is the version of GhostDB's protocol that it speaks, which a first ping, the **handshake**, finds out.
+ */
 
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -29,7 +32,6 @@ import type { Abandoned } from "./Abandoned.ts"
 import type * as FailoverState from "./FailoverState.ts"
 import * as NodeLimit from "./NodeLimit.ts"
 
-/** What every command needs. */
 export interface Environment {
   readonly cluster: Cluster.Cluster
   readonly abandoned: Abandoned
@@ -72,14 +74,12 @@ export interface Command<A> extends FailoverState.Destination {
   readonly toRequest: ToRequest<A>
   /** Absent for commands without a key. */
   readonly key?: string
-  /** What the command does with its key. */
   readonly access?: "read" | "write"
   /** When the command was issued, and its deadline, in milliseconds of the monotonic clock. */
   readonly startedAt: number
   readonly deadline: number
 }
 
-/** The result of a command. */
 export type CommandResult<A> = Effect.Effect<A, NoMoreServers | KeyError>
 
 /** The first attempt of a command, which has failed on the fast path. The path with failover continues from it. */
@@ -92,10 +92,8 @@ export interface FirstAttempt {
   readonly report?: Cluster.Cluster["failed"]
 }
 
-/** Adds an event to a command's span. */
 export type AddEvent = (name: string, node?: string, reason?: string, others?: Record<string, unknown>) => void
 
-/** Records an attempt that has failed. */
 export const attemptFailed = (env: Environment, node: string, { reason }: Fault, addEvent?: AddEvent): void => {
   env.attempts.failed(node, reason)
   addEvent?.("attempt failed", node, reason)
@@ -113,8 +111,9 @@ export const handshake = (
 /**
  * The last step before a command goes to a node at the time `now`. Gives the protocol to use, or undefined if the
  * node's dialect refuses the key, so that the command is not sent. A read from the leader renews the leader's lease. A
- * write to a fallback node that may have no fences is remembered, so that its key is deleted there later. `write` is
- * undefined for a read. For a write it makes the request, since one that is too large to be sent is not remembered.
+ * write to a node that stands in for the key's dead owner is remembered, so that its key is deleted there later, unless
+ * that is a node of this package (with `fences`), which drops it by itself. `write` is undefined for a read. For a
+ * write it makes the request, since one that is too large to be sent is not remembered.
  */
 export const prepare = (
   { cluster, settings }: Environment,
@@ -155,7 +154,7 @@ export const awaitedNode = (state: ClusterState.ClusterState, to: Routing.Route,
 /**
  * The requests that a node must carry out before `request`, such as the `delete` before a `put`. There are none if the
  * node replaces entries by itself, or if the setting `overwrites` is off. That setting does not apply to this package's
- * own keys for the versions of tags and generations, which are always overwritten.
+ * own keys, such as those that record tags' expiries, which are always overwritten.
  */
 export const earlierOn = (
   { settings }: Environment,

@@ -40,7 +40,6 @@ export const eventsOf =
       ...others
     })
 
-/** Runs a command in a span. */
 const traced = <A>(
   env: Environment,
   { operation }: Telemetry.Recorder,
@@ -63,7 +62,6 @@ const traced = <A>(
 export interface Keyed<A> {
   readonly recorder: Telemetry.Recorder
   readonly key: string
-  /** What the command does with its key. */
   readonly access: "read" | "write"
   readonly toRequest: ToRequest<A>
   /** When the command was issued, in milliseconds of the monotonic clock. */
@@ -263,7 +261,8 @@ export const runProbe = (env: Environment, node: string, fault?: Fault): Effect.
     const startedAt = now(env)
     const probe: Command<unknown> = {
       recorder: Telemetry.recorder("get", undefined),
-      // It asks for a fence as commands do, since a node that awaits its handoff answers other requests anyway.
+      // It is encoded as commands are, since a node that has yet to catch up after an outage answers plain requests
+      // anyway.
       toRequest: ({ dialect }) =>
         protocolOf(dialect, env.cluster.state.current.nodes.get(node)?.fences).get("\u0001probe"),
       only: node,

@@ -8,7 +8,6 @@ import * as ClusterState from "../cluster/ClusterState.ts"
 import type { FailureVerdict } from "../cluster/FailureDetector.ts"
 import type * as Routing from "../cluster/Routing.ts"
 
-/** Where a command goes. */
 export interface Destination {
   readonly route: (state: ClusterState.ClusterState) => Routing.Route
   /** Where the command goes while a raft cluster has no leader; absent if it waits for a leader. */
@@ -19,7 +18,6 @@ export interface Destination {
   readonly isProbe?: true
 }
 
-/** The progress of a command. */
 export interface Progress {
   /** The failures so far, without duplicates. */
   readonly failures: ReadonlyArray<NodeFailure>
@@ -32,7 +30,7 @@ export interface Progress {
   readonly searched: boolean
   /** The last node that refused the command because it does not lead. */
   readonly refusedBy: string | undefined
-  /** The last node that put the command off until a handoff was done. */
+  /** The last node that put the command off until a node that was away had been told what it had missed. */
   readonly deferredBy: string | undefined
   /** Whether the last failure ends the command. */
   readonly ended: boolean
@@ -116,7 +114,7 @@ export const lateHandoff = (node: string): NodeFailure => ({
   detail: "the deadline passed while a node that was away was told what had been written meanwhile"
 })
 
-/** The node has asked for a handoff before it serves the command. */
+/** The node has put the command off: see {@link Progress.deferredBy}. */
 export const afterDeferral = (progress: Progress, node: string): Progress => ({ ...progress, deferredBy: node })
 
 /** All attempts on the node have failed. */
@@ -142,7 +140,6 @@ export const afterDeadline = (progress: Progress, failure: NodeFailure): Progres
   ended: true
 })
 
-/** The dead nodes have been probed. */
 export const afterProbe = (progress: Progress): Progress => ({ ...progress, probed: true })
 
 /** A leader has been searched for. `leader` is undefined if none was found. */

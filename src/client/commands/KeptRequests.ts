@@ -13,7 +13,10 @@ import type { Connections } from "../transport/Transport.ts"
 import type { Abandoned, OnOutcome } from "./Abandoned.ts"
 import type { Environment } from "./Command.ts"
 
-/** The transport's own way to report abandoned requests, unless a wrapper has replaced its `exchange`. */
+/**
+ * The transport's own way to report abandoned requests, unless a user's transport around it has replaced its
+ * `exchange`.
+ */
 export const reportingOf = ({ exchange, handlesEarlier, reporting }: Connections): Connections["reporting"] =>
   handlesEarlier === true && reporting?.replaces === exchange ? reporting : undefined
 

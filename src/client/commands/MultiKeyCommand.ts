@@ -43,7 +43,6 @@ import { lateHandoff } from "./FailoverState.ts"
 import { Group, type GroupOwner } from "./Group.ts"
 import * as NodeLimit from "./NodeLimit.ts"
 
-/** The command on many keys. */
 export interface ManyCommand<A> {
   readonly operation: keyof DataCommands
   readonly access: "read" | "write"

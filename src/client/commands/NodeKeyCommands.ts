@@ -1,4 +1,10 @@
-/** The commands on keys, on nodes. Each makes its request, and has `Execute` or `MultiKeyCommand` run it. */
+/**
+ * The commands on keys, on nodes. Each makes its request, and has `Execute` or `MultiKeyCommand` run it.
+ *
+ * A **fence** is a token that is taken before a load, so that the node can refuse the loaded value if the key was
+ * written meanwhile. GhostDB's Go servers have none. A write on a node with fences also removes the **key's version**:
+ * a small entry beside the key, whose removal ends the cached values that were computed from it.
+ */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
@@ -73,8 +79,8 @@ export const commands = (
     if (isLoaded && options.idempotencyKey === undefined) return run(env, command)
     const idempotent = (env: Environment) =>
       withIdempotencyKeys(env, command, options?.idempotencyKey, (own) => run(env, own))
-    // Only a write that replaces a value must leave a hint for an unreachable owner. An `add`, or the storing of a
-    // loaded value, does not make the owner's entry outdated.
+    // Only a write that replaces a value must later be reported to the key's node (its owner), if that is unreachable.
+    // An `add`, or the storing of a loaded value, does not make the owner's entry outdated.
     return isLoaded || command.operation === "add" ? idempotent(env) : leavingHints(env, command.keys, idempotent)
   }
 
@@ -193,10 +199,7 @@ export const commands = (
   return { ...all, leavesVersion: mayLackFences, mayLackFences }
 }
 
-/**
- * Gets the fences of keys, asking each node for all its keys together. A fence is a token that is taken before a load,
- * so that the node can refuse the loaded value if the key was written meanwhile.
- */
+/** Gets the fences of keys, asking each node for all its keys together. */
 const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
   const { cluster, settings } = env
   const ask = <A>(node: string, own: OwnRequest<A>) =>
@@ -210,7 +213,7 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
     if (to.fences === false) return []
     if (to.fencesByKey !== true) {
       const greeting = yield* ask(to.node, Dialects.greet)
-      // The answer is recorded, because with a configured dialect no handshake may have told the client whether the
+      // The answer is recorded, because with a configured `dialect` no first ping may have told the client whether the
       // node has fences.
       yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
       if (greeting.fence !== Fence.byKey)

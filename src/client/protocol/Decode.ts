@@ -1,4 +1,4 @@
-/** The part of reading replies that all dialects share. */
+/** The part of reading nodes' replies that all dialects (versions of GhostDB's protocol) share. */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Answer from "../../core/model/Answer.ts"
@@ -11,7 +11,10 @@ import { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
 import type { Reply } from "../../core/model/Wire.ts"
 import { isRedirect } from "./Extensions.ts"
 
-/** A node has not carried a command out, and asks for a step of the handoff first. Users never see this. */
+/**
+ * A node has not carried a command out, and asks the client to do something first, such as telling it which writes it
+ * has missed. Users never see this.
+ */
 export interface Redirected {
   readonly reason: "Redirected"
   readonly redirect: Redirect
@@ -21,7 +24,6 @@ export interface Redirected {
 export type Decoded<A> =
   { readonly ok: true; readonly answer: A } | { readonly ok: false; readonly fault: Fault | Redirected }
 
-/** Reads a reply. */
 export type ReplyReader<A> = (reply: Reply) => Decoded<A>
 
 /** Reads the parsed body of a reply, which is undefined if the body is not JSON. */
@@ -52,7 +54,6 @@ export const faultOfStatus = (status: number): Fault => {
   return { reason: "BadReply", detail: advised === undefined ? detail : `${detail}: ${advised}`, status }
 }
 
-/** Reads a reply with another HTTP status than 200. */
 export const notOk = ({ status }: Reply): Decoded<never> => ({ ok: false, fault: faultOfStatus(status) })
 
 /**

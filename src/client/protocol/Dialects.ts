@@ -12,7 +12,6 @@ import { envelopes, gobj } from "./Gobj.ts"
 import type { Protocol, Request } from "./Protocol.ts"
 import { fencedV1, v1 } from "./V1.ts"
 
-/** The protocol of each dialect. */
 export const protocols: { readonly [D in Dialect]: Protocol } = {
   v1,
   v2: gobj("v2"),

@@ -75,7 +75,10 @@ const leaderAddress = (reply: GobjReply): Decoded<Option.Option<string>> => {
   return reply.Message === "" ? none : ok(Option.some(reply.Message))
 }
 
-/** The protocol of v2 and raft servers; with fences, that of this package's nodes. */
+/**
+ * The protocol of v2 and raft servers; with `hasFences`, that of this package's nodes. Their misses carry a fence: a
+ * token by which they refuse the value that is then loaded, if its key was written meanwhile.
+ */
 export const gobj = (dialect: "v2" | "raft", hasFences = false): Protocol => {
   const any: <A>(read: (reply: GobjReply) => Decoded<A>) => DocumentReader<A> = readers[dialect]
   const envelope = <A>(read: (reply: GobjReply) => Decoded<A>) =>

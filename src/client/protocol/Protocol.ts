@@ -1,8 +1,12 @@
 /**
- * The three dialects of GhostDB's servers: requests out, replies in. Pure; knows neither nodes nor connections.
+ * The three dialects (versions of the protocol) of GhostDB's servers: requests out, replies in. Pure; knows neither
+ * nodes nor connections.
  *
  * A {@link Protocol} makes a {@link Request} for each command: where it is posted, its body, and how its reply is read.
  * Reading never throws: a reply that does not answer the command is a `BadReply` fault.
+ *
+ * A **fence** is a token that a node of this package hands out before a value is loaded. The write of that value sends
+ * it back, and is refused if the key was written meanwhile.
  */
 
 import * as Option from "effect/Option"
@@ -180,7 +184,7 @@ export const onKeys = (dialect: KeyDialect): OnKeys => {
 export interface Protocol extends OnKeys {
   readonly dialect: Dialect
   /**
-   * Set only for requests to a fallback node: the unreachable owners that it stands in for, encoded as the request's
+   * Set only for requests to a node that serves the keys of unreachable ones: those nodes, encoded as the request's
    * member `Absent`.
    */
   readonly absent?: string

@@ -1,4 +1,7 @@
-/** The command `count` of this package's nodes. It is written like an `add`, and answered like a `get`. */
+/**
+ * The command `count`, by which this package's nodes count a rate limit. It is written like an `add`, and answered like
+ * a `get`.
+ */
 import * as Schema from "effect/Schema"
 import { parse } from "../../core/model/JsonCodec.ts"
 import type { CountReply, CountRequest } from "../../core/model/RateLimitProtocol.ts"

@@ -31,7 +31,7 @@ import {
 
 /**
  * A v1 server's reply about a key: to `get` and, as an echo, to `put`. Only a miss on a node of this package has a
- * fence.
+ * fence: a token by which it refuses the value that is then loaded, if the key was written meanwhile.
  */
 const pair = enveloped(
   Schema.Struct({
@@ -92,7 +92,6 @@ const lacking = (command: string): Request<Option.Option<never>> => ({
 /** A key that no user has. It is put and deleted before each flush. */
 const filler = "\u0001flush"
 
-/** The protocol of v1 servers. */
 export const v1: Protocol = {
   dialect: "v1",
   allowsEmptyKey: false,
