@@ -1,6 +1,6 @@
 /**
  * Describes a cache entry for `ghostdb get --explain` and `ghostdb ui`: as a JSON document, and as labelled lines of
- * text.
+ * text. An entry's **inner keys** are those that its load has read from the cache, so that a write of one ends it.
  */
 import * as Owners from "../../cache/context/Owners.ts"
 import { span, toJson } from "../terminal/output.ts"

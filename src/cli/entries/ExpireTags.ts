@@ -1,6 +1,7 @@
 /**
  * Expires tags and clears stores from the command, which has no access to the program's store definitions, and finds
- * out whether any entry was invalidated.
+ * out whether any entry was invalidated. Both replace a **version**: the small entry, one for each tag or store,
+ * against which cached entries are checked.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -67,7 +68,7 @@ const outcomeOf = Effect.fnUntraced(function* (
   }
   if (uses.includes("used")) return { result: words.success, note: null } satisfies Outcome
   // A node that is dead to this command may hold the tag's version, and programs may still reach that node. So finding
-  // no version on its fallback node does not prove that the tag is unused.
+  // no version on the node that stands in for it does not prove that the tag is unused.
   const dead = Option.match(yield* Stream.runHead(db.topology), {
     onNone: () => [],
     onSome: ({ dead, placement }) => (placement === "replicated" ? [] : dead.map(({ node }) => node))
@@ -83,7 +84,7 @@ const outcomeOf = Effect.fnUntraced(function* (
 })
 
 /**
- * Does what `GhostDB.expireTags` does. Expiring the tag of a declared table also invalidates the entries that have read
+ * Does what `GhostDB.expireTags` does. Expiring the tag of a database table also invalidates the entries that have read
  * only some of its rows.
  */
 export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scope, given: ReadonlyArray<string>) {

@@ -1,6 +1,10 @@
 /**
  * Works out how a store would treat the JSON under a key: as fresh, stale or a miss. It needs no definition of the
  * store, which the command does not have, and it writes no entry.
+ *
+ * Each tag and clearable store has a **tag version**, a small entry that an expiry or a clear replaces. So has each
+ * **inner key**, a key that an entry's load has read from the cache. An entry records the versions that it has seen,
+ * and ends when one of them changes.
  */
 
 import * as Clock from "effect/Clock"
@@ -78,8 +82,9 @@ const guessPrefix = Effect.fnUntraced(function* (
 })
 
 /**
- * Whether a client would load an entry again, because its server may have missed a removal. The command takes no part
- * in gossip: if it reported a node that only the operator cannot reach, all clients would lose their hits.
+ * Whether a client would load an entry again, because its server may have missed a removal. The command never reports
+ * unreachable nodes, as clients do: if it reported a node that only the operator cannot reach, all clients would lose
+ * their hits.
  */
 const mayHaveMissedRemoval = Effect.fnUntraced(function* (
   { context }: Backend,

@@ -10,7 +10,7 @@ import { type Route, routeOf } from "./Route.ts"
 
 /**
  * Where a key is stored. On Redis, `server` says where, and `node` is null. `standsInFor` is the dead owner of the key
- * if `node` is a fallback node.
+ * if `node` serves the key in its place.
  */
 export interface Place extends Located {
   readonly node: string | null
@@ -20,7 +20,10 @@ export interface Place extends Located {
 
 export type FindPlace = (key: string) => Effect.Effect<Place, never, GhostDB>
 
-/** Asks the node of a route about a key. A fallback node is not asked, since it holds the entry under another key. */
+/**
+ * Asks the node of a route about a key. A dead owner's stand-in is not asked, since it holds the entry under another
+ * key.
+ */
 export const locateOn = (connections: Connections, { absent, node }: Route, key: string): Effect.Effect<Located> =>
   absent.length === 0 ? locate(connections, node, key) : Effect.succeed({})
 

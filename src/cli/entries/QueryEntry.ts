@@ -1,7 +1,7 @@
 /**
  * Describes, for `ghostdb get --explain`, a query's result that the processes of `PgCache.layerShared` share. They
- * check it against the change records in PostgreSQL, which the command cannot read, so it can tell only whether the TTL
- * is over.
+ * check it against the log of changed rows that triggers keep in PostgreSQL, which the command cannot read, so it can
+ * tell only whether the TTL is over.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

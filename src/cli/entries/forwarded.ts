@@ -1,6 +1,6 @@
 /**
- * A program that cannot reach a node puts that node's keys on a fallback node. This file carries a write of the
- * `ghostdb` command to those nodes too, so that an operator's delete also ends such copies.
+ * A program that cannot reach a node puts that node's keys on another one, its **fallback node**. This file carries a
+ * write of the `ghostdb` command to those nodes too, so that an operator's delete also ends such copies.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

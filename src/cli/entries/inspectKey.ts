@@ -11,8 +11,9 @@ import * as InspectEntry from "./InspectEntry.ts"
 import * as QueryEntry from "./QueryEntry.ts"
 
 /**
- * Reads a key's own value, and the entry of a query that is spelled like it. `clearable` is the prefix of the key's
- * store, if it is known. `findPlace` is asked after the read, since only that shows the client which servers are dead.
+ * Reads a key's own value, and the shared result of a `PgCache` query with the same key. `clearable` is the prefix of
+ * the key's store, if it is known. `findPlace` is asked after the read, since only that shows the client which servers
+ * are dead.
  */
 export const inspectKey = Effect.fnUntraced(function* <Place extends Located, R>(
   db: GhostDBService,

@@ -1,7 +1,7 @@
 /**
  * A node's role as a fallback node: it serves the keys of other nodes, their owners, while clients cannot reach those.
  * It stores these entries under prefixed keys, apart from its own (`FallbackTerms`), and records which keys are
- * written, as hints for their owners (`HintStore`).
+ * written. Clients carry these **hints** to an owner that returns, which then drops those keys (`HintStore`).
  */
 
 import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/FallbackFields.ts"
@@ -22,7 +22,6 @@ import type { Link } from "./Witnesses.ts"
  */
 const maxAnnounced = 50
 
-/** What a fallback node needs of its node. */
 interface Parts {
   readonly entries: Keyspace
   readonly fences: Fences
@@ -82,7 +81,8 @@ export class Fallback {
 
   /**
    * Records a hint that a key of the `absent` owners was written here. Without a key, all their keys count as written.
-   * The hint of a removal that `isSparing` counts as earlier than any write, so that it ends only loaded values.
+   * A removal that `isSparing` must end only loaded values, and none that was put, so its hint counts as earlier than
+   * any write.
    */
   written(absent: string, key: string | undefined, now: number, isSparing = false): void {
     const owners = decodeAbsent(absent).map(({ owner }) => owner)

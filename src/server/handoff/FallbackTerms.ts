@@ -23,7 +23,7 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import { type Link, Witnesses } from "./Witnesses.ts"
 
 /**
- * The prefix of the keys of all entries that are held for other owners. As a hint or a written key, the prefix alone
+ * The prefix of the keys of all entries that are held for other owners. In a list of written keys, the prefix alone
  * stands for all those entries.
  */
 export const fallbackPrefix = "\u0001absent:"
@@ -67,7 +67,9 @@ export interface Place {
   readonly key: string
   /** Since when the node has stood in for all of the key's unreachable owners, in milliseconds since the epoch. */
   readonly since: number
-  /** The namespaces of the absent owners, joined into one word. The fence of a missing tag version ends with it. */
+  /**
+   * The namespaces of the absent owners, joined into one word. Some misses carry it, so that clients notice a switch.
+   */
   readonly name: string
 }
 

@@ -6,6 +6,9 @@
  *
  * This file is the returning node's role. It answers the messages of `/handover`, and carries out what `HandoffState`
  * decides. `FallbackRole` is a peer's role, and README.md has the whole protocol.
+ *
+ * A **tag version** is a small entry that is replaced when its tag expires, which ends the entries that have recorded
+ * the old one. So a hinted tag version is replaced, not dropped.
  */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
@@ -29,7 +32,6 @@ import * as StartState from "./StartState.ts"
 import type { Link } from "./Witnesses.ts"
 import { fitsFilter } from "./WrittenKeys.ts"
 
-/** What the handoff needs of its node. */
 export interface HandoffNode {
   readonly dialect: Dialect
   readonly entries: Keyspace
@@ -269,8 +271,8 @@ export class Handoff {
     fences.written(key)
     fences.tagLosses.written(key)
     const ends = renewsVersions && isTagVersion(key) && !isGeneration(key)
-    // COMPAT(0.2.0, data): Entries of that release would be valid again once the new version expires, unless the epoch
-    // changes.
+    // COMPAT(0.2.0, data): Entries of that release would be valid again once the new version expires, unless it counts
+    // as lost.
     if (ends) fences.tagLosses.lost(key, now)
     const write: Write = isTagVersion(key)
       ? nextVersion(dialect, entries, key, now, ends ? now + versionLife : Infinity)

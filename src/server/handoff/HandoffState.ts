@@ -1,13 +1,11 @@
 /**
- * The state machine that decides whether a node may serve its own keys after an outage. The state is immutable and the
- * transitions are pure: `Handoff` carries out their actions. README.md has the diagram. All times are milliseconds
- * since the epoch, by this node's clock.
+ * The state machine that decides whether a node may serve its own keys after an outage. Meanwhile other nodes, its
+ * **peers**, have taken writes of those keys, and listed them as **hints**. In a **handoff**, a client brings it those
+ * lists. The state is immutable and the transitions are pure: `Handoff` carries out their actions. README.md has the
+ * diagram. All times are milliseconds since the epoch, by this node's clock.
  */
 
-/**
- * The other nodes whose hints (the keys that they wrote in this node's place) are still missing. Each maps to the time
- * from which its hints must be complete.
- */
+/** The peers whose hints are still missing. Each maps to the time from which its hints must be complete. */
 type Awaited = ReadonlyMap<string, number>
 
 export type HandoffState = {

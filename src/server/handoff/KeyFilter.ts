@@ -42,7 +42,6 @@ export class KeyFilter {
     return bytes?.length === filterBytes ? new KeyFilter(bytes) : undefined
   }
 
-  /** Gives the filter as Base64. */
   encode(): string {
     return this.bytes.toBase64()
   }

@@ -27,8 +27,8 @@ const reminderInterval = { min: 250, max: 5000 }
 export class Quarantine {
   readonly since: number
   /**
-   * A random name for this quarantine. It is appended to the fence sent with the miss of a tag version, so that clients
-   * do not take a hidden version for one that has been missing all along.
+   * A random name for this quarantine. It is sent with the miss of a tag version (the small entry that records a tag's
+   * expiry), so that clients do not take a hidden version for one that has been missing all along.
    */
   readonly name = `.${crypto.randomUUID().slice(0, 8)}`
   readonly #verified: Lru<string, true>

@@ -16,8 +16,8 @@ export const sizeOf = (key: string): number => key.length + 32
 
 /**
  * Whether a written key may go into a Bloom filter instead of being listed. With a filter the owner can only drop the
- * matching entries. That is not enough for a tag version, which the owner must replace, nor for `fallbackPrefix`, which
- * tells it to drop the entries that it holds for other nodes.
+ * matching entries. That is not enough for a tag version (the small entry that records a tag's expiry), which the owner
+ * must replace, nor for `fallbackPrefix`, which tells it to drop the entries that it holds for other nodes.
  */
 export const fitsFilter = (key: string): boolean => !isTagVersion(key) && !key.startsWith(fallbackPrefix)
 

@@ -2,6 +2,8 @@
  * Hands out fences, and tells whether a key was written since a fence was handed out. A fence is a token that comes
  * with a miss, and that the client sends back with the value that it has loaded. If the key was written in between,
  * that value may be outdated, and the fence is said to be broken.
+ *
+ * A fence also tells since when the node has lost no **tag version**, the small entry that records a tag's expiry.
  */
 import { isWatch } from "../../core/model/Fence.ts"
 import { KeyHash, utf8Of } from "./KeyHash.ts"
@@ -25,7 +27,7 @@ export interface WriteLog {
   readonly allWritten: () => void
   /** A tag version was written or lost. */
   readonly tagVersionChanged: () => void
-  /** Records that the node has taken a write in the place of another node, and so has a new hint for that node. */
+  /** Records that the node has taken a write in the place of another node, which has yet to learn of it. */
   readonly hinted: () => void
   /** The node may have missed writes from this time on; undefined when it has caught up. */
   readonly behind: (since: number | undefined) => void
@@ -34,7 +36,7 @@ export interface WriteLog {
 export class Fences {
   readonly log: (WriteLog | undefined) | undefined
   readonly tagLosses: TagLosses
-  /** The members of a raft cluster share their receipts, as they do their fences. */
+  /** The replies that retried writes get again. The members of a raft cluster share them, as they do their fences. */
   readonly receipts = new Receipts<NodeReply>()
   readonly #history = new WriteHistory()
   readonly #times: WriteTimes
@@ -44,8 +46,8 @@ export class Fences {
   #run = randomName()
 
   /**
-   * `since` is the time since which the node has lost no tag version, and `epoch` is the prefix of the tag epochs that
-   * its last run saved. Both are passed to `TagLosses`.
+   * `since` is the time since which the node has lost no tag version, and `epoch` is what its last run saved of the
+   * names for missing versions. Both are passed to `TagLosses`.
    */
   constructor(since: number, log?: WriteLog | undefined, epoch?: string | undefined) {
     this.log = log
@@ -77,8 +79,9 @@ export class Fences {
   }
 
   /**
-   * Breaks the fences of a key, because it was written or deleted. Storing a loaded value does not count as a write.
-   * With `sparesWatches`, the write leaves no value that may be an only copy, and is recorded under another hash.
+   * Breaks the fences of a key, because it was written or deleted. Storing a loaded value does not count as a write. A
+   * **watch** is a fence that only a `put` or an `add` of a value without a fence breaks. Any other write
+   * `sparesWatches`, and is recorded under another hash.
    */
   written(key: string, sparesWatches = false): void {
     const { bytes, length } = utf8Of(key)

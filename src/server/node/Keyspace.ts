@@ -14,8 +14,8 @@ export interface NodeEntry {
   /** Milliseconds since the epoch; `Infinity` is never. */
   readonly expiresAt: number
   /**
-   * When the value was put or added, by the node's monotonic clock, so that the hint of an earlier write can spare it.
-   * A loaded value has no such time, and a snapshot keeps none.
+   * When the value was put or added, by the node's monotonic clock, so that it stays when the node learns of an earlier
+   * write of its key on another node. A loaded value has no such time, and a snapshot keeps none.
    */
   readonly writtenAt?: number | undefined
 }
@@ -24,7 +24,10 @@ export interface NodeEntry {
 export interface Origin {
   /** Whether a program has made the entry after a miss, and so can make it again. */
   readonly isLoaded?: boolean
-  /** Whether the entry replaces a tag's version. It is then no more worth keeping than the version that it replaces. */
+  /**
+   * Whether the entry replaces a tag's version, the small entry that records the tag's expiry. It is then no more worth
+   * keeping than the version that it replaces.
+   */
   readonly isSuccessor?: boolean
 }
 
@@ -76,7 +79,7 @@ const stateKey = /^\u0001(?:prefix|lock|RateLimiter|\w+-generation):/
 
 /**
  * Whether a key holds this package's internal state, such as a lock. No loader can recreate such an entry, so it never
- * counts as a loaded value, even if it was stored with a fence.
+ * counts as a loaded value, even if it was stored conditionally, as those are.
  */
 export const isState = (key: string): boolean => key.charCodeAt(0) === 1 && stateKey.test(key)
 

@@ -16,10 +16,8 @@ export type CommandCounts = { readonly [Command in NodeCommand | "unknown"]: num
 /** The outcomes that application metrics report. */
 export type CommandOutcome = "miss" | "stored" | "notStored" | "removed" | "notFound" | "flushed" | "notFlushed"
 
-/** How many requests have had each outcome. */
 export type OutcomeCounts = { readonly [Name in CommandOutcome]: number }
 
-/** How a {@link NodeMetrics} records its rows. */
 export interface NodeMetricsOptions {
   /** Milliseconds between two rows. */
   readonly interval: number

@@ -143,13 +143,11 @@ export interface ServerDialect {
   readonly metrics: (rows: string) => NodeReply
 }
 
-/** The content type of the replies that are JSON. */
 export const jsonType = "application/json; charset=UTF-8"
 
 /** The content type of the replies that are not JSON. */
 export const textType = "text/plain; charset=utf-8"
 
-/** A JSON reply with status 200. */
 export const ok = (body: string): NodeReply => ({ status: 200, contentType: jsonType, body })
 
 /** The JSON members, without braces, that the reply {@link ServerDialect.replacing} has in all dialects. */
@@ -162,7 +160,6 @@ export const unreadable = (problem: string): NodeRequest => ({ key: "", value: "
 /** The parsed body of the request that is being answered. Its members, and their members, are looked up by name. */
 export const document = new JsonDocument()
 
-/** The names of the members that requests have. */
 export const names: Readonly<
   Record<
     "absent" | "fence" | "gobj" | "key" | "left" | "memory" | "replaces" | "seen" | "idempotencyKey" | "ttl" | "value",

@@ -1,4 +1,7 @@
-/** The dialects of the servers since 2.0: requests and replies carry a `Gobj` object. */
+/**
+ * How a node reads requests and writes replies in the protocols (dialects) of GhostDB since 2.0, where both carry a
+ * `Gobj` object. The member `Fence` is this package's: a token by which a node refuses an outdated load.
+ */
 
 import type { JsonText } from "../../core/model/Wire.ts"
 import { goErrorDocument } from "./GoErrors.ts"

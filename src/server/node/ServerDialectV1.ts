@@ -1,4 +1,7 @@
-/** The dialect of server 1.0: plain pairs of a key and a string that contains the value's JSON document. */
+/**
+ * How a node reads requests and writes replies in the protocol of GhostDB 1.0: plain pairs of a key and a string that
+ * contains the value's JSON document.
+ */
 
 import { stringOf } from "../../core/model/JsonCodec.ts"
 import type { JsonText } from "../../core/model/Wire.ts"
@@ -52,7 +55,6 @@ const decodeV1 = (body: JsonText, needsValue: boolean, emulateQuirks: boolean): 
   }
 }
 
-/** The `v1` dialect. */
 export const makeV1 = (emulateQuirks: boolean): ServerDialect => {
   const message = (text: string): NodeReply => ok(`{"Message":${goString(text)}}\n`)
   const before = (key: string): string => `{"Key":${goString(key)},"Value":`

@@ -51,8 +51,8 @@ export const expiredAt = (key: string, json: JsonText): number | undefined => {
 export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:") || KeyVersion.is(key)
 
 /**
- * Whether a tag version has the flag `put`, by which a client asks that a full node not evict it early (on probation).
- * The version was then made for a value that is put or that is already in use, and must stay as long as that value.
+ * Whether a tag version has the flag `put`, by which a client asks that a full node not evict it early. The version was
+ * then made for a value that is put or that is already in use, and must stay as long as that value.
  */
 export const isForPut = (json: JsonText): boolean => membersOf(json).put === true
 

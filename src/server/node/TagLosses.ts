@@ -37,7 +37,10 @@ export class TagLosses {
     this.epochs = new Epochs(hash, epoch)
   }
 
-  /** The state to save for the node's next run: since when it has lost no tag version, and the prefix of its epochs. */
+  /**
+   * The state to save for the node's next run: since when it has lost no tag version, and the prefix of its epochs,
+   * which are names for missing versions.
+   */
   get saved(): { readonly since: number; readonly epoch: string | undefined } {
     return { since: Math.max(this.#since, this.#lostInAny + 1), epoch: this.epochs.saved }
   }
