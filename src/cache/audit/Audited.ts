@@ -1,7 +1,7 @@
 /**
- * The tests that run in `auditAll`, and the clients that are audited. A server that tests share runs in fibers of its
- * own, and a test need not have that server's client in its context. So tests and clients find each other through this
- * registry.
+ * The tests that run in `auditAll`, and the clients that are **audited**: their hits are compared with fresh loads, and
+ * each difference is a **finding**. A server that tests share runs in fibers of its own, and a test need not have that
+ * server's client in its context. So tests and clients find each other through this registry.
  */
 import * as Effect from "effect/Effect"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"

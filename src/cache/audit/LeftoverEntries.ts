@@ -1,6 +1,7 @@
 /**
- * Checks the entries that a test leaves behind on an audited client. Most tests of a write do not read again, so no hit
- * would show that its invalidation is missing.
+ * Checks the entries that a test leaves behind on a client of `GhostDB.audited`, by comparing them with fresh loads.
+ * Most tests of a write do not read again, so no hit would show that its invalidation is missing. A **declared table**
+ * is one whose writes the outbox invalidates by itself.
  */
 
 import * as Arr from "effect/Array"

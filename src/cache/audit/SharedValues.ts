@@ -1,7 +1,7 @@
 /**
- * Finds a caller on an audited client who changes a value that a near cache shares. The first reads of a key get copies,
- * and few tests read more often. So the plain data of each copy is frozen, and its instances are compared at the end
- * of the test.
+ * For tests with `GhostDB.audited`: finds a caller who changes a value that a near cache with `shareValues` gives to
+ * all callers. The first reads of a key get copies, and few tests read more often. So the plain data of each copy is
+ * frozen, and its instances are compared at the end of the test.
  */
 
 import * as Effect from "effect/Effect"

@@ -14,7 +14,6 @@ import * as Eager from "../../core/runtime/Eager.ts"
 import * as Redaction from "../../core/telemetry/Redaction.ts"
 import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
 
-/** Whether JSON has at most `depth` levels. */
 const isShallow = (json: unknown, depth: number): boolean => {
   if (typeof json !== "object" || json === null) return true
   if (depth === 0) return false

@@ -6,7 +6,6 @@ import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
 import { guardOf, type List, type Shape, type Struct, shapeOf } from "./SchemaShape.ts"
 import { isObject } from "./ValueKinds.ts"
 
-/** Keeps the answer of a function for each node. */
 export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.AST) => A) => {
   const known = new WeakMap<SchemaAST.AST, A>()
   return (ast) => {

@@ -1,12 +1,13 @@
 /**
- * The keys and tags whose data a caller is changing, inside `invalidating` or in an untracked transaction. Their loaded
- * entries may be older than the caller's own write, and so may other callers' loads of them.
+ * The keys and tags whose data a caller is changing, inside `invalidating` or in a transaction whose rollback this
+ * package does not see. Their loaded entries may be older than the caller's own write, and so may other callers' loads
+ * of them.
  */
 import * as Effect from "effect/Effect"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
-/** Keys of entries, or of tag versions. */
+/** The keys of entries, or those under which the server keeps tags. */
 interface Changed {
   readonly kind: "entries" | "tags"
   readonly keys: ReadonlyArray<string>
@@ -17,7 +18,7 @@ export class Changes {
   isRunning = true
   hasTags = false
   readonly keys = new Set<string>()
-  /** What the keys of tenants are called outside namespaces. */
+  /** The keys of tenants, without the prefix of the tenant's namespace. */
   readonly outside = new Set<string>()
 
   add({ keys, kind }: Changed): void {
@@ -50,7 +51,7 @@ export const during = <A, E, R>(changed: Changed, write: Effect.Effect<A, E, R>)
     )
   })
 
-/** Whether a reader is in a tenant's namespace or outside, if the writes of the other side end its loaded entries. */
+/** Where a reader is, if writes on the other side invalidate its entries too: in a tenant's namespace, or outside. */
 export type Side = "outside" | "tenant" | undefined
 
 export const include = (all: Around, key: string, side: Side): boolean =>

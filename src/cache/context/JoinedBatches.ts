@@ -1,8 +1,7 @@
 /**
  * Flags a batch of an Effect `RequestResolver` that a tenant may have joined, although its first caller has no
- * namespace. The batch runs with that caller's context, so it would otherwise cache the tenant's data for everybody. No
- * supervisor hears of such a batch, so this module looks at each fiber that resumes, from the first tenant of a process
- * on.
+ * namespace. The batch runs with that caller's context, so it would otherwise cache the tenant's data for everybody.
+ * Effect has no hook for such a batch, so this module looks at each fiber that resumes, once the process has a tenant.
  *
  * The flag is decided once, when the batch takes no more requests. If it were decided for each call, a resolver could
  * miss a counter while the tenant waits, answer the tenant, and then overwrite the counter.

@@ -1,4 +1,7 @@
-/** Runs effects in a namespace, and tells a store which tenant its caller works for. */
+/**
+ * Runs effects in a **namespace**, which keeps one tenant's keys apart, and tells a store which tenant its caller works
+ * for. A namespace's `owner` is a tenant, `nobody` outside any, or `everybody` if the caller may work for any tenant.
+ */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import { perProcess } from "../../core/model/perProcess.ts"

@@ -1,6 +1,7 @@
 /**
  * The owner of an entry is one tenant, all tenants, or nobody. This module derives the entry's key and tags from its
- * owner. A tag has a version for each owner, so that an `expireTags` ends all entries that its caller can have meant:
+ * owner. A tag has a **version** for each owner: a small entry that `expireTags` replaces, which invalidates the
+ * entries that have recorded it. So an expiry ends all entries that its caller can have meant:
  *
  * | an entry of | records the versions of | and so ends by an `expireTags`       |
  * | ----------- | ----------------------- | ------------------------------------ |

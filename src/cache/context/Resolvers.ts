@@ -3,7 +3,8 @@
  * batch with the context of its first caller alone, yet the tags that the batch reads belong to all callers' loads.
  *
  * Without `Resolver.forCallers`, nothing shows which batch a request is in. So each batch counts as serving every fiber
- * of a load or a tenant that waits for any request. `Watched.ts` knows those fibers.
+ * of a load or a tenant that waits for any request. Those fibers are **watched**, by `Watched.ts`. A fiber's **frame**
+ * lists the cache loads that it runs inside.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -15,7 +16,8 @@ import * as Watched from "./Watched.ts"
 
 /**
  * Whether a fiber may run a batch that has begun outside the load or the namespace that it has `entered`, if any. A
- * batch has no flags if its first caller is not watched, and only its scheduler is a sign of it then.
+ * batch has no flags if its first caller is not watched. The only sign then is the scheduler that Effect puts into a
+ * batch's context.
  */
 export const looksLikeBatch = (fiber: AnyFiber, entered: object | undefined): boolean =>
   Watched.hasScheduler(fiber.context) && (entered === undefined || !Watched.isWatched(fiber))

@@ -8,9 +8,9 @@ export class StoreUse {
   isUsedOutside = false
   isPutByTenants = false
   isLoadedByTenants = false
-  /** Whether the client has stored or found a tenant's entry that follows its key outside namespaces. */
+  /** Whether the client has stored or found a tenant's entry that a write of its key outside would invalidate. */
   hasFollowers = false
-  /** Whether it has stored or found a tenant's written value, or the marker of one. */
+  /** Whether it has stored or found a value that a tenant has put, or the marker entry that records such a put. */
   hasWrittenValues = false
   /** Whether a removal outside namespaces has looked for such a marker. */
   isChecked = false

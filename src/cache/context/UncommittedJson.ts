@@ -1,7 +1,8 @@
 /**
- * Remembers the plain JSON that a client has put in untracked transactions, which may yet roll back. Other entries
- * store a flag for that (`transactions/Uncommitted.ts`). Plain JSON has no room for it, so the client keeps the flag in
- * memory, where other clients cannot see it.
+ * Remembers the plain JSON that a client has put in **untracked** transactions, whose puts cannot wait for the commit,
+ * and which may yet roll back. Other entries store a **flag** for that, the transaction's id
+ * (`transactions/Uncommitted.ts`). Plain JSON has no room for it, so the client keeps the flag in memory, where other
+ * clients cannot see it.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -20,7 +21,7 @@ interface Put {
 
 const maxKeys = 10_000
 
-/** A key has several puts, since one may fail, and behind a user's wrapper a key may stand for several entries. */
+/** A key has several puts, since one may fail, and a user's own service may map one key to several entries. */
 const maxPutsOfKey = 8
 
 const ofClient = perOwner<ClientContext, { puts?: Lru<string, ReadonlyArray<Put>> }>("UncommittedJson", () => ({}))

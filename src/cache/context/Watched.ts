@@ -1,7 +1,8 @@
 /**
- * Watches the fibers of loads and of tenants, by one `Supervisor`. Effect runs a resolver's batch with the context of
- * its first caller, and tells nobody of the others. So this module flags each batch that a watched fiber begins, and
- * knows which watched fibers have joined some batch.
+ * Watches the fibers of cache loads and of tenants, by one `Supervisor`, so that a `RequestResolver` does not cache
+ * data under the wrong tags or tenant. Effect runs a resolver's batch with the context of its first caller, and tells
+ * nobody of the others. So this module flags each batch that a watched fiber begins, and knows which watched fibers
+ * have joined some batch.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -22,7 +23,7 @@ export type Flag = Context.Reference<boolean>
 /** The flags of a batch, which all that it forks inherits. This one stays for good. */
 export const InBatch: Flag = Fibers.reference("effect-ghostdb/InBatch", false)
 
-/** The frame of the context is only that of the batch's first caller. */
+/** The loads that the context names are only those of the batch's first caller. */
 export const ForOtherLoads: Flag = Fibers.reference("effect-ghostdb/ForOtherLoads", false)
 
 /** The namespace of the context is only that of the batch's first caller. */
@@ -36,7 +37,7 @@ const flagged = (batch: AnyFiber) =>
   )
 
 const haveSameServices = (first: Context.Context<never>, second: Context.Context<never>) => {
-  // That tells an observed load from its starter, without a copy of either context.
+  // That tells a load whose statements are observed from its starter, without a copy of either context.
   if (Context.get(first, Supervisor.Supervisor) !== Context.get(second, Supervisor.Supervisor)) return false
   const [one, other] = [Fibers.mapOf(first), Fibers.mapOf(second)]
   return one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
@@ -46,7 +47,7 @@ const haveSameServices = (first: Context.Context<never>, second: Context.Context
 export const hasScheduler = (context: Context.Context<never>): boolean =>
   Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined || !EffectInternals.namesSchedulers()
 
-/** Is told that a fiber gets the answer to a request. That `isAnnounced` if its batch has known of the fiber. */
+/** Is told that a fiber gets the answer to a request. `isAnnounced` says that the batch has known of the fiber. */
 export type OnAnswer = (fiber: AnyFiber, isAnnounced: boolean) => void
 
 class Watcher implements Supervisor.Supervisor {

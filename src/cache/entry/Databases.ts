@@ -1,6 +1,7 @@
 /**
- * Says which databases an entry's declared tables were read from, so that two databases on one cache do not serve each
- * other's rows. An entry stores that itself, since a tag would add a version to each read.
+ * Says which databases an entry's tables were read from, so that two databases on one cache do not serve each other's
+ * rows. An entry stores that itself, since one more tag would have to be checked on each read. It covers the tables
+ * that the user has **declared** to an **outbox**, which invalidates entries after one database's commits.
  */
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { perOwner } from "../../core/model/perProcess.ts"

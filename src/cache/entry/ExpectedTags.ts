@@ -1,12 +1,16 @@
 /**
- * The tags that a key's entry is expected to have, before it is read or loaded. Their versions are read together with
- * the entry, which saves a hit its second round trip. Only the tags that the entry really has decide whether it is
- * valid.
+ * The tags that a key's entry is expected to have, before it is read or loaded. Each tag has a **version**, a small
+ * entry on the server that shows whether it was expired. Reading those together with the entry saves a hit its second
+ * round trip. Only the tags that the entry really has decide whether it is valid.
  *
- * | an expected tag | comes from                                                 | if its version has not come with the lookup |
- * | --------------- | ---------------------------------------------------------- | ------------------------------------------- |
- * | is **named**    | the options, or a tenant's key outside namespaces          | a load reads or makes it before it begins   |
- * | is **guessed**  | the patterns of the store's entries, or the key's last one | nobody waits for it                         |
+ * | an expected tag | comes from                                                 | if its version has not come with the
+ * lookup |
+ * | --------------- | ---------------------------------------------------------- |
+ * ------------------------------------------- |
+ * | is **named**    | the options, or a tenant's key outside namespaces          | a load reads or makes it before it
+ * begins   |
+ * | is **guessed**  | the patterns of the store's entries, or the key's last one | nobody waits for it
+ * |
  *
  * Guesses cover the tags of `dependsOn`, of declared tables, of inner entries, and those that are made of the value.
  */
@@ -77,7 +81,7 @@ export const named = <A, R>(
   return entries.tagKeys(fixedTags.length === 0 && ofKey.length < 2 ? ofKey : [...new Set([...fixedTags, ...ofKey])])
 }
 
-/** Whether a tenant's entry may follow its key outside namespaces. Not if the store has shown only written values. */
+/** Whether a tenant's entry may depend on the same key outside namespaces. Not if the store has shown only puts. */
 const mayFollowOutside = <A, R>({ backend, entries }: Use<A, R>): boolean => {
   if (!loadsFollowOutside(entries)) return false
   const { hasFollowers, hasWrittenValues } = StoreUse.of(backend.context, entries.name.text)
@@ -118,8 +122,8 @@ export const union = (all: ReadonlyArray<Expected>): Expected => {
 }
 
 /**
- * Whether tags are guessed for this store. Behind a user's wrapper, versions are never read with their entries, so a
- * guess would be of no use.
+ * Whether tags are guessed for this store. Behind a user's own service around the client, versions are never read with
+ * their entries, so a guess would be of no use.
  */
 const mayGuess = <A, R>({ backend, entries }: Use<A, R>) => backend.wrapper === undefined && entries.format.isExact
 

@@ -1,11 +1,11 @@
 /**
- * Versions of a value, for processes whose schemas differ. They lie side by side under one key, so that a `put` or a
- * `delete` by any process ends them all: with a key for each, other processes would go on reading the value that the
- * write has replaced.
+ * Implements a store's option `version`, for processes whose schemas differ. The versions of a value lie side by side
+ * under one key, so that a `put` or a `delete` by any process ends them all: with a key for each, other processes would
+ * go on reading the value that the write has replaced. A **written** version comes from a `put`, not from a load.
  *
- * An exact entry has the versions in its member `"versions"`, as exact entries by name. The outer entry belongs to
- * stores without a version. If such stores have stored nothing, it is a failure that has expired, which every release
- * takes for a miss.
+ * An entry with `expiry: "exact"` has the versions in its member `"versions"`, as such entries by name. The outer entry
+ * belongs to stores without a version. If such stores have stored nothing, it is a failure that has expired, which
+ * every release takes for a miss.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

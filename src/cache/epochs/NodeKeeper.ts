@@ -1,9 +1,12 @@
 /**
- * Keeps the ledger of fault epochs (`core/backend/FaultEpochs.ts`) on nodes. A new epoch turns the entries that were
- * loaded before it into misses, and begins whenever a node may have missed a removal.
+ * Keeps clients from serving old values after the set of nodes has changed. Whenever a node may have missed a removal,
+ * a new **fault epoch** begins for the keys concerned (its **scope**), and their entries that were loaded before become
+ * misses. The **ledger** lists those epochs, and each node holds a copy, which a client reads and updates in a
+ * **sync**.
  *
  * A node misses a removal when the writer sends the key elsewhere: by another list of nodes, or past a dead Go server,
- * for which nobody keeps the missed writes. So each copy of the ledger names its `holder`, the placement (the ring) by
+ * for which nobody keeps the missed writes (**hints**). So each copy of the ledger names its `holder`, the placement
+ * (the ring) by which clients have written lately, and a client with another placement begins an epoch for that one:
  * which clients have written lately, and a client with another placement begins an epoch for that one:
  *
  * 1. Clients write by the ring A, which becomes the holder.
@@ -259,7 +262,8 @@ class NodeKeeper implements Keeper {
 }
 
 /**
- * Starts a client's fault epochs, and gives them. Those of nodes are made here, so that plain programs lack their code.
+ * Starts a client's fault epochs, and gives them. Those of nodes are made here, so that a program without stores does
+ * not bundle this code.
  */
 export const use = (given: ClientContext): FaultEpochs | undefined => {
   const context = given.behind ?? given

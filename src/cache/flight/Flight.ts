@@ -1,6 +1,9 @@
 /**
- * A flight (a lookup or load of one key that callers share) and the callers that wait for it. `SingleFlight.ts` keeps a
- * client's flights, and `Waiting.ts` waits for them.
+ * A **flight** is a lookup or load of one key that concurrent callers share, and its **leader** is the caller who
+ * started it. `SingleFlight.ts` keeps a client's flights, and `Waiting.ts` waits for them.
+ *
+ * Behind a user's own service around the client, one key may stand for several entries, such as one for each tenant. A
+ * flight's **origin** names the entry that it is about.
  */
 import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -130,9 +133,7 @@ export class OwnedFlight implements Flight {
   reports = 0
   overtakenBy: Set<string | undefined> | undefined = undefined
   load: Load | undefined = undefined
-  /**
-   * Set if the first caller's read through a user's wrapper of the client has not shown which entry the key stands for.
-   */
+  /** Set if the leader's read through a user's service has not shown which entry the key stands for. */
   doubt: Doubt | undefined = undefined
   readonly frames: Array<Frame> = []
   /** The next older flight of the same key. The flights of one key form a linked list. */

@@ -1,7 +1,7 @@
 /**
  * The states of a flight, which is a lookup or load of one key that callers share, and their transitions, as pure
  * functions. A lookup goes from `looking` to `ended`. A load goes from `loading` through `storing` to `ended`, perhaps
- * by way of `refused`. A write of the key detaches either.
+ * by way of `refused`. A write of the key by this process moves either to `detached`.
  */
 
 export type FlightState =

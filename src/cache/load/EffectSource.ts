@@ -1,4 +1,4 @@
-/** The argument of `getOrElse` as a source: an effect, or a function that makes one from the previous value. */
+/** Runs the argument of `getOrElse` after a miss: an effect, or a function that makes one from the previous value. */
 
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -62,7 +62,8 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
         const { shared, tagKeys = [] } = one.compared?.entry ?? {}
         const kept = tagKeys.filter((key) => !ofOptions.has(key)).concat(shared?.tagKeys ?? [])
-        // A load that has gained tags of its own, and kept nothing of the previous value, has made a wholly new value.
+        // A load that has its own tags, and kept nothing of the previous value, has made a wholly new value. The same
+        // goes for the cached keys that it has read (`innerKeys`), whose writes invalidate it as tags do.
         for (const { gained, parts } of loads.filter(EnclosingLoads.isOfStore)) {
           const [hasTags, hasKeys] = [parts.tagKeys.length > 0, parts.innerKeys.length > 0]
           const hasPart = gained.size > 0 && hasPartOf(previous.value, value)

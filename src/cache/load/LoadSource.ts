@@ -24,7 +24,7 @@ export interface LoadCall<A, E, R> extends Call<A, E, R>, Omit<Asker, "caller"> 
   readonly flights: SingleFlight
   readonly source: Source<A, E, R>
   readonly sample: Auditor | undefined
-  /** It is set once the call has entered the local path. */
+  /** Set if the call is a query with `local: true` whose values this process can keep in its own memory. */
   readonly local?: LocalPath | undefined
 }
 
@@ -78,6 +78,7 @@ export type Culprit = "effect" | "loader" | "batch" | "settings"
 export type Outcome<A, E> = Loaded<A> | Failed<E> | Absent
 
 interface Ended {
+  /** What the loads that use this result inherit from it, such as its tags. */
   readonly ingredient?: Ingredient | undefined
   readonly notStored?: NotStoredReason | undefined
 }
@@ -106,7 +107,7 @@ export interface Absent extends Ended {
   readonly _tag: "Absent"
 }
 
-/** The result of a load's flight. A load that has waited for a lock may have found another process's entry instead. */
+/** The result of a shared load. One that has waited for a lock may have found another process's entry instead. */
 export type LoadResult<A, E> = Outcome<A, E> | Found
 
 /** The cause for which a run of the source has failed for a key, if it has. */

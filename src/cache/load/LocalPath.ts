@@ -37,7 +37,7 @@ export interface LocalPath {
   find<A, R>(use: Use<A, R>, key: string): Found | Miss
   /**
    * Starts the watch of a load. `known` has the keys of the tags that it has so far, and may grow. If this process
-   * writes one of them, no further caller joins the flight.
+   * writes one of them, no further caller joins the load.
    */
   watch<A, R>(use: Use<A, R>, known: ReadonlySet<string>, flight: Flight): TagWatch
   /**

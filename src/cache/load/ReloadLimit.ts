@@ -1,4 +1,4 @@
-/** The option `maxReloads`: it counts the reloads that a client runs for a store, and refuses those beyond the limit. */
+/** The option `maxReloads`, which limits how many background reloads of stale values a client runs for a store. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -14,8 +14,8 @@ import { ReloadTurns } from "./ReloadTurns.ts"
 /** The right to reload one key. */
 export interface Permit {
   /**
-   * Waits until all keys of the call are ready to load. Their fences and locks arrive at different times, and a batch
-   * would otherwise run its loader several times at once.
+   * Waits until all keys of the call are ready to load. Their locks and write tokens arrive at different times, and a
+   * batch would otherwise run its loader several times at once.
    */
   readonly ready?: Effect.Effect<void>
   /** Ends the reload. Only the first call counts. */

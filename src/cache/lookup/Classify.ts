@@ -1,6 +1,9 @@
 /**
  * The first step of a lookup: it says whether a server's reply is a hit or a miss for a call, and why, and decodes the
  * entry that answers it.
+ *
+ * A **loaded** entry comes from a load, so in doubt it is a miss. A **written** one was put by the program, may have no
+ * other source, and is mostly served. An entry has **ended** once it has expired or was invalidated.
  */
 
 import * as Effect from "effect/Effect"
@@ -75,7 +78,7 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
   // The load does not get another database's value as the previous one either.
   if (databases !== undefined && Databases.isForeign(backend.context, databases, found.isInvalidated))
     return unusable(found, reasonOfEnded({ ...found, isInvalidated: true }))
-  // An entry from before a corrected declaration has missed the changes of the rows that it lacks.
+  // The query now declares rows whose tags the entry lacks, so the entry has missed their changes.
   if (
     found.entry._tag === "Success" &&
     settings.query?.isCovered(found.entry.success.tags, asked.idOf(found.key)) === false
@@ -150,7 +153,7 @@ const isChanging = <A, E, R>(call: Call<A, E, R>, changing: Changing, found: Fou
   return concern(keys) || changing.batches.getOrInsertComputed(shared.tagKeys, concern)
 }
 
-/** Whether a loaded entry may have missed a write in a partial partition. */
+/** Whether a loaded entry may have missed a write by a client that reaches other nodes than this one does. */
 const isDoubted = <A, E, R>({ backend: { context }, entries }: Call<A, E, R>, found: Found): boolean => {
   if (Result.isFailure(found.entry) || entries.isOnlyCopy === true) return false
   const entry = found.entry.success

@@ -1,6 +1,7 @@
 /**
- * What a near cache changes in a lookup. Its memory answers a key if it has the entry and the versions of all its tags.
- * For any other key, the held versions still come from memory, if that is consistent or the read cannot load.
+ * Answers lookups from a near cache, called **memory** here. It answers a key if it has the entry and the current
+ * versions of all its tags, which show that the entry is valid. For any other key, the versions still come from memory,
+ * if that is consistent or the read cannot load.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"

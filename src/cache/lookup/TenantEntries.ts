@@ -1,7 +1,8 @@
 /**
- * The step of a lookup for a tenant's entry, in a store where a removal outside namespaces is meant for the tenants
- * too. No server can list their keys. So a loaded entry must have recorded the version of its key outside, which that
- * removal ends, or it is a miss. A value that was put needs a marker, for which that removal is refused.
+ * The step of a lookup for a tenant's entry, in a store where removing a key outside any tenant's namespace must remove
+ * it for all tenants too. No server can list the tenants' keys. So a loaded entry records a small **version** entry of
+ * the key outside, which that removal deletes, and is a miss if it has recorded none. For a value that was put, a
+ * **marker** entry makes that removal fail instead.
  */
 import * as Effect from "effect/Effect"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
@@ -11,7 +12,7 @@ import * as TenantMarkers from "../tags/TenantMarkers.ts"
 import type { Call } from "./Call.ts"
 import { unusable, type Verdict } from "./LookupVerdict.ts"
 
-/** Revises the verdict on an entry that a call has found in a view that `followsOutside`. */
+/** Revises the result of a lookup in such a store. */
 export const heed = <A, E, R>(
   call: Call<A, E, R>,
   verdict: Eager.Maybe<Verdict<A, E>, R>

@@ -13,7 +13,7 @@ import type { Access, Call } from "./Call.ts"
 
 type Reader<A, R> = Pick<Access<A, R>, "backend" | "entries">
 
-/** Behind a wrapper, keys may lie with other clients than the back end's own. */
+/** Behind a user's own service around the client, keys may lie with other clients than the back end's own. */
 const clientsOf = <A, R>(
   { backend, entries }: Reader<A, R>,
   keys: ReadonlyArray<Located>

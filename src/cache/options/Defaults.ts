@@ -1,6 +1,4 @@
-/**
- * The defaults of `GhostDB.store`. The defaults of `GhostDB.forSchema` are set where each option is resolved.
- */
+/** The defaults of `GhostDB.store`. The defaults of `GhostDB.forSchema` are set where each option is resolved. */
 import { illegal, shown } from "../../core/model/shown.ts"
 
 /**

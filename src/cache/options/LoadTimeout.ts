@@ -1,6 +1,4 @@
-/**
- * The error of a load that outlasts `timeout.hard`.
- */
+/** The error of a load that outlasts `timeout.hard`. */
 
 import * as Schema from "effect/Schema"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"

@@ -1,8 +1,10 @@
 /**
- * Tells fallback nodes of this client's writes on a node that other clients cannot reach.
+ * Tells fallback nodes of this client's writes on a node that other clients cannot reach. A **fallback node** serves a
+ * key for the clients that cannot reach its owner. Clients **report** such owners to each other in a shared membership
+ * record, which each reads and updates in a periodic **exchange**.
  *
- * Say a cut-off client has put a session on a fallback node, and this client deletes it on the owner. A written value
- * may have no other source, so gossip never turns it into a miss. The fallback node has to hear of the delete.
+ * Say a cut-off client has put a session on a fallback node, and this client deletes it on the owner. A value that was
+ * put may have no other source, so it is never dropped on suspicion. The fallback node has to hear of the delete.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -33,10 +35,7 @@ export class Forwarding {
     this.#clock = clock
   }
 
-  /**
-   * Remembers a write. Conditional removals, and renewals and new generations of tags, spare written values and are
-   * left out.
-   */
+  /** Remembers a write, unless it is a conditional removal or a conditional write of a tag, which end no put value. */
   add(targets: ReadonlyArray<Target>, isConditional: boolean): void {
     const now = Fibers.now(this.#clock)
     for (const { key, ttl } of targets) {

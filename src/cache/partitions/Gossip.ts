@@ -1,8 +1,8 @@
 /**
  * Gossip between the clients of one set of nodes. If a client cannot reach a node that others still use, it takes that
- * node's keys to a fallback node, and the two sides miss each other's writes. So clients tell each other whom they
- * miss, through a record that every node holds (`Membership.ts`). In an **exchange**, a client reads and updates those
- * records (`NodeReports.ts`).
+ * node's keys to another, the **fallback node**, and the two sides miss each other's writes. So clients **report** to
+ * each other whom they miss, through a record that every node holds (`Membership.ts`). In an **exchange**, a client
+ * reads and updates those records (`NodeReports.ts`).
  *
  * This file says when an exchange starts, and who waits for it. Times are milliseconds of the monotonic clock.
  */
@@ -229,7 +229,7 @@ export class Gossip {
 
 const ofClients = new WeakMap<ClientContext, Gossip>()
 
-/** The gossip of a client, or of the last one that a wrapper has called, if it needs any. The first call starts it. */
+/** The gossip of a client, if it needs any. A user's own service gets that of the client that it has called last. */
 export const of = (given: ClientContext): Gossip | undefined => {
   const context = given.behind ?? given
   // No partition divides the clients of nodes in this process, or those that never fail over.

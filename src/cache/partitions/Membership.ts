@@ -17,8 +17,8 @@ const Absence = Schema.Struct({
   /** Checksums of the lists of nodes that clients have used under that report. */
   lists: Schema.optionalKey(Schema.Array(Schema.Int)),
   /**
-   * The node's own entries that were loaded before this time may have missed a write, which no fallback node has passed
-   * on.
+   * The node's own entries that were loaded before this time may have missed a write, which went to another node in its
+   * place and was not passed on.
    */
   distrusted: Schema.optionalKey(Schema.Finite)
 })
@@ -96,7 +96,7 @@ export const report = (record: Membership, node: string, now: number): Membershi
   return { absences: [{ node, round, since: now }], spans: [] }
 }
 
-/** Records that a client with this list of nodes goes by a report. */
+/** Records that a client with this list of nodes avoids the reported node. */
 export const held = (report: Absence, list: number): Membership => ({
   absences: [{ ...report, lists: [list] }],
   spans: []
@@ -111,7 +111,7 @@ export const ended = ({ since }: Absence, now: number): Membership => ({
   spans: [[Math.min(since, now) - margin, now]]
 })
 
-/** The end of a report. `isWhole` says that the node has got the hints of all writes that it has missed. */
+/** The end of a report. `isWhole` says that the node has been told of all writes that it has missed. */
 export const withdrawal = (report: Absence, isWhole: boolean, now: number): Membership => ({
   ...ended(report, now),
   absences: [{ ...report, round: report.round + 1, ...(!isWhole && { distrusted: now }) }]

@@ -1,6 +1,7 @@
 /**
- * Says which loaded entries may have missed a write during a partial partition, by what the client's gossip has
- * learned.
+ * Says which loaded entries may have missed a write during a partial partition, in which some clients cannot reach a
+ * node that others still use. Clients **report** such nodes to each other by gossip, in a shared `record`. An entry is
+ * suspect if it was loaded before such a report, or before a node was `distrusted` for writes that it has missed.
  */
 import type { Located } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
@@ -11,7 +12,7 @@ import * as Membership from "./Membership.ts"
 /** What an entry records of its load, in milliseconds since 1970. */
 export interface Loaded {
   readonly loadedAt: number
-  /** If it is made of other cached values: `Gossip.knownAt` when it took the first, and when it ended. */
+  /** If it is made of other cached values: how current the client's gossip was when it took the first, and its end. */
   readonly composed?: Membership.Span | undefined
 }
 
@@ -24,7 +25,7 @@ export const mayAffect = (
 ): boolean => {
   if (origin === undefined)
     return Gossip.of(context)?.hasNews === true && onClient(context, loaded, () => [key, ...(tagKeys ?? [])])
-  // A user's wrapper of the service may have several clients, whose exchanges nothing else would start.
+  // A user's own service may be around several clients, whose gossip nothing else would bring up to date.
   for (const { backend } of origin.places) Gossip.of(backend.context)?.catchUp()
   // It renames all keys alike. If it hashes them, the tags may be on any node.
   return origin.places.some((place) =>

@@ -1,6 +1,7 @@
 /**
- * What a client does in one exchange of gossip. It reads each node's membership record, **reports** the nodes that it
- * cannot reach, and withdraws other clients' reports on nodes that it does reach.
+ * What a client does in one exchange of gossip, by which clients learn that they do not all reach the same nodes. It
+ * reads each node's membership record, **reports** the nodes that it cannot reach, and withdraws other clients' reports
+ * on nodes that it does reach. A **fallback node** serves a key for the clients that cannot reach its owner.
  *
  * A value that was loaded on a fallback node is trusted only while the report from before its load stands. So if the
  * owner is in fact alive and takes writes, a client that reaches it withdraws the report, and such values become

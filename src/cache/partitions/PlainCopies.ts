@@ -1,7 +1,7 @@
 /**
  * Remembers which entries in plain JSON this client has loaded. Such an entry has no envelope to say whether it was
  * loaded or put, so only its loader can tell, by a checksum. That matters where only loaded values may be dropped: on a
- * fallback node during a partition, and when a tenant's write ends the entry of the same key outside namespaces.
+ * node that stands in for an unreachable one, and when a tenant's write invalidates the same key outside namespaces.
  */
 import * as Effect from "effect/Effect"
 import type { Results } from "../../core/backend/Backend.ts"
@@ -17,7 +17,7 @@ const maxKeys = 10_000
 
 interface Copy extends Loaded {
   readonly checksum: number
-  /** False if it is recorded only for the writes of tenants. */
+  /** Whether a network partition can concern it. If not, it is recorded only for the writes of tenants. */
   readonly mayBeAffected: boolean
 }
 

@@ -1,4 +1,4 @@
-/** `get` and `getMany` of a store. They load nothing, so they answer only with values that are fresh. */
+/** `get` and `getMany` of a store. They load nothing, so only a fresh value is a hit. `Lookup` gives that verdict. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"

@@ -54,8 +54,8 @@ const isNearlyAll = ({ numbers, reads }: StoreStats.Recorder) => {
 }
 
 /**
- * Logs a warning if the call is in an untracked transaction, or if nearly all of the store's reads are in transactions.
- * `key` is the first key that the call is about to load.
+ * Logs a warning if the call is in a transaction whose rollback this package would not see (untracked), or if nearly
+ * all of the store's reads are in transactions. `key` is the first key that the call is about to load.
  */
 export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<void> => {
   const { backend, bypass, caller, entries, isolation } = call

@@ -1,6 +1,10 @@
 /**
  * Chooses what comes next for a key of a `getOrElse`: after its lookup, after its load, and after a wait for another
  * caller's load. `Read.ts` takes these steps.
+ *
+ * A **flight** is a lookup or load that callers share. `since` says when a caller came to it: it has started it
+ * (`"start"`), or has joined `"during"` or `"after"` its work, and may then know of a write that the work has missed. A
+ * **kept** value was invalidated with `keepStale`, and may be served until it is reloaded.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -256,7 +260,10 @@ const isOutdated = <A, E, R>(reader: Reader<A, E, R>, { flight, since }: Joined)
   return state.isOutdated || (since === "during" && kind !== "lookup" && lateCallers?.has(reader) !== true)
 }
 
-/** Whether the result is made of the data of another caller's tenant, or if either caller may be in a transaction that has changed it. */
+/**
+ * Whether the result is made of another caller's tenant's data, or either caller may be in a transaction that has
+ * changed it.
+ */
 const isPrivate = <A, E, R>(
   { caller, entries }: Reader<A, E, R>,
   { since }: Joined,

@@ -1,8 +1,8 @@
 /**
  * Reads whose loads are neither stored nor shared: in a transaction, whose rows may never be committed, in an audit,
- * and wherever the cache cannot be used. These reads join no other load, which may be waiting for the transaction's
- * connection. They run nothing in the background, where it would go on using that connection after the connection has
- * returned to the pool.
+ * which loads a value again to check the cached one, and wherever the cache cannot be used. These reads join no other
+ * load, which may be waiting for the transaction's connection. They run nothing in the background, where it would go on
+ * using that connection after the connection has returned to the pool.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

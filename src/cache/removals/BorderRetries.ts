@@ -1,6 +1,6 @@
 /**
  * A write in a tenant's namespace also invalidates the same key or tag outside namespaces, "across the border". This
- * file retries that second part when it has failed.
+ * file retries that second part when it has failed, or has reached only a node that stands in for the key's owner.
  *
  * The retry must not be queued under the call's own keys: it would hide the value that a `put` has just stored, and a
  * later write would cancel it. So the queue gets aliases that no entry has, and a back end whose `delete` does the
@@ -48,8 +48,8 @@ export const make = (
 }
 
 /**
- * Gives tags a new generation, which ends their loaded entries, unless the nodes that own their versions are still
- * dead.
+ * Invalidates the entries that were loaded outside namespaces with these tags ("closes" the tags), unless the nodes
+ * that own the tags are still dead.
  */
 const closeOnOwners = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const before = keys.map((key) => DeadOwners.outageOf(backend, key))
@@ -63,7 +63,7 @@ const closeOnOwners = Effect.fnUntraced(function* (backend: Backend, keys: Reado
 
 const ofTags = new WeakMap<Backend, ReturnType<typeof make>>()
 
-/** Has a client close a tag on its owner too, if a tenant's expiry has closed it on a fallback node. */
+/** Has a client close a tag on its owner too, if a tenant's expiry has closed it only on a stand-in node. */
 export const use = (context: ClientContext.ClientContext): void => {
   GenerationWrites.hooksOf(context).onFallback ??= (given, keys) => {
     const backend = given.base ?? given

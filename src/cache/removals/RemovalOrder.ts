@@ -1,5 +1,7 @@
 /**
- * Turns the removals that a program has queued into steps, each of which is sent when the one before it is confirmed.
+ * Orders the removals (deletes of keys and expiries of tags) that a program has queued, as in a transaction. They
+ * become steps, each of which is sent when the one before it is confirmed. A removal's `spares` names the newer values
+ * that it must leave, so merged removals leave only what all of them do.
  *
  * A value may be made of others. If its entry were removed before their entries, a reader would build the value again
  * from their old entries. So each call is a step of its own, as it is outside a transaction, until the round trips

@@ -29,7 +29,7 @@ const mostKeys = (mostRounds + 2) * capacity
 
 const sizeOf = (steps: ReadonlyArray<Step>): number => steps.reduce((sum, { removal }) => sum + removal.keys.length, 0)
 
-/** Equal keys mean the same entry for all back ends of a client, except that a wrapper may rename them. */
+/** Equal keys mean the same entry for all back ends of a client, unless a user's service around it renames them. */
 const ownerOf = (backend: Backend): object => (backend.wrapper ? backend : backend.context)
 
 export class Repeats {

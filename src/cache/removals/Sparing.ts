@@ -1,10 +1,11 @@
 /**
- * Sends a removal that is a repeat or a retry. It ends every loaded entry and running load, but spares a value that was
- * written after the original removal, since that may be a session with no other source.
+ * Sends a removal for a second time, after a failure (a **retry**) or to be safe (a **repeat**). It ends every loaded
+ * entry and running load, but **spares** a value that was put after the original removal, since that may be a session
+ * with no other source.
  *
- * A put with a fence and a TTL of 0 is a conditional removal. So an entry is read under a fence, and removed under it
- * unless it is spared. A put by anybody in between voids the fence. Nothing stays in the entry's place, where a later
- * `delete` would take it for a value.
+ * A **fence** is a server's token that any write of its key voids, so a put with a fence and a TTL of 0 is a
+ * conditional removal. An entry is read under a fence, and removed under it unless it is spared. Nothing stays in the
+ * entry's place, where a later `delete` would take it for a value. A `Fill` takes and uses fences.
  *
  * Plain JSON does not show whether it was loaded, but a watch does. That is a fence which only a put or an add voids.
  * So a key that was empty under a watch holds a loaded value or none for as long as the watch holds.
@@ -70,7 +71,7 @@ export const covers = (one: Spare | undefined, other: Spare | undefined): boolea
 /** How often a key is read while others write it. Then it is removed, unless all written values are spared. */
 const attempts = 3
 
-/** The options of a conditional removal whose hint, if a fallback node takes it, ends no written value on the owner. */
+/** With these options, a removal that a stand-in node passes on to the key's owner leaves a value that was put. */
 const ofLoads = { strict: true, purpose: "sparing" } as const
 
 type Results = Map<string, KeyResult<unknown>>

@@ -82,10 +82,11 @@ export const ofQuery = (args: unknown): Arguments => {
 
 const isObject = (arg: unknown) => typeof arg === "object"
 
-/** What the key of a call does not say. */
+/** What the key of a call does not say, although its result may depend on it. */
 export interface Variant {
-  /** Whether the function gets `FurtherArguments`. */
+  /** Whether the function gets more arguments than `args` describes. */
   readonly hasFurther: boolean
+  /** Names the order of the properties and items within the arguments. It is empty for the usual order. */
   readonly order: string
 }
 
@@ -95,8 +96,8 @@ export const usual: Variant = { hasFurther: false, order: "" }
 const further: Variant = { hasFurther: true, order: "" }
 
 /**
- * Turns a use of a key and its load into a function of the arguments. `declared` is the user's function, if `f` wraps
- * it.
+ * Makes a function of the user's arguments that calls `use` with their key and the effect that runs `f`. `declared` is
+ * the user's function, if `f` wraps it.
  */
 export const taking = <A, E, R>(
   f: (...args: Args) => Effect.Effect<A, E, R>,

@@ -1,7 +1,8 @@
 /**
  * What a write in a tenant's namespace does about the same keys outside namespaces, and the other way round: "across
- * the border". It ends the entries there that can be loaded again, and leaves those that were put. A removal is a
- * defect if it leaves one that its caller evidently means.
+ * the border". It invalidates the entries there that can be loaded again, and leaves those that were put (**written**),
+ * which may be the **only copy** of a value. A removal is a defect if it leaves one that its caller evidently means. A
+ * store's `rule` is its option `namespace`.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -109,8 +110,8 @@ const refusing =
     })
 
 /**
- * The caller has probably forgotten its namespace, if the store has tenants. Its write ends their loaded entries by
- * itself, since those depend on its key's version.
+ * For a write outside namespaces, whose caller has probably forgotten its namespace if the store has tenants. It
+ * invalidates their loaded entries by itself, since those depend on the same key outside.
  */
 const ofOutsider = <A, R, K>({ onlyLoads, views }: Store<A, R, K>, client: Backend, way: Way): Crossing => {
   const [{ context }, { entries }] = [client, views.root]
@@ -126,7 +127,7 @@ const ofOutsider = <A, R, K>({ onlyLoads, views }: Store<A, R, K>, client: Backe
   return { backend: client, guard: (call, keys) => Effect.tap(refuse?.(call, keys) ?? call, () => warning) }
 }
 
-/** The back end for the keys of an outbox's rule that names their tenants. It has no caller to refuse. */
+/** The back end by which the outbox removes tenants' keys after a database commit. It has no caller to refuse. */
 export const ofRule = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
   store.views.root.entries.lacksRule === true ? toOutside(store, client) : client
 

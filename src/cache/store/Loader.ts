@@ -30,7 +30,7 @@ export const sourceOf = <K, A, E, R>(
     return Effect.map(pairsOf(loader, wanted.map(idOf)), (pairs) => matched(store, ids, wanted, pairs, keyOf))
   }
   // Keys that each have a load of their own, as under a lock or in the background, still share one run of the loader if
-  // they start at the same moment. That run is part of all their flights and loads.
+  // they start at the same moment. That run counts as part of all their loads.
   const join = SharedBatch.make<Alone, ReadonlyMap<string, A>, E, R>((asked, answer) => {
     const [keys, all] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
     const [flights, loads] = [all.map(({ flight }) => flight), all.map(({ dependencies }) => dependencies)]

@@ -1,7 +1,8 @@
 /**
- * Notices when a tenant writes a key that also has a written entry outside any namespace. That entry may be somebody's
- * only copy, so it stays. But it may also be the session that was `put` before its tenant was known, and that a logout
- * is meant to end. So a removal is refused, unless the program shows that tenants have written entries of their own.
+ * Notices when a tenant writes a key that also has a **written** entry (one that was put, not loaded) outside any
+ * tenant's namespace. That entry may have no other source, so it stays. But it may also be the session that was `put`
+ * before its tenant was known, and that a logout is meant to end. So a removal is refused, unless the program shows
+ * that tenants have written entries of their own.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -56,7 +57,7 @@ const warn = <A, R>({ client: { context }, entries: { name } }: Outside<A, R>): 
 export const check = <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.flatMap(writtenOutside(outside, keys), (found) => (found.length === 0 ? Effect.void : warn(outside)))
 
-/** This is {@link check} for a removal, which dies instead. An envelope without the time of a write may be a load's. */
+/** {@link check} for a removal, which dies instead. An entry that records no time of a write may be a load's. */
 export const refuse = Effect.fnUntraced(function* <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>) {
   const { format, name } = outside.entries
   const found = yield* writtenOutside(outside, keys)

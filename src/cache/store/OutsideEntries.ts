@@ -1,9 +1,7 @@
 /**
- * A tenant's write also ends the entry that was loaded under its key outside any namespace. A session is such an entry
- * if it is read before its tenant is known, and it must not survive the logout. A written entry there is somebody's own
- * data, and stays.
- *
- * The other tenants' entries of that key stay, by `SparedTenants.ts`.
+ * Makes a tenant's write also invalidate the entry that was loaded under its key outside any tenant's namespace. A
+ * session is such an entry if it is read before its tenant is known, and it must not survive the logout. An entry that
+ * was put (**written**) there is somebody's own data, and stays. So do the other tenants' entries of that key.
  */
 
 import * as Effect from "effect/Effect"
@@ -26,7 +24,7 @@ import * as SparedTenants from "./SparedTenants.ts"
 /** Ends the loaded entries of keys, and their running loads. */
 type End = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<KeyResult<unknown>>>
 
-/** The `add` of this entry stores nothing, and voids the fences of a free key. */
+/** The `add` of this entry stores nothing, but makes the server refuse the running loads of a free key. */
 const vacancy = (key: string) => ({ key, value: nothing, ttl: 0 })
 
 /** Ends the entries that `envelopesOf` does not take for written. Most keys have none, and need only one `add`. */
@@ -83,7 +81,7 @@ const ends: Record<Loaded, End> = { all: deleteAll, flagged: endFlagged, plain: 
 const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Backend => {
   const strict = FailOpen.strict(sparesTenants ? SparedTenants.of(backend) : backend)
   const end = ends[loaded]
-  /** A fallback node passes on only a plain removal, so any other must reach the owner itself. */
+  /** A node that stands in for a key's owner passes on only plain removals, so any other must reach the owner. */
   const awayAmong = (keys: ReadonlyArray<string>): Outages =>
     new Map(
       (loaded === "all" ? [] : keys).flatMap((key) => {
@@ -180,7 +178,7 @@ const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Bac
 /** Removals are grouped by their back end, so each back end has one middleware of each kind. */
 const made = new WeakMap<Backend, Map<string, Backend>>()
 
-/** The back end for a tenant's writes. `sparesTenants` if other tenants' entries follow the versions outside. */
+/** The back end for a tenant's writes. `sparesTenants` if other tenants' entries depend on the keys outside. */
 export const ending = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Backend =>
   made
     .getOrInsertComputed(backend, () => new Map())

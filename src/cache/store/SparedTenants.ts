@@ -1,8 +1,10 @@
 /**
- * Writes of keys outside namespaces that must spare the tenants' entries of those keys. Each loaded entry of a tenant
- * records the key's version outside, which a write usually removes. Such a write leaves the version, and then gives it
- * the generation `closed`, which ends only the outer entries that have read the key outside. In the other order, an
- * outer load could open the version again, and still read the old entry.
+ * Writes of keys outside namespaces that must leave the tenants' entries of those keys valid.
+ *
+ * A key has a **version**, a small entry that a write usually removes, which invalidates all entries that have recorded
+ * it. Those are the tenants' loaded entries of the key, and the outer entries whose loads have read it. A write through
+ * this back end leaves the version, and then marks it as **closed**, which ends only the outer entries that have read
+ * the key outside. In the other order, an outer load could open the version again, and still read the old entry.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

@@ -1,5 +1,7 @@
 /**
- * Invalidations by tags, which stores and `GhostDB` itself both offer.
+ * `expireTags` and `invalidatingTags`, which stores and `GhostDB` itself both offer. They replace a tag's **version**,
+ * a small entry on the server that the tag's entries must match. Each **owner** has its own: a tenant, `nobody` for
+ * callers outside any namespace, and `everybody` for entries that all tenants share.
  */
 
 import type * as Effect from "effect/Effect"
@@ -42,7 +44,7 @@ export const make = <Self>(
   options: Rule.Options & Pick<StoreKeyOptions<Expiry>, "namespace">
 ) => {
   const ownerOf = ({ namespace: { owner } }: Caller) => {
-    // The versions of all tenants would end the written values of those who have asked for nothing.
+    // An expiry for all tenants would also end the values that other tenants have put.
     if (owner === Owners.everybody && options.namespace !== "common")
       throw Namespaces.ambiguousWrite("a tag or a store is expired")
     return owner

@@ -15,16 +15,18 @@ import type { NamespaceRule } from "../options/StoreOptions.ts"
 
 /** The part of a view that reads need. */
 export interface Keyed<A, R, K> {
+  /** How the view encodes and reads its entries. `fix` gives a user's key its text on the server. */
   readonly entries: Entries.Entries<A, R>
   readonly fix: (id: K) => Fixed<K>
 }
 
 export interface View<A, R, K> extends Keyed<A, R, K> {
-  /** The key of the tag version that `clear` replaces. It is undefined if the store cannot be cleared. */
+  /** The key that `clear` writes to invalidate all entries. It is undefined if the store cannot be cleared. */
   readonly clearKey: string | undefined
 }
 
 interface Options {
+  /** The store's option `namespace`. */
   readonly rule: NamespaceRule | undefined
   /** The store's prefix if the store can be cleared, or else empty. See `Entries.make`. */
   readonly clearable: ReadonlyArray<string>

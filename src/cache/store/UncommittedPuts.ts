@@ -1,8 +1,8 @@
 /**
- * Puts values in a transaction whose rollback this package would not see. Each entry is flagged as uncommitted, and the
- * flag is taken off after the commit. An entry is read and rewritten under a fence, a conditional write, so whatever
- * anybody has written or removed since stays as it is. A server without fences could not ensure that, so its entries
- * keep the flag, and a further key records the commit.
+ * Puts values in a transaction whose rollback this package would not see. Each entry is flagged as uncommitted, so that
+ * reads with a load ignore it, and the flag is taken off after the commit. That rewrite uses a **fence**, a token by
+ * which the server refuses it if anybody has written or removed the key since. A server without fences could not ensure
+ * that, so its entries keep the flag, and a further key records the commit.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

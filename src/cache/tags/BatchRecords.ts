@@ -1,7 +1,8 @@
 /**
- * A batch load may read other cached keys, its inner keys, and each of its entries must end when one of those is
- * written. A copy of their versions in each entry would cost the square of the batch's size. So they are stored once,
- * in a **record** that each entry names by key and digest. An entry whose record is lost is a miss.
+ * A batch load may read other cached keys, its **inner keys**. Each has a **version**, a small entry that a write of
+ * the key removes, and the batch's entries are valid only while all those versions stay. A copy of them in each entry
+ * would cost the square of the batch's size. So they are stored once, in a **record** that each entry names by key and
+ * digest. An entry whose record is lost is a miss.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

@@ -1,6 +1,7 @@
 /**
- * The hook by which the outbox adds tags to a load, for the rows that its SQL statements have read. A write of those
- * rows then invalidates the entry. The cache layer knows no SQL, so `outbox/declare/Derivation.ts` does the work.
+ * The hook by which a load gets tags for the rows that its SQL statements have read, so that a write of those rows
+ * invalidates the entry. The outbox, which invalidates entries after PostgreSQL's commits, works those rows out in
+ * `outbox/declare/Derivation.ts`, since this part of the package knows no SQL.
  */
 import type * as Effect from "effect/Effect"
 import { perProcess } from "../../core/model/perProcess.ts"
@@ -14,7 +15,7 @@ export interface Found {
   readonly unlisted: ReadonlyArray<string>
   /** What reads the present time, if anything does. */
   readonly time: string | undefined
-  /** An ignored column that they read, as `table.column`. */
+  /** A column that they read although the outbox is told to ignore its changes, as `table.column`. */
   readonly ignored: string | undefined
   /** Why they may read further tables, if that is so. */
   readonly doubt: string | undefined
@@ -25,13 +26,13 @@ export interface Seen {
   /** The quoted names of the tables that the load has named itself. */
   readonly declared: ReadonlyArray<string>
   readonly hasStatements: boolean
-  /** Whether it has sent a statement in a transaction that it has not begun. Nothing is derived then. */
+  /** Whether it has sent a statement in a transaction that it has not begun. It gets no rows' tags then. */
   readonly isInTransaction: boolean
   /** Asks each outbox of the client. */
   readonly ask: Effect.Effect<ReadonlyArray<Found>>
 }
 
-/** Runs the user's effect for a load. If the load has declared a table, and `addsRows`, it gets the derived rows too. */
+/** Runs a load's effect. With `addsRows`, a load that has named a table also gets the tags of the rows it read. */
 export type Observer = <A, E, R>(
   load: Dependencies,
   addsRows: boolean,

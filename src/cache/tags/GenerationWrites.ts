@@ -1,10 +1,11 @@
 /**
- * Gives tag versions a new generation, which invalidates the entries that were loaded with the tag and spares those
- * that were put (`Generations.ts`). The version keeps its id, so the write is conditional, under a fence: it would
- * otherwise undo an `expireTags` that came in between. All of this fails in an outage, even if the back end fails open.
+ * A tagged entry is valid while its tags' **versions**, small entries on the server, are unchanged. This file gives a
+ * version a new **generation**: a field that invalidates the loaded entries, and spares those that were put. The
+ * version keeps its id, so the write needs a **fence**, a token by which the server refuses it after another write. It
+ * would otherwise undo an `expireTags` that came in between. All of this fails in an outage, even with `failOpen`.
  *
- * To **close** a version is to end the loaded entries outside any namespace, as a tenant's write must. The next load
- * there **opens** it again.
+ * To **close** a version is to invalidate the entries that were loaded outside any tenant's namespace, as a tenant's
+ * write must. The next load there **opens** it again. A **fallback node** serves a key while its owner is unreachable.
  */
 
 import * as Clock from "effect/Clock"

@@ -1,8 +1,8 @@
 /**
- * The generations of a tag's version. A new one invalidates the entries that were loaded, and spares those that were
- * put, which may have no other source. A version keeps its id when it gets a new generation, so a reader that knows no
- * generations notices nothing. A loaded entry records the generations that it has seen before its load, and is invalid
- * once one of them has changed. `GenerationWrites.ts` writes them.
+ * A tagged entry is valid while its tags' **versions**, small entries on the server, are unchanged. A **generation** is
+ * a further field of a version. A new one invalidates the entries that were loaded, and spares those that were put,
+ * which may have no other source. The version keeps its id, so a reader that knows no generations notices nothing. A
+ * loaded entry records the generations from before its load. `GenerationWrites.ts` writes them.
  *
  * For example, a page outside any namespace and Acme's session both record the version `7f` of the tag `users`. Globex
  * expires `users`, which sets `outside` to `closed`. The page is invalid, and the session stays. The page's next load
@@ -14,7 +14,7 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 
 export interface Generations {
-  /** A new generation ends all loaded entries. The commit of an untracked transaction sets one. */
+  /** A new generation ends all loaded entries. It is set after the commit of a transaction that was not tracked. */
   readonly loads?: string | undefined
   /** A new generation ends the loaded entries outside any namespace. A tenant's expiry sets it to {@link closed}. */
   readonly outside?: string | undefined

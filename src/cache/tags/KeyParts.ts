@@ -1,4 +1,7 @@
-/** The parts of an entry's key that may appear in its tags, such as the `7` of `{ org: 7 }` or of `"user:7"`. */
+/**
+ * Finds the parts of an entry's key that may appear in its tags, such as the `7` of `{ org: 7 }` or of `"user:7"`. With
+ * them, a lookup can guess an entry's tags and check those in the same request.
+ */
 import * as Redacted from "effect/Redacted"
 import * as Owners from "../context/Owners.ts"
 import { hashesOf } from "./TableTagPrefix.ts"

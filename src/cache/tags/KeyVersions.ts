@@ -1,6 +1,7 @@
 /**
- * An entry that was made of another cached key records that key's version, so a write of the key must remove the
- * version. Nodes and Redis's scripts do that themselves. This file sends the removal for the servers that do not.
+ * If a load reads another cached key, its entry records that key's **version**: a small entry on the server, without
+ * which it is invalid. So a write of the key must remove the version. This package's nodes and its scripts on Redis do
+ * that themselves. This file sends the removal for the other servers.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

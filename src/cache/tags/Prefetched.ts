@@ -1,6 +1,7 @@
 /**
- * What a load knows of its tags before it begins: which ones its entries are expected to have, and their versions as
- * far as the lookup has read them already. Using those saves the load a round trip.
+ * What a load knows of its tags before it begins: which ones its entries are expected to have, and their **versions**
+ * as far as the lookup has read them already, which saves a round trip. A version is a small entry on the server that
+ * `expireTags` replaces. An entry is valid while its tags have the versions from before its load.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -25,7 +26,7 @@ export interface Target {
 
 export const noStates: States = new Map()
 
-/** Whether a load may go by a state. The fence of a miss in memory is too old to make the version with. */
+/** Whether a load may use a state. A miss in a near cache is too old for the conditional write of a new version. */
 const isUsable = (state: TagState): boolean => {
   if (state instanceof HeldVersion) return !state.isEvicted
   return state._tag === "Version" || (state._tag === "Missing" && state.isHeld !== true)
@@ -58,9 +59,9 @@ export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<st
 }
 
 /**
- * Creates the missing tag versions, except the `skipped` ones, while `load` takes its leases (its fences on Redis), so
- * that both share a round trip. `load` gets an effect that waits for the new states. The versions are provisional, so
- * the lifetime of a version for a wrongly guessed tag is shortened when the load ends.
+ * Creates the missing tag versions, except the `skipped` ones, while `load` takes its tokens for conditional writes on
+ * Redis, so that both share a round trip. `load` gets an effect that waits for the new states. The version of a wrongly
+ * guessed tag has its lifetime shortened when the load ends.
  *
  * This also prevents an old value. A guessed tag gets its version before the load reads its data, so any expiry during
  * the load invalidates the entry. If the version were first read after the load, times would decide, and an expiry by a

@@ -1,7 +1,8 @@
 /**
- * Learns how the tags of a store's entries follow from their keys. A **pattern** is the key of a tag's version with
- * gaps for parts of the entry's key, as `user:7` becomes `user:${id}`. Entries that have the pattern's tag raise its
- * score.
+ * Learns how the tags of a store's entries follow from their keys, so that a lookup can read an entry and its tags'
+ * **versions** (the small entries that show whether a tag was expired) in one request. A **pattern** is the key of a
+ * version with gaps for parts of the entry's key, as `user:7` becomes `user:${id}`. Entries that have the pattern's tag
+ * raise its score.
  */
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as KeyParts from "./KeyParts.ts"

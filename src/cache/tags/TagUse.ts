@@ -1,10 +1,10 @@
 /**
  * Expires tags, and tells whether entries had them.
  *
- * No server lists entries, so the answer comes from the tags' versions. A version's `until` is the time up to which it
- * promises to stay, and a client renews the version if an entry needs it for longer. The versions written here promise
- * no time at all, so the first entry that uses such a version renews it. A version that is still unrenewed has had no
- * entry.
+ * No server lists entries, so the answer comes from each tag's **version**, the small entry that an expiry replaces.
+ * Its `until` is the time up to which it promises to stay, and a client renews it if an entry needs it for longer. The
+ * versions written here promise no time at all, so the first entry that uses such a version renews it. A version that
+ * is still unrenewed has had no entry.
  */
 import * as Effect from "effect/Effect"
 import type { Backend, CommandError } from "../../core/backend/Backend.ts"

@@ -3,6 +3,8 @@
  * without a version counted as never expired, and an entry recorded the absence as `?`, followed by the node's epoch if
  * it had one. The danger is that such an entry would be valid again if the tag version that `expireTags` wrote expired
  * first.
+ *
+ * A tag's **version** is a small entry on the server, whose id a tagged entry records and must find again.
  */
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { perOwner } from "../../core/model/perProcess.ts"
@@ -14,7 +16,7 @@ import { isAbsence } from "./TagIds.ts"
  * times. Later releases write a single field, which is that id.
  */
 export const recordedId = ([id = "", ownerId]: ReadonlyArray<string>, currentId: string): string | undefined => {
-  // An entry that was stored on a fallback node also has the id that the tag had on its usual node.
+  // An entry that was stored while its tag's usual node was away also has the id that the tag had there.
   if (id === currentId || ownerId === currentId) return currentId
   // An absence is an id of the form `?<epoch>`, which stands for a missing version. A server without epochs gives a
   // bare `?`, which cannot be compared with another absence.

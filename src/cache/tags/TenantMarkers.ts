@@ -1,10 +1,11 @@
 /**
- * A marker says that some tenant has a written value under a key. Such a value may have no other source, so it cannot
- * depend on a version that a server may lose. A removal outside namespaces cannot find it either. So that removal looks
- * for the marker, and is refused if there is one.
+ * A **marker** is a small entry which says that some tenant has put a value under a key. A removal of that key outside
+ * any tenant's namespace is meant for the tenants too, but cannot find their values. Nor can such a value depend on
+ * another entry that a server may lose, since it may have no other source. So that removal looks for the marker, and is
+ * refused if there is one.
  *
- * A marker is stored as the version of a tag that no entry records. Hits read it, so that a server evicts it no earlier
- * than the value, and store it again if it is lost.
+ * A marker is stored in the format of a tag that no entry has. Hits read it, so that a server evicts it no earlier than
+ * the value, and store it again if it is lost.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

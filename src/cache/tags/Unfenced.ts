@@ -1,6 +1,7 @@
 /**
- * A new generation is set by reading a tag's version and writing it back. On a server without conditional writes
- * (fences), that could undo an expiry which comes in between. This file prevents that:
+ * Each tag has a **version**, a small entry that `expireTags` replaces. To invalidate only the tag's loaded entries, a
+ * client reads the version and writes it back with a changed field, its **generation**. On a server without conditional
+ * writes (fences), that could undo an expiry which comes in between. This file prevents that:
  *
  * 1. A client takes the version's lock, leaves a flag, reads the version, and writes it back with its generation.
  * 2. Another client expires the tag in between, and then looks for the flag.

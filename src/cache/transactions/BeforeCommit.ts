@@ -1,4 +1,7 @@
-/** Steps that run in each outermost tracked transaction of an SQL client, after its body and before its commit. */
+/**
+ * Steps that run in each outermost transaction of an SQL client with `Transactions.track`, after its body and before
+ * its commit. The outbox uses them to invalidate what the transaction has changed.
+ */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { perProcess } from "../../core/model/perProcess.ts"

@@ -35,7 +35,7 @@ export const run = <Tx, A, E, R>(
           return exit.value
         }
         const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownError>> => {
-          // Most libraries hide the connection. By this flag, a wrapped driver knows that the transaction is tracked.
+          // Most libraries hide the connection. By this flag, `Outbox.driver` knows that the transaction's end is seen.
           const flag = new Flag(true)
           try {
             return Exit.succeed(await flag.run(() => begin(callback)))

@@ -1,9 +1,9 @@
 /**
- * Values that are put in an untracked transaction. Nothing tells of its rollback, or of its process's death. So each
- * such entry is stored with a flag, a random id of its transaction, which only the commit takes off. A read that has a
- * load does not serve a flagged entry, since it may be a row that was rolled back. Nor does it overwrite the entry, and
- * a `get` finds it, since it may be the only copy of a counter. In a store with `transactional: true` it is never the
- * only copy, so there a `get` misses too.
+ * Values that are put in an **untracked** transaction: nothing tells this package of its rollback, or of its process's
+ * death. So each such entry is stored with a **flag**, a random id of its transaction, which only the commit takes off.
+ * A read that has a load does not serve a flagged entry, since it may be a row that was rolled back. Nor does it
+ * overwrite the entry, and a `get` finds it, since it may be the only copy of a counter. In a store with
+ * `transactional: true` it is never the only copy, so there a `get` misses too.
  *
  * `store/UncommittedPuts.ts` sets the flag and takes it off, and `lookup/UncommittedEntries.ts` heeds it.
  */
@@ -21,14 +21,14 @@ import { random } from "../tags/TagIds.ts"
 export interface Around {
   /** The `id` of its innermost transaction or savepoint of Effect SQL. */
   readonly sql: object | undefined
-  /** The transaction of a wrapped driver that it is in, or may be in. */
+  /** The transaction of a driver inside `Outbox.driver` that it is in, or may be in. */
   readonly driver: DriverTransactions.Open | undefined
 }
 
 /** What callers in the same transactions have put through one back end. All of it commits or rolls back together. */
 export interface Puts extends Around {
   readonly backend: Backend
-  /** Behind a wrapper, equal keys mean the same entry only for callers with the same place. */
+  /** Names the callers for whom equal keys mean the same entry, since a user's own service may rename keys. */
   readonly place: string
   readonly flag: string
   /** The keys that may have the flag, each with its store's `staleFor` in milliseconds. Plain JSON has none. */

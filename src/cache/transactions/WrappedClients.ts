@@ -7,7 +7,7 @@ import type { Outbox } from "./Outboxes.ts"
 
 /** A transaction as a driver's hook sees it. */
 export interface HookedTransaction {
-  /** Whether it has committed, and its wait for this outbox has applied all change records since its beginning. */
+  /** Whether it has committed, and has waited until this outbox has invalidated all that was written since it began. */
   readonly isAppliedBy: (outbox: Outbox) => boolean
 }
 
