@@ -1,4 +1,7 @@
-/** Reads keys from the back end beneath a near cache, and holds what it finds. */
+/**
+ * Reads keys from the back end beneath a near cache, and holds what it finds in the near cache's **memory**, whose
+ * parts are the `Tier`. The keys include **tag versions**: small entries that show whether a tag has been expired.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -29,7 +32,7 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
   // late.
   const beneath = tier.confirmations && { fresh: true, trustsMemory: false }
 
-  /** Gives a hit the slot of the entry that it has become, so that the value which its caller decodes is kept. */
+  /** Gives a hit its held entry's slot for a decoded value, so that what the caller decodes is kept there. */
   const withSlot = (key: string, read: Read): Read => {
     if (read._tag === "Miss" || ReservedKeys.isTagVersion(key)) return read
     const held = tier.peek(key, -Infinity)

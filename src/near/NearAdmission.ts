@@ -1,7 +1,7 @@
 /**
- * The admission policy of a full near cache, for a read of an entry with tags. Memory must hold the entry and the
- * versions of all its tags, which costs more than reading them, and is wasted if they are evicted before their next
- * use. So if a read lacks several keys, a tag version among them, they are held only once that read has come often.
+ * Decides whether a full near cache holds an entry with tags. It must also hold each tag's **version**, the small entry
+ * that shows whether the tag was expired. That costs more than reading them, and is wasted if they are evicted before
+ * their next use. So if a read lacks several keys, a version among them, they are held only once it has come often.
  */
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import type { NearEntries } from "./NearEntries.ts"

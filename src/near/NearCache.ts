@@ -1,4 +1,8 @@
-/** A near cache: a bounded cache in this process, in front of `get`. */
+/**
+ * A near cache: a bounded cache in this process, in front of `get`. A **channel** reports other processes' writes to
+ * it. A consistent one answers a read only after a **confirmation**: a round trip which shows that all earlier writes
+ * have been reported. It also holds tag **versions**, the small entries that show whether a tag has been expired.
+ */
 
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -55,8 +59,8 @@ export interface NearCacheStats {
   /** The number of entries. It may include those that have expired in the last second. */
   readonly size: number
   /**
-   * The confirmations that a `consistent` near cache has got. If there is about one for each read, the reads do not
-   * share them: see {@link NearCache.together}.
+   * The round trips by which a `consistent` near cache has confirmed that it is up to date. If there is about one for
+   * each read, the reads do not share them: see {@link NearCache.together}.
    *
    * @since 0.8.0
    */
@@ -168,9 +172,7 @@ const makeTier = (
   let misses = 0
   /** False while the channel may miss the writes of other processes. */
   let isNotified = true
-  /**
-   * False then too, and while it leaves a server out. Local values need all servers, unlike those read from the others.
-   */
+  /** False then too, and while it leaves a server out. The values of queries with `local: true` need all servers. */
   let isLossless = true
 
   const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true
@@ -181,7 +183,7 @@ const makeTier = (
     if (read._tag === "Miss") {
       if (read.isOutage === true || read.isUnread === true || !holdsMisses) return
       // A miss is held without its fence (the token that guards a load's write), which would be too old for a later
-      // load. The miss of a tag's version keeps its fence, which names the node's epoch.
+      // load. The miss of a tag's version keeps its fence, which also says since when the node has lost no version.
       if (ReservedKeys.isTagVersion(key)) holdEntry(key, { ...read, isHeld: true }, settings.lifetime)
       else if (holdFor > 0) holdEntry(key, new Miss(), settings.absenceLifetime)
       return
@@ -224,7 +226,7 @@ const makeTier = (
     entries.drop(key)
     local?.written(String(key), isOwnWrite)
   }
-  /** A write removes its key's version too, of which the writer and a channel among processes say nothing. */
+  /** Drops the version that entries made from this key depend on. A write removes it, but not all channels say so. */
   const dropVersion = (key: string) => {
     const version = KeyVersion.of(key)
     requests.write(version)
@@ -323,14 +325,14 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     admin: { ...admin, flush },
     isNear: true,
     sharesValues: settings.shareValues,
-    // `spreads` is cleared, so that nobody takes the client beneath the wrapper for this back end: the near cache may
-    // answer differently.
+    // `spreads` is cleared, so that nobody takes the client beneath a user's own service for this back end: the near
+    // cache may answer differently.
     wrapper: backend.wrapper && { spreads: undefined, beneath: backend.wrapper.spreads ?? backend.wrapper.beneath }
   })
   const [{ local }, memory] = [tier, near.memory]
   if (local !== undefined && memory !== undefined) {
     LocalPath.provide(memory, local.pathOn(memory))
-    // Another process may have made the write that a hidden tag has waited for, and its report may be on its way.
+    // A tag was unusable while its expiry was pending. Another process may have done that, and not be reported yet.
     yield* PendingRemovals.onRelease(context, local.written)
   }
   return { near, nearCache: tier.nearCache }

@@ -1,4 +1,7 @@
-/** The commands of a near cache, on a client or on a user's wrapper. */
+/**
+ * The commands of a near cache: reads try memory, and writes drop their keys from it. It stands on a client, or on a
+ * **wrapper**, which is a user's own service around a client. `Tier` is the memory that they work on.
+ */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
@@ -41,9 +44,9 @@ const commands = (
 })
 
 /**
- * Lets the confirmation for a read group's next read travel beside the `put` of a loaded value. The load and the
- * encoding have ended by then, so it covers whatever the user's code has waited for. An inner load gets none, since the
- * outer one goes on.
+ * In `NearCache.together`, a read after a load must check again that the servers have reported all earlier writes. This
+ * sends that check beside the `put` of the loaded value. The load and the encoding have ended by then, so it covers
+ * whatever the user's code has waited for. An inner load gets none, since the outer one goes on.
  */
 const confirmingBesideFills = (backend: Backend, { confirmations }: Tier): Backend => {
   if (confirmations === undefined) return backend
@@ -86,7 +89,7 @@ const drop = (
     if (typeof key !== "string") continue
     const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
     tier.written(key, result && Result.getOrUndefined(result), ttl)
-    // A tag's version that a load has created invalidates nothing, so other processes are not told of it.
+    // The entry that a load has created for a new tag invalidates nothing, so other processes are not told of it.
     if (options?.fill !== "load" || !ReservedKeys.isTagVersion(key)) keys.push(key)
   }
   return tier.publish(keys)

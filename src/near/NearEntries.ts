@@ -1,5 +1,9 @@
 /**
  * Holds the entries of a near cache, and decides when each of them ends.
+ *
+ * A tagged entry is valid while its tags' **versions**, small entries that are held here too, are unchanged. The result
+ * of that check, its **verdict**, is kept beside the entry, with a **watch** that tells whether those versions are
+ * still held. A **local** value belongs to a query with `local: true`, and is on no server.
  */
 import type { Decoded, HeldRead, Watch } from "../core/backend/Backend.ts"
 import type { Json } from "../core/model/Json.ts"

@@ -1,4 +1,8 @@
-/** How a near cache reads: it answers what it holds if the caller may have that, and fetches the other keys. */
+/**
+ * How a near cache reads: it answers from **memory** if the caller may have that, and fetches the other keys. A
+ * consistent one first needs a **confirmation**: a round trip which shows that the servers have reported all earlier
+ * writes. One that has come already may still **cover** the caller, inside `NearCache.together`.
+ */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"

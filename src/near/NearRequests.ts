@@ -12,7 +12,6 @@ import * as ClientContext from "../core/backend/ClientContext.ts"
 import { type KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
 import * as Later from "../core/runtime/Later.ts"
 
-/** The result for one key. */
 export type GetResult = Exit.Exit<Read, NoMoreServers | KeyError>
 
 /** Requests that are sent together. They end when no caller waits for any of them. */
@@ -22,7 +21,6 @@ interface RequestBatch {
   fiber: Fiber.Fiber<void> | undefined
 }
 
-/** A request for one key. */
 interface NearRequest {
   readonly key: string
   /** Only reads of a key with the same variant share a request. A request without a variant is never shared. */
@@ -107,7 +105,6 @@ export class NearRequests {
     this.#requests.delete(key)
   }
 
-  /** {@link write} for every key. */
   writeAll(): void {
     for (const key of this.#requests.keys()) this.write(key)
   }

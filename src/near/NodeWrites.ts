@@ -1,4 +1,8 @@
-/** Polls one node for the keys that any client writes there. `server/node/RecentWrites.ts` is the node's side. */
+/**
+ * Polls one node for the keys that any client writes there, so that near caches can drop them. A consistent near cache
+ * also asks for a **confirmation** before a read: an immediate reply with all writes up to now.
+ * `server/node/RecentWrites.ts` is the node's side.
+ */
 import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -24,7 +28,8 @@ const longGap = 300
 const retryTime = 500
 
 /**
- * The outcome of asking a node, or the notice board, for recent writes. `"Silent"` means that it gave no usable answer.
+ * The outcome of asking for recent writes: a node, or the shared entry that serves where nodes cannot report them.
+ * `"Silent"` means that it gave no usable answer.
  */
 export type Report =
   | {
@@ -35,7 +40,7 @@ export type Report =
        * The time, in milliseconds of the monotonic clock, until which near caches may answer without a further report.
        */
       readonly until: number
-      /** The nodes that do not know yet what a fallback node has written in their place. */
+      /** The nodes that have not been told yet what this one has written in their place while they were away. */
       readonly owed: ReadonlyArray<string>
     }
   | { readonly _tag: "Silent" }
@@ -52,7 +57,6 @@ interface News {
 
 type Answer = News | "Silent" | "Unable"
 
-/** The outcome of asking a node for a confirmation. */
 export type Confirmation = "Confirmed" | "Silent" | "Unable"
 
 /** The connections to the nodes. Confirmations have their own, since they would end a long poll before them. */
@@ -80,7 +84,6 @@ export interface Follower {
   readonly allConfirm: () => boolean
 }
 
-/** Follows a node's writes. */
 export const make = (
   { confirmations, polls }: Lines,
   node: string,

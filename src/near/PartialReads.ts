@@ -1,7 +1,7 @@
 /**
- * How a consistent near cache reads an entry and its tag versions if it holds only some of them. It fetches the others,
- * and meanwhile asks the servers to confirm that they have reported all earlier writes, after which it may take the
- * rest from memory. Both take one round trip together.
+ * How a consistent near cache reads an entry and its tags' **versions** (small entries that show whether a tag was
+ * expired) if it holds only some of them. It fetches the others, and meanwhile asks the servers to confirm that they
+ * have reported all earlier writes, after which it may take the rest from memory. Both take one round trip together.
  */
 
 import * as Effect from "effect/Effect"
@@ -45,7 +45,8 @@ type PartialRead = (
 export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmations, fetch: Fetch): PartialRead => {
   /**
    * The keys to fetch. If memory lacks any, a request is sent anyway, and so it also renews the versions that are past
-   * half of their time: each would otherwise take a request when it expires. A held miss goes along for a new fence.
+   * half of their time: each would otherwise take a request when it expires. A held miss goes along, since a load needs
+   * a new write token from the server.
    */
   const toFetch = (keys: ReadonlyArray<string>): ReadonlyArray<string> => {
     const now = memory.now()
@@ -87,7 +88,7 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
     const wait = isCovered || spared < worthConfirming ? undefined : confirmations.ahead(caller, readTimeout)
     if (spared === 0 || (!isCovered && wait === undefined))
       return confirmations.beside(caller, readTimeout, fromServers(keys, options))
-    // If memory lacks only guesses and still could not answer, its entry needs them.
+    // Guesses are versions that the entry only might need. If memory lacks only those and did not answer, it does.
     const forAsked = isGuess !== undefined && asked.every(isGuess) ? { ...options, isGuess: undefined } : options
     const read = Effect.flatMapEager(fromServers(asked, forAsked), (results) => {
       const fetched = new Map(asked.map((key, at) => [key, results[at]]))

@@ -50,7 +50,6 @@ export class SweepTimer {
     if (!unref(this.#timer)) this.close()
   }
 
-  /** Ends the timer for good. */
   close(): void {
     this.#isClosed = true
     this.timers.clear.call(globalThis, this.#timer)

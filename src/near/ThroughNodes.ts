@@ -1,6 +1,9 @@
 /**
  * An invalidation channel for near caches that asks each live node which keys were written there. While a node cannot
  * report its writes, the near caches tell each other through a shared entry (`NoticeBoard.ts`).
+ *
+ * To **confirm** is to ask all live nodes for their writes up to now, after which a consistent near cache may answer. A
+ * **fallback node** takes the writes of an unreachable one, and **owes** them to it when that returns.
  */
 
 import * as Clock from "effect/Clock"

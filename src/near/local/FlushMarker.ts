@@ -1,7 +1,8 @@
 /**
- * Lets values that only this process holds notice a flush of Redis. They are kept only while one further tag version,
- * the **marker**, is known to exist, and Redis's report of its removal ends them all. A flush removes it with the other
- * versions. So does a client that could not expire a tag (`redis/consistency/LocalMarker.ts`).
+ * Lets values that only this process holds notice a flush of Redis. They are kept only while one special entry, the
+ * **marker**, is known to exist, and Redis's report of its removal ends them all. A flush removes it, and so does a
+ * client that could not expire a tag (`redis/consistency/LocalMarker.ts`). It is stored in the format of a tag's
+ * version.
  */
 import * as Effect from "effect/Effect"
 import * as TagVersions from "../../cache/tags/TagVersions.ts"

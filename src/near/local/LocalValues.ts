@@ -1,7 +1,9 @@
 /**
  * Cached values that only this process has, those of a query with `local: true`. They live in a consistent near cache,
  * to which the servers report each write of a tag. A value is valid while none of its tags has been reported since its
- * load began, and the connection has not broken. So it records no tag versions, and no server stores it.
+ * load began, and the connection has not broken. So no server stores it. A read first waits for the servers to
+ * **confirm** that they have reported all earlier writes. `inside` has the values of tenants, and `outside` those of no
+ * namespace.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -36,7 +38,7 @@ export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
 }
 
 export interface LocalValues {
-  /** The local path for the stores that read this memory. */
+  /** What a store calls in place of the servers, to find and keep such values in this memory. */
   readonly pathOn: (memory: Memory) => LocalPath
   /** Takes each key that is reported, or that this process has written itself. */
   readonly written: (key: string, isOwn?: boolean) => void
@@ -75,7 +77,7 @@ export const make = (host: Host): LocalValues => {
   const outside = sideWith((tagKeys) => hidden.among(tagKeys) ?? hidden.amongOfTenants(tagKeys))
   const sides = [inside, outside]
   const sideOf = <A, R>({ entries }: Use<A, R>) => (entries.owner === Owners.nobody ? outside : inside)
-  // Only a client of Redis has a channel of its own. A node reports a flush as such.
+  // On Redis, a flush is noticed by the loss of a marker entry. A node reports a flush as such.
   const marker = context.channel && new FlushMarker(host.now)
 
   let resets = 0
@@ -95,7 +97,7 @@ export const make = (host: Host): LocalValues => {
       index.written(key)
       watches.written(key, isOwn)
     }
-    // The versions of tables are written by tenants' loads, and expired outside namespaces.
+    // The tags of database tables are written by tenants' loads, and expired outside namespaces.
     const crossed = ReservedKeys.outside(key)
     if (crossed === undefined || TableTagPrefix.isKey(crossed)) return
     outside.index.written(crossed)

@@ -89,7 +89,7 @@ export class IndexedTags {
     this.#checkedAt = index.writes
   }
 
-  /** The tags as an entry names them, without the version of a clearable store. */
+  /** The tags as an entry names them, without the one that stands for its store's `clear`. */
   get names(): ReadonlyArray<string> {
     this.#names ??= this.keys.flatMap((key) => ReservedKeys.tagOf(key) ?? [])
     return this.#names
