@@ -1,4 +1,8 @@
-/** Lets the server count for a rate limit. If clients have kept a count by themselves, the server takes it over. */
+/**
+ * Lets the server count for a rate limit. Where a server could not count before, clients have kept the count in
+ * ordinary entries (`RateCounts`). The server reports such a count as `isForeign`, and then takes over its latest
+ * version.
+ */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"

@@ -15,7 +15,7 @@ export interface Refill extends Target {
    * The store's generation at the time of the miss. The value is stored under it, so a later `clear` invalidates it.
    */
   readonly generation: string
-  /** If the miss has found the placeholder of a refused value, the name of its series. */
+  /** If the miss has found a placeholder that a refused `set` has left: the id that successive ones share. */
   readonly series?: string | undefined
 }
 

@@ -22,12 +22,14 @@ import * as ResolverBatch from "./ResolverBatch.ts"
 /** What stores know of the caller that has made a request. */
 export interface Requester
   extends Pick<Caller.Caller, "changes" | "driverTransaction" | "isInside" | "loads" | "namespace" | "transaction"> {
+  /** The cache loads that it runs inside. */
   readonly frame: Frames.Frame | undefined
   /** Whether nothing tells if it is in a transaction that has written. */
   readonly isUnsure: boolean
   /**
    * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit that it runs
-   * in, if any (`ResolverBatch.roleOf`).
+   * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit (a check of
+   * cached values against fresh loads) that it runs in, if any.
    */
   readonly role: string
 }

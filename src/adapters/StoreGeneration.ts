@@ -10,7 +10,6 @@ import * as TagVersions from "../cache/tags/TagVersions.ts"
 import type { Backend, CommandError, Read } from "../core/backend/Backend.ts"
 import * as Batch from "../core/backend/Batch.ts"
 
-/** The generation that a read has found, if any. */
 export const of = (read: Read): string | undefined => {
   const state = read._tag === "Hit" ? TagState.fromJson(read.value) : undefined
   return state?._tag === "Version" ? state.id : undefined
