@@ -1,6 +1,9 @@
-/** Why the result of a load is not stored. A reason can be counted, and a sentence gives its cause and its remedy. */
+/**
+ * Why a query's result is not cached, for the user. A refusal has a reason, which can be counted, and a sentence that
+ * gives its cause and its remedy. In the sentences, "it" is the query, and "the layer" is `PgCache.layer`.
+ */
 
-/** What a query's own `ttl` allows. A user must not take it for a mere lifetime. */
+/** The remedy of a `ttl`, worded so that the user sees that it allows old results, and is no mere lifetime. */
 const lags = "give the query a ttl if its result may lag for that long"
 
 /**

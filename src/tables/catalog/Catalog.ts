@@ -24,9 +24,12 @@ export const constraintsOf = (word: string): string => constraintsPrefix + word
 
 export class Catalog {
   readonly answer: Omit<Answer, "relations" | "routines" | "types" | "origins">
-  /** The oids of the listed tables that have row-level security enabled. */
+  /** The oids of the tables given to the cache (`listed`) that have row-level security enabled. */
   readonly secured: ReadonlyArray<number>
-  /** The operators that take or give a type with a trait. */
+  /**
+   * The operators that take or give a type with a trait: one whose casts may change a value, or whose collation calls
+   * different texts equal.
+   */
   readonly carryingOperators: ReadonlyArray<Carrier>
   readonly #carriers: ReadonlyMap<string, ReadonlyArray<Carrier>>
   readonly #looseColumns: ReadonlyMap<number, ReadonlyArray<readonly [relation: number, column: string]>>
@@ -35,7 +38,10 @@ export class Catalog {
   readonly #byOid: ReadonlyMap<number, Relation>
   readonly #origins: ReadonlyMap<number, Origin>
   readonly #heirs: ReadonlySet<number>
-  /** What each tag includes: the unnamed definitions, and the functions that may hide one of PostgreSQL's. */
+  /**
+   * What each tag includes: the definitions that a statement may use without naming them, and the functions that may
+   * hide one of PostgreSQL's.
+   */
   readonly #common: string
   readonly #tags = new Map<string, string | undefined>()
   #allTags: ReadonlySet<string> | undefined
@@ -71,6 +77,7 @@ export class Catalog {
     return this.#carriers.get(word) ?? []
   }
 
+  /** Where a statement can get a value of a user's type from, by which overloads are ruled out. */
   originOf(type: number): Origin | undefined {
     return this.#origins.get(type)
   }

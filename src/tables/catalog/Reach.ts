@@ -21,7 +21,10 @@ export interface Reach {
   readonly words: Set<string>
   /** Those of them that stand before a parenthesis. */
   readonly calls: Set<string>
-  /** Those that name a relation, a called function, or a type with a trait (see `Types.ts`). */
+  /**
+   * Those that name a relation, a called function, or a type with a trait: one whose casts may change a value, or whose
+   * collation calls different texts equal.
+   */
   readonly definitions: Set<string>
   /** The tables and views that its words may name. */
   readonly relations: Set<Relation>
@@ -31,7 +34,7 @@ export interface Reach {
   readonly traits: Set<Trait>
   /** The tables that it may read although the plan does not show how. */
   readonly hidden: Set<Relation>
-  /** The `path` of each function that it calls. */
+  /** The schemas that each function which it calls adds to the `search_path`. */
   readonly paths: Set<string>
   /** Whether it may use a column without naming it, and whether a limit or a window's frame may use one. */
   hasWholeRows: boolean
@@ -69,7 +72,10 @@ const anyBound = /\b(?:limit|offset|fetch|preceding|following)\b/i
 /** A bound that may be more than a number or a placeholder. */
 const computedBound = new RegExp(String.raw`${anyBound.source}(?!\s+\$?\d+\s*(?:[);]|$|(?:limit|offset)\b))`, "i")
 
-/** A keyword that may test a subquery. It does not before a list of values, an array or the next branch of a union. */
+/**
+ * A keyword that may compare a value with a subquery's rows. It does not before a list of values, an array or the next
+ * branch of a union.
+ */
 const testKeyword = /\b(?:in|any|some|all)\b(?!\s*\(\s*(?:\$?\d|'|array\b)|\s+select\b)|\brow\b/i
 
 /** `isSearched` says whether a name without a schema may be found in one. `types` are those of its parameters. */

@@ -1,7 +1,7 @@
 /**
  * The query that reads the relations and functions of PostgreSQL's system catalog as one JSON value, and the types of
- * that answer. A **listed** table is one that the user has given to the cache's layer, so that triggers record its
- * changes.
+ * that answer. A **listed** table is one that the user has given to `PgCache.layer` or `Outbox.layer` ("the layer"), so
+ * that triggers record its changes.
  */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import {
@@ -110,9 +110,12 @@ export interface Answer {
   readonly hasPlanFunction: boolean
   /** Whether a collation calls different texts equal. */
   readonly hasLooseCollation: boolean
-  /** Whether a user's operator `=` compares two of the types that can narrow a table. */
+  /**
+   * Whether a user's operator `=` compares two of the types by whose values results are invalidated: integers, UUIDs
+   * and texts.
+   */
   readonly hasOwnEquality: boolean
-  /** Whether plans print the test of each subquery, as they do from PostgreSQL 17 on. */
+  /** Whether plans print each comparison with a subquery's rows, as they do from PostgreSQL 17 on. */
   readonly printsTests: boolean
   readonly types: Types.Types
   readonly sideEffects: SideEffects.SideEffects

@@ -1,6 +1,7 @@
 /**
- * Follows a statement to the tables that it may write: through functions, triggers, foreign keys and inheritance. It
- * gives up at what it cannot follow, such as dynamic SQL, a rule, a view, or a table that the catalog lacks.
+ * Follows a statement to the tables that it may write: through functions, triggers, foreign keys and inheritance. A
+ * cached read inside a transaction must bypass the cache for those. It gives up at what it cannot follow, such as
+ * dynamic SQL, a rule, a view, or a table that the catalog lacks.
  */
 import { identifier } from "../declare/Quote.ts"
 import * as Targets from "../text/Targets.ts"

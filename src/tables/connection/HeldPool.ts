@@ -1,6 +1,7 @@
 /**
- * A pool that keeps one connection for a moment, for the next query. Reserving a connection costs more than a prepared
- * query does. It is given back soon, so that the pool can replace it, or lend it to somebody else.
+ * Wraps a pool of database connections so that it keeps one for a moment, for the cache's next query. Reserving a
+ * connection costs more than a prepared query does. It is given back soon, so that the pool can replace it, or lend it
+ * to somebody else.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

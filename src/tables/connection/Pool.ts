@@ -1,4 +1,7 @@
-/** Where the outbox gets connections for its own queries: from an SQL client of Effect, or from a driver. */
+/**
+ * Where `Outbox.layer` and `PgCache.layer` get database connections for their own queries: from an SQL client of
+ * Effect, or from a driver such as node-postgres. Below, "the outbox" and "a layer" stand for either.
+ */
 
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
@@ -81,8 +84,9 @@ export interface Leases {
 export const leasesOf = (pool: Pool): Leases => ({ use: (f) => Effect.scoped(Effect.flatMap(pool, f)) })
 
 /**
- * An SQL comment that is appended to the outbox's statements on an SQL client. If that client is built on a wrapped
- * driver, the hook ignores them, so that the outbox does not wait for itself.
+ * An SQL comment that is appended to the outbox's statements on an SQL client. If that client is built on a driver that
+ * `Outbox.driver` has wrapped, the wrapper ignores them. It would otherwise hold them back until the outbox has dealt
+ * with their writes, and the outbox would wait for itself.
  */
 export const markerComment = "\n/* ghostdb outbox */"
 

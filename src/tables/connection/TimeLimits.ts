@@ -2,6 +2,9 @@
  * The milliseconds after which the outbox gives something up, or raises an alarm. Only this package's tests change
  * them, since a slow machine would otherwise look like a broken database. A test may do so while a layer runs, so each
  * limit is read where it applies.
+ *
+ * `Outbox.layer` polls for the change records that triggers write for changed rows, and applies each by invalidating
+ * its cache entries. A writer may wait for that. A rule maps one table's rows to entries.
  */
 export const timeLimits = {
   /** How long a query may wait for its connection and its answer. `QueryQueue.ts` says which time counts. */
@@ -13,8 +16,8 @@ export const timeLimits = {
   /** The server's timeout between two statements of a query's transaction. */
   idleTransaction: 5000,
   /**
-   * How long the start of a layer with declared tables waits for the cache and a backlog, and its stop to give up its
-   * ownership.
+   * How long the start of a layer waits for the cache and a backlog, and how long its stop waits to give up ownership:
+   * the sole right of its cache to a table's records.
    */
   startup: 1000,
   /** How long a writer waits while invalidation makes no progress. */
@@ -31,7 +34,7 @@ export const timeLimits = {
   replica: 100,
   /** The longest lag of a healthy rule. */
   lag: 5000,
-  /** How long a rule stays healthy without a check of the installation, beyond the `pollInterval`. */
+  /** How long a rule stays healthy without a check of its triggers, beyond the `pollInterval`. */
   check: 30_000,
   /** How long the ownership of a table outlives its layer's last check, beyond the `pollInterval`. */
   ownership: 15_000,

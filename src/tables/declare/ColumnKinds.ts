@@ -1,6 +1,7 @@
 /**
- * The kinds of columns by which a reader can narrow a table. Equal values of these kinds have the same text, so the
- * reader and the trigger make the same tag. That is not so for `numeric`, `citext` or `char(n)`.
+ * The kinds of columns by whose values a cached result can depend on only some rows of a table. Equal values of these
+ * kinds have the same text, so the reader and the table's trigger make the same cache tag. That is not so for
+ * `numeric`, `citext` or `char(n)`.
  */
 import * as Redacted from "effect/Redacted"
 import { hashesOf } from "../../cache/tags/TableTagPrefix.ts"
@@ -47,7 +48,9 @@ const types: { readonly [Name in Kind]: string } = {
 
 export const isKind = (kind: unknown): kind is Kind => typeof kind === "string" && Object.hasOwn(types, kind)
 
-/** Names a column with its kind, since a reader's declaration may differ from the layer's. */
+/**
+ * Names a column with its kind, since a reader's declaration may differ from the one that the triggers were made for.
+ */
 export const nameOf = (column: string, kind: Kind | undefined): string => `${column} ${kind}`
 
 /**

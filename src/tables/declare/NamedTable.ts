@@ -1,6 +1,7 @@
 /**
- * A table that is given by its name alone. Its migration finds the keys and indexed columns, and the trigger records
- * only digests of their values, since any of them may be a token. The names and the digests are a stored format.
+ * A table that the user gives to `PgCache` by its name alone, without columns. Its migration finds the keys and indexed
+ * columns, and the trigger records only digests of their values, since any of them may be a token. A cached result has
+ * a tag for each digest that it depends on. The names and the digests are a stored format.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import * as FeatureTests from "../../core/runtime/FeatureTests.ts"

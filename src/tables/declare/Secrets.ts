@@ -1,7 +1,7 @@
 /**
- * The columns of the kind `"secret"`, whose spelling is a stored format. The trigger hashes their values, so a change
- * record holds no secret, and a process that does not know the kind applies the record as if it came from a text column
- * with another name.
+ * The columns that the user declares as `"secret"` in `Outbox.table`, such as a token. The trigger hashes their values,
+ * so its record of a changed row holds no secret, nor do the cache's tags. A process that does not know the kind treats
+ * the record as if it came from a text column with another name. The spelling is a stored format.
  */
 
 /**

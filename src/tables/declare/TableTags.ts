@@ -1,6 +1,7 @@
 /**
- * The tags of a declared table, which are a stored format. A change record names its own columns, so any process can
- * apply it, whichever columns that process has declared.
+ * The cache tags by which a result depends on `table.all` or `table.where(…)` of an `Outbox.table`. They are a stored
+ * format. A change record, which a trigger writes for changed rows, names its own columns, so any process can apply it,
+ * whichever columns that process has declared.
  *
  * | tag                           | carried by readers of | expired by                                   |
  * | ----------------------------- | --------------------- | -------------------------------------------- |
@@ -34,11 +35,11 @@ const maxValueLength = 200
 export const ofTable = (schema: string | undefined, table: string): string =>
   `${prefix}${(schema === undefined || schema === "public" ? [table] : [schema, table]).map(encodeURIComponent).join(":")}`
 
-/** The keys of the tag versions of which each reader of a table has one. */
+/** The cache keys of some tags, of which each reader of a table has one. */
 export const keysOfAllReaders = ({ schema, table }: Rule): ReadonlyArray<string> =>
   ofAllReaders(ofTable(schema, table)).map(ReservedKeys.tag)
 
-/** The tag that each narrowed reader of a table has. */
+/** The tag that each reader of a `where` has. */
 export const ofUnknownRows = (table: string): string => `${table}/`
 
 const ofColumn = (table: string, column: string) => `${table}/${encodeURIComponent(column)}`

@@ -17,7 +17,10 @@ const hashOf = (value: unknown) =>
     )
   )
 
-/** Gives the basis of a statement from its reach. It holds while the catalog and the recorded columns stay the same. */
+/**
+ * Gives the basis of a statement from its reach: all tables, views and functions that it may use. It holds while the
+ * catalog and the recorded columns stay the same.
+ */
 export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => string) => {
   const families = new Map<Relation, string>()
   const ofMember = (one: Relation) => [one, catalog.isHeir(one), catalog.looseColumnsOf(one), listed.recordedOf(one)]

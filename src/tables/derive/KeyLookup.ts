@@ -17,25 +17,36 @@ import type { Requests } from "./Requests.ts"
 import * as Scans from "./Scans.ts"
 import type { Settings, Source, Statement } from "./Statement.ts"
 
-/** The lists of scans whose lookup PostgreSQL has refused, as for a table that the role may read only through a view. */
+/**
+ * The plans' lists of table scans whose lookup PostgreSQL has refused, as for a table that the role may read only
+ * through a view.
+ */
 const refused = new WeakSet<ReadonlyArray<Scans.Scan>>()
 
 export const isRefused = (scans: ReadonlyArray<Scans.Scan>): boolean => refused.has(scans)
 
 /** Only this package's tests change these limits. */
 export const limits = {
-  /** How long a step that has overflowed is left out of lookups, in milliseconds. Rows seldom become fewer. */
+  /**
+   * How long a step (the part of a lookup that reads one table) that has overflowed is left out of lookups, in
+   * milliseconds. Rows seldom become fewer.
+   */
   pause: 300_000,
   /** The room for the keys of those steps, in characters. */
   room: 1_000_000
 }
 
-/** For each source, until when the steps with these keys are left out, by the monotonic clock. */
+/**
+ * For each source (a pool of the application), until when the steps with these keys are left out, by the monotonic
+ * clock.
+ */
 const overflows = new WeakMap<Source, Lru<string, number>>()
 
 const noOverflows = () => new Lru<string, number>(Infinity, limits.room, (key) => key.length + 100)
 
-/** How many rows a lookup may read where its statement has read only those of a page, if their number is known. */
+/**
+ * How many rows a lookup may read where its statement has read only those up to a `LIMIT`, if their number is known.
+ */
 const maxPagedRowsOf = ({ output }: Statement, columns: number) => {
   for (let at = 0; at < columns; at++) {
     const values = output?.(at, columns)
@@ -92,7 +103,10 @@ export class Packed {
   }
 }
 
-/** Where the answer of one lookup is remembered. Only a caller that confirms after the lookup may have one. */
+/**
+ * Where the answer of one lookup is remembered. Only a caller that asks PostgreSQL for the latest changes after the
+ * lookup may have one.
+ */
 export interface Memo {
   /** The last answer, unless the rows that it was read from are known to have changed. */
   readonly answer: string | undefined
@@ -140,7 +154,7 @@ export class KeyLookup {
   }
 
   /**
-   * Gives the joined rows as they are now. The joins narrow nothing if there is no answer by the `deadline`, or no
+   * Gives the joined rows as they are now. The joins restrict nothing if there is no answer by the `deadline`, or no
    * connection by `connectedBy`.
    */
   run(deadline: number, connectedBy?: number, memo?: Memo): Effect.Effect<ReadonlyArray<Rows>> {
@@ -179,7 +193,10 @@ export class KeyLookup {
     })
   }
 
-  /** The rows whose change may change the answer. The scan of a page may not count the column that leads to another. */
+  /**
+   * The rows whose change may change the answer. The columns that count for a scan under a `LIMIT` may lack the one
+   * that it is joined by.
+   */
   #readFrom(textsOf: (equality: Scans.Equality) => Scans.Texts): ReadonlyArray<Rows> {
     const sources = Map.groupBy(
       equalitiesOf(this.#scans).flatMap(({ lookedUp }) => lookedUp),

@@ -1,7 +1,8 @@
 /**
- * Builds the SQL of a **key lookup**, which reads the keys that a statement joins by, and parses its answer. It has a
- * **step** for each scan that leads to another. For `todos join users on users.id = author where org = 7 and kind =
- * 'a'`, the one step is roughly `select author, kind = 'a' as passes from todos where org = 7 limit 1001`.
+ * Builds the SQL of a **key lookup**, which reads the keys that a statement joins by, and parses its answer. A cached
+ * result then depends only on those rows of the joined table. It has a **step** for each scan that leads to another.
+ * For `todos join users on users.id = author where org = 7 and kind = 'a'`, the one step is roughly `select author,
+ * kind = 'a' as passes from todos where org = 7 limit 1001`.
  *
  * Only the equalities that an index serves stand in the `where`, so the limit bounds the rows that a step reads.
  */
@@ -9,7 +10,9 @@ import { identifier, literal } from "../declare/Quote.ts"
 import type { Equality, Known, Scan, Texts } from "./Scans.ts"
 import type { Settings } from "./Statement.ts"
 
-/** A step with more rows than this **overflows**, and narrows no table that is joined to it. */
+/**
+ * A step with more rows than this **overflows**, and does not restrict the rows of the tables that are joined to it.
+ */
 export const maxRows = 1000
 
 /** A key lookup goes by indexes. With row security off, a policy that would hide rows from it is an error. */
@@ -32,7 +35,7 @@ export interface KeyLookupQuery {
 }
 
 export interface Options {
-  /** The most rows that a step may read of a scan that the statement reads only up to its page's end. */
+  /** The most rows that a step may read of a scan that the statement reads only up to its `LIMIT`. */
   readonly maxPagedRows: number
   /** Whether the step with this key is known to overflow. */
   readonly overflows: (key: string) => boolean

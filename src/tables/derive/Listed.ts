@@ -1,7 +1,7 @@
 /**
- * The **listed** tables: those that the user has given to the layer, whose triggers record each change with the values
- * of some columns. It finds a relation's declarations, and makes the dependency on the rows with given values in a
- * column.
+ * The **listed** tables: those that the user has given to `PgCache.layer` or `Outbox.layer`, whose triggers record each
+ * change with the values of some columns. It finds a relation's declarations (the user's `Table` objects for it), and
+ * makes a cached result's dependency on the rows with given values in a column.
  */
 import type { Relation } from "../catalog/Relations.ts"
 import * as ColumnKinds from "../declare/ColumnKinds.ts"

@@ -11,7 +11,10 @@ import * as Words from "../text/Words.ts"
 
 type Counts = ReadonlyMap<string, number>
 
-/** The tables that the statement names more often than the plan scans them. `secured` has those whose policies apply. */
+/**
+ * The tables that the statement names more often than the plan scans them. `reach` has all that its words may name, and
+ * `secured` the tables whose policies apply.
+ */
 export const of = (
   catalog: Catalog,
   reach: Reach,

@@ -3,7 +3,8 @@
  * `select name from users where id = $1`, that is the column `name` of the rows whose `id` is the first parameter, and
  * the definition of `users`. A scan is **narrowed** if equalities describe its rows in this way.
  *
- * Only **listed** tables, those given to the layer, have triggers. Reading another is a **refusal**: a reason not to
+ * A `Reach` has all that the statement's words may name, also through views and functions. Only **listed** tables,
+ * those given to `PgCache.layer` or `Outbox.layer`, have triggers. Reading another is a **refusal**: a reason not to
  * cache.
  */
 
@@ -61,7 +62,10 @@ export interface Explained extends Root {
   readonly areTexts: NamedTimes.Parameters["areTexts"]
   /** The oids of the tables whose policies apply to its role. */
   readonly secured: ReadonlyArray<number>
-  /** Whether a scan gets a key lookup only if nothing else narrows it, and never for the test of a subquery. */
+  /**
+   * Whether a scan gets a key lookup (a further query for the keys of a join) only if nothing else narrows it, and
+   * never for a comparison with a subquery.
+   */
   readonly avoidsLookups: boolean
 }
 
@@ -97,8 +101,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   let ignored: string | undefined
 
   /**
-   * The declarations by which a relation's reader hears of each change. Those that ignore columns come first, since
-   * they spare it some. `isRead` says whether it may read a column.
+   * The user's `Table` objects whose triggers tell a relation's reader of each change. Those that ignore columns come
+   * first, since they spare it some invalidations. `isRead` says whether it may read a column.
    */
   const declarationsOf = (relation: Relation | undefined, name: string, isRead: (column: string) => boolean) => {
     const all = relation === undefined ? [] : listed.declarationsOf(relation)
@@ -177,7 +181,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   const storedTime = TimeCasts.hasOne(root, new Set(textColumns)) ? TimeCasts.stored : undefined
   const { hasLiteral, ...namedTimes } = NamedTimes.of(catalog, reach, root, explained.areTexts)
 
-  // Unique indexes let the planner remove an outer join, and let a page count on one partner for each row.
+  // Unique indexes let the planner remove an outer join, and let a query with a limit count on one partner for each
+  // row.
   const constrained = ["left", "right", "full"].some((word) => reach.words.has(word)) ? [...reach.relations] : omitted
 
   return {

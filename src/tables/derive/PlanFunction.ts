@@ -77,13 +77,13 @@ export interface Failure {
 }
 
 /**
- * Those of a load's settings that a plan or a key lookup needs. The others may differ in each request, or cannot be
- * made here.
+ * Those of the application's local settings that a plan or a key lookup needs. The others may differ in each request,
+ * or cannot be made here.
  */
 export const needed = (settings: Settings): Settings =>
   settings.filter(([name]) => !/^(?:\w+_timeout|transaction_\w+|application_name)$/i.test(name))
 
-/** These follow the load's own settings, so that those cannot undo them. */
+/** These follow the application's settings, so that those cannot undo them. */
 const guards: Settings = [
   ["lock_timeout", "50"],
   ["jit", "off"],

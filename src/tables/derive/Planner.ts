@@ -29,7 +29,7 @@ import type { Statement } from "./Statement.ts"
 
 /** Only this package's tests change these limits. Times are in milliseconds. */
 export const limits = {
-  /** How long a load waits for all its plans and key lookups. */
+  /** How long a cache miss waits for all its plans, and its queries for the keys of joins. */
   wait: 1000,
   /** How long a statement is not planned again after a failure that passes, such as a lock, and after any other. */
   shortPause: 1000,
@@ -38,7 +38,7 @@ export const limits = {
   foldedLife: 60_000,
   /** The estimated memory for plans, in bytes. */
   bytes: 16_000_000,
-  /** The longest shape that is planned, in characters. */
+  /** The longest normalized text that is planned, in characters. */
   length: 200_000
 }
 
@@ -223,7 +223,7 @@ export class Planner {
       onSuccess: ([{ facts, prefixes, roots }, hasOnlyTexts]) => {
         for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
         const { schemas, server, version, ...rest } = JSON.parse(facts)
-        // The source may lead to the layer's server again, as after a failover.
+        // The application's pool may lead to the watched server again, as after a failover.
         if (server !== this.catalog.answer.server)
           return keep(Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
         // The statement may call a function that this catalog lacks.

@@ -1,7 +1,7 @@
 /**
- * Runs the cache's own queries, for plans and for the keys of joins, on the application's pools. A caller waits for one
- * only until its deadline. The query then goes on, since an interruption could cost the pool its connection, and no
- * more are sent to a pool while several are overdue.
+ * Runs the cache's own queries, for plans and for the keys of joins, on the application's pools (each a `Source`). A
+ * caller waits for one only until its deadline. The query then goes on, since an interruption could cost the pool its
+ * connection, and no more are sent to a pool while several are overdue.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -19,7 +19,10 @@ interface State {
 export class Requests {
   /** The quoted name of the function of `PlanFunction.ts`. */
   readonly planFunction: string
-  /** Whether key lookups are never deferred, so that one costs more than the hits that it may win. */
+  /**
+   * Whether the queries for a join's keys run at each miss, and are never deferred. One then costs more than the hits
+   * that it may win.
+   */
   readonly looksUpEachLoad: boolean
   readonly #states = new WeakMap<Source, State>()
   #lastId = 0

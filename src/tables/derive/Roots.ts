@@ -29,8 +29,8 @@ const rootOf = ({ plan }: Answer): Root => {
 }
 
 /**
- * `explain` asks for the plan of a text. Each of the `roots` tells all that the statement reads. The caller `needsTests` if
- * it reads the tests of subqueries, and its server may hide them.
+ * `explain` asks for the plan of a text. Each of the `roots` tells all that the statement reads. The caller
+ * `needsTests` if it reads such comparisons, and its server may hide them.
  */
 export const of = Effect.fnUntracedEager(function* <A extends Answer, E>(
   text: string,

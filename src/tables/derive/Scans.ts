@@ -1,7 +1,9 @@
 /**
  * A template for the rows that each scan of a plan depends on, such as "the todos where `org` is the first parameter".
  * `of` makes it once for a plan, and `rowsOf` fills it with the values of each run. A value may be **looked up**: read
- * from another scan's rows by a further query. It has no nodes of the plan, since the cache's entries may hold it.
+ * from another scan's rows by a further query, the key lookup. A scan is **narrowed** if equalities describe its rows,
+ * so that a write to other rows leaves the cached result alone. A **page** is the rows under a `LIMIT`. The template
+ * has no nodes of the plan, since the cache's entries may hold it.
  */
 import type { Plain } from "../declare/ColumnKinds.ts"
 import { maxWhereValues, noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"

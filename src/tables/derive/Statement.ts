@@ -27,11 +27,11 @@ export interface Statement {
   readonly text: string
   /** The values as they were when it was sent. */
   readonly parameters: ReadonlyArray<unknown>
-  /** The local settings that the load's own transaction had by then. */
+  /** The local settings that its transaction had by then. */
   readonly settings: Settings
   /**
    * The values of the result's column at a position, from 0. It gives undefined if they are unknown, or if a parser may
-   * have changed them. A join's values then come from a key lookup. The result has at most `columns` columns.
+   * have changed them. A join's values then come from a further query. The result has at most `columns` columns.
    */
   readonly output?: ((at: number, columns: number) => ReadonlyArray<unknown> | undefined) | undefined
 }

@@ -1,4 +1,7 @@
-/** A proxy that stands in for an object of a driver. The object itself stays as it is, for the outbox's own queries. */
+/**
+ * A proxy that stands in for a database driver's pool or client, with some methods replaced by hooks that see the
+ * application's statements. The object itself stays as it is, for the cache's own queries.
+ */
 
 export type Members = Record<PropertyKey, unknown>
 

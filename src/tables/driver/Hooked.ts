@@ -1,4 +1,7 @@
-/** The interface that the wrapper, or **hook**, of each database driver implements for `Driver.ts`. */
+/**
+ * What `Outbox.driver` and `PgCache.driver` make of a database driver: a wrapper, or **hook**, that sees the
+ * application's statements. A layer is an `Outbox.layer` or `PgCache.layer` that sends its own queries on that driver.
+ */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import type { Lender } from "./Lender.ts"
 

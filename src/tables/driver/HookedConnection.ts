@@ -1,6 +1,6 @@
 /**
- * The state of one connection of a wrapped driver. It follows `BEGIN`, writes and `COMMIT`, so that a commit returns
- * only when the cache is invalidated:
+ * The state of one connection of a database driver that `Outbox.driver` or `PgCache.driver` has wrapped in a proxy, the
+ * hook. It follows `BEGIN`, writes and `COMMIT`, so that a commit returns only when the cache is invalidated:
  *
  * 1. The application commits a write, for which a trigger has put a change record into the outbox table.
  * 2. The driver's answer is held back, while the outbox reads that record and invalidates the cache.
@@ -66,7 +66,7 @@ const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): 
   return { hasQueue: () => mayHold() && hasQueue(), hasTransaction: transactions.watchEarlier() }
 }
 
-/** The steps of a statement. A layer's own queries have none. */
+/** The single SQL commands in a statement's text. The cache's own queries count as having none. */
 const stepsOf = ({ text }: Statement): ReadonlyArray<Steps.Step> =>
   text?.endsWith(markerComment) ? [] : Parsed.stepsOf(text)
 

@@ -1,6 +1,7 @@
 /**
- * Records the statements of a wrapped driver for the loads (computations of cached values) that have sent them. It also
- * passes each to the pool's `Source`, which tracks session changes such as `SET`.
+ * Records the statements of a driver that `Outbox.driver` or `PgCache.driver` has wrapped (a `Writer`) for the loads
+ * (computations of cached values) that have sent them. It also passes each to the pool's `Source`, which tracks session
+ * changes such as `SET`.
  */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Callers from "../observe/Callers.ts"
@@ -20,7 +21,10 @@ export const add = ({ connections, writer }: Hooked, source: Source): void =>
 /** It is undefined unless the application has wrapped the driver. */
 export const sourceOf = (writer: Writer): Source | undefined => wrapped.get(writer)?.source
 
-/** Records a query that goes to the driver right now, and gives its completion hook in place of `hook`. */
+/**
+ * Records a query that goes to the driver right now, and gives the function to call at its answer, which also calls
+ * `hook`. `line` has the open transaction of its connection.
+ */
 export const follow = (
   writer: Writer,
   line: Line,

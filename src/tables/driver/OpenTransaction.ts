@@ -1,10 +1,12 @@
 /**
- * One open transaction of a wrapped driver. A cached read inside it must see its uncommitted writes, and must not share
- * them with other callers. So this tracks which tables it has written, and which code runs inside it.
+ * One open transaction of a database driver that the cache has wrapped. A cached read inside it must see its
+ * uncommitted writes, and must not share them with other callers. So this tracks which tables it has written, and which
+ * code runs inside it.
  *
  * That code has a **flag** in its async context. If a statement of the transaction comes from code without the flag,
  * the flag has not reached all of that code, and from then on any caller may be inside (`isOfAll`). A **tracked**
- * transaction is one that the package's `Transactions` module knows of, which handles its reads itself.
+ * transaction is one that the package's `Transactions` module knows of, which handles its reads itself. A **load** is a
+ * computation of a cached value.
  */
 
 import * as Deferred from "effect/Deferred"
@@ -63,7 +65,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** The one among them that it has made itself. */
   #ownFlag: Flags.Flag | undefined
   readonly #writer: Writer
-  /** The loads that have begun it, to which its writes are their own. */
+  /** The loads that have begun it. Their own writes in it are not another caller's. */
   readonly #owners = Callers.loads()
   #hasWritten = false
   #isShared = false

@@ -1,4 +1,4 @@
-/** Gives a layer the only connection of a PGlite, without touching a transaction of the application. */
+/** Gives the cache's own queries the only connection of a PGlite, without touching a transaction of the application. */
 import { type Lease, unseenTransaction } from "./Lender.ts"
 
 interface Result {
@@ -56,9 +56,9 @@ const isInTransaction = async (exec: Queryable["exec"]): Promise<boolean> => {
 }
 
 /**
- * Leases the connection. `transaction` is the only way to get exclusive use of a PGlite, so the layer calls it, ends
- * that transaction, and begins its own. That would commit a plain `BEGIN` of the application, so none may come between
- * the check and the call.
+ * Leases the connection. `transaction` is the only way to get exclusive use of a PGlite, so this calls it, ends that
+ * transaction, and begins its own. That would commit a plain `BEGIN` of the application, so none may come between the
+ * check and the call.
  */
 export const of = async (pglite: PGlite): Promise<Lease> => {
   // A PGlite calls its own methods while it starts.

@@ -1,6 +1,8 @@
 /**
- * Wraps a `Pool` or a `Client` of node-postgres in a proxy, the **hook**. It records the statements of loads for the
- * cache, and holds back a commit's result until the outbox has invalidated the cache (see `HookedConnection.ts`).
+ * Wraps a `Pool` or a `Client` of node-postgres in a proxy, the **hook**. It records the statements of loads
+ * (computations of cached values), and holds back a commit's result until the outbox has invalidated the cache (see
+ * `HookedConnection.ts`). `Outbox.layer` or `PgCache.layer` ("a layer") may also lease its connections, for its own
+ * queries.
  */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"

@@ -1,5 +1,6 @@
 /**
- * Runs the outbox's own queries on a client of node-postgres. A `Lease` is a connection that the outbox has to itself.
+ * Runs the cache's own queries, as of `Outbox.layer` ("the outbox"), on a client of node-postgres. A `Lease` is a
+ * connection that the outbox has to itself: one from a pool, or one that it borrows from the application.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { inline } from "../text/Tokens.ts"
@@ -63,7 +64,9 @@ const leaseOf = (
   }
 }
 
-/** The names of the prepared statements, by their texts. A layer has one. */
+/**
+ * The names of the prepared statements, by their texts. They are few, since only a query with a fixed text is prepared.
+ */
 const names = new Map<string, string>()
 
 const nameOf = (text: string) => names.getOrInsertComputed(text, () => `ghostdb_${Sha256.hex(text).slice(0, 16)}`)

@@ -1,6 +1,6 @@
 /**
- * Hooks the `query` of a pool's client in place. A proxy would not do, because libraries recognize a client by its
- * identity, also in the pool's events.
+ * Hooks the `query` of a pool's client in place, so that the cache sees the statements sent to node-postgres. A proxy
+ * would not do, because libraries recognize a client by its identity, also in the pool's events.
  *
  * Programs patch, restore and delete `query`. So the hook is in a prototype of the client's own, where all of these
  * lead back to it. A patch that was not made by a holder of the hooked client may call the class's method directly, so

@@ -1,4 +1,7 @@
-/** Hooks node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. */
+/**
+ * Hooks node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. The
+ * cache thus sees each statement, and can hold a write's answer back until its entries are invalidated.
+ */
 import * as Predicate from "effect/Predicate"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
@@ -15,7 +18,10 @@ export interface Queryable {
 
 export const isCallback = (value: unknown): value is Callback => typeof value === "function"
 
-/** Keeps a callback in the loads and the transaction of the calling code. The driver calls it from a socket. */
+/**
+ * Keeps a callback in the loads (computations of cached values) and the transaction of the calling code. The driver
+ * calls it from a socket.
+ */
 export const bound = (callback: Callback): Callback => {
   const inLoads = Callers.bound(callback)
   if (inLoads !== callback) return inLoads

@@ -1,6 +1,8 @@
 /**
  * Wraps a client of postgres.js, which is a function for tagged templates, in a proxy, the **hook**. It records the
- * statements of loads for the cache, and holds back a commit's result until the outbox has invalidated the cache.
+ * statements of loads (computations of cached values), and holds back a commit's result until the outbox has
+ * invalidated the cache. The `lender` gives connections to the outbox's own queries, and borrows that of a waiting
+ * writer if the pool is full.
  */
 import * as Predicate from "effect/Predicate"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"

@@ -1,6 +1,6 @@
 /**
- * The private members of postgres.js 3 that the hook uses, each for a fault that the hook would otherwise cause or make
- * more likely. Version 4 needs none of this.
+ * The private members of postgres.js 3 that the cache's wrapper of that driver (the hook) uses, each for a fault that
+ * it would otherwise cause or make more likely. Version 4 needs none of this.
  */
 import * as Predicate from "effect/Predicate"
 

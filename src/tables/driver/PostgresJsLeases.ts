@@ -1,7 +1,8 @@
 /**
- * Runs the outbox's own queries on postgres.js. On the pool, a query and its settings are sent as one text, which
- * PostgreSQL runs as one transaction. This avoids `reserve` and `begin`, which are not safe in postgres.js 3: `reserve`
- * loses a connection that is reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
+ * Runs the cache's own queries, as of `Outbox.layer` ("the outbox"), on postgres.js. A `Lease` is its use of a
+ * connection. On the pool, a query and its settings are sent as one text, which PostgreSQL runs as one transaction.
+ * This avoids `reserve` and `begin`, which are not safe in postgres.js 3: `reserve` loses a connection that is
+ * reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
  */
 import * as Predicate from "effect/Predicate"
 import { inline } from "../text/Tokens.ts"
@@ -82,8 +83,8 @@ export interface Sharing {
 }
 
 /**
- * Makes a `Lease` that sends each query to the pool. It reserves a connection only for a `begin`, which only audits
- * send.
+ * Makes a `Lease` that sends each query to the pool. It reserves a connection only for a `begin`, which only the audits
+ * in tests send.
  */
 export const ofPool = (client: Client, { isPaused, mayCancel, onQuery }: Sharing): Lease => {
   let reserved: Lease | undefined

@@ -1,7 +1,8 @@
 /**
- * Hooks a query of postgres.js, so that a `Sender` sees its statement and can hold its result back. Such a query is a
- * promise that is sent only when somebody awaits it, and until then it may become a fragment of another query. So it is
- * not wrapped: it stays the driver's object, and gets a prototype whose methods shadow those of its class.
+ * Hooks a query of postgres.js, so that the cache (through a `Sender`) sees its statement, and can hold a write's
+ * result back until its entries are invalidated. Such a query is a promise that is sent only when somebody awaits it,
+ * and until then it may become a fragment of another query. So it is not wrapped: it stays the driver's object, and
+ * gets a prototype whose methods shadow those of its class.
  */
 import * as Predicate from "effect/Predicate"
 import * as Callers from "../observe/Callers.ts"
@@ -10,7 +11,10 @@ import * as Source from "./PostgresJsSource.ts"
 import type { Traffic } from "./PostgresJsTraffic.ts"
 import { type Sender, whenFree, withCompletionHook } from "./Sender.ts"
 
-/** The way of a query to the server. Only the queries of the pool itself have `traffic`. */
+/**
+ * The way of a query to the server. Only the queries of the pool itself have `traffic`, which counts what occupies the
+ * pool.
+ */
 export interface Route {
   readonly sender: Sender
   readonly traffic?: Traffic
@@ -26,7 +30,7 @@ interface State {
   isCounted: boolean
   /** True for a cursor. One with a callback is awaited like any other query. */
   isStream: boolean
-  /** The rows that a load's `forEach` has got. */
+  /** The rows that `forEach` has got, if a cached value is being computed. */
   rowsSeen?: Array<unknown>
 }
 

@@ -1,6 +1,7 @@
 /**
- * Counts the queries and checkouts that occupy a pool of postgres.js, since version 3 does not tell. The outbox needs
- * to know whether the pool is full, and whether a writer that waits for it holds up other callers.
+ * Counts the queries and checkouts that occupy a pool of postgres.js, since version 3 does not tell. The outbox, whose
+ * queries invalidate the cache after a write, needs to know whether the pool is full, and whether a writer that waits
+ * for it holds up other callers.
  */
 
 import { InFlight } from "../connection/InFlight.ts"
@@ -22,7 +23,7 @@ export class Traffic implements PoolActivity {
   #running = 0
   /** How many of those are a `COPY`. */
   #copies = 0
-  /** How many queries of a layer run on the pool. */
+  /** How many queries of the outbox run on the pool. */
   #ofOutbox = 0
   readonly #onEnd = () => {
     this.#running--

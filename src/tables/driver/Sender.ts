@@ -1,6 +1,7 @@
 /**
- * The interface through which each driver's wrapper sends a statement. A `Sender` records it, queues it while the
- * outbox has borrowed the connection, and may hold its result back until the cache is invalidated.
+ * The interface through which the cache's wrapper of each database driver (its hook) sends a statement. A `Sender`
+ * records it, queues it while the outbox has borrowed the connection to read what has changed, and may hold its result
+ * back until the cache is invalidated.
  */
 import type * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
 import type { Output, Sent } from "../observe/Recording.ts"
@@ -21,7 +22,7 @@ export interface Statement {
 
 /**
  * A function to call when a statement has ended. If it gives a promise, the caller gets the statement's result or error
- * only after that, when the change records of what it has committed are applied. The promise never fails.
+ * only after that, when the cache entries of what it has committed are invalidated. The promise never fails.
  */
 export type CompletionHook = (hasFailed: boolean, result?: unknown) => Promise<void> | undefined
 

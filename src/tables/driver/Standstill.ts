@@ -1,8 +1,8 @@
 /**
  * Detects a deadlock between a pool and the cache: a transaction holds a connection while it waits for another caller's
- * load, and that load waits for a connection. The sign is a full pool with an idle transaction that the `Transactions`
- * module does not track, and no answer or returned connection for half a second. `StuckPools` then ends such waits. A
- * pool that is merely busy is not reported, since sharing loads matters most then.
+ * load of a cached value, and that load waits for a connection. The sign is a full pool with an idle transaction that
+ * the `Transactions` module does not track, and no answer or returned connection for half a second. `StuckPools` then
+ * ends such waits. A pool that is merely busy is not reported, since sharing loads matters most then.
  */
 import type { Open } from "../../cache/context/DriverTransactions.ts"
 import * as StuckPools from "../../cache/flight/StuckPools.ts"

@@ -11,7 +11,10 @@ import type { Standstill } from "./Standstill.ts"
 
 export class TransactionSteps {
   holder: Holder | undefined
-  /** True once a load has used a connection outside a pool. Without a cache, any read would be in its transactions. */
+  /**
+   * True once a cached value has been computed on a connection outside a pool. Without a cache, any read would then run
+   * in that connection's transactions.
+   */
   #servesLoads = false
   #current: OpenTransaction | undefined
   readonly #writer: Writer

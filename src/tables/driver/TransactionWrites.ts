@@ -1,7 +1,7 @@
 /**
- * Tracks whether a transaction on a wrapped driver has written. If so, its commit waits until the outbox has applied
- * the triggers' change records, that is, has invalidated the cache. A statement outside a transaction is its own
- * transaction.
+ * Tracks whether a transaction on a driver that `Outbox.driver` has wrapped (a `Writer`) has written. If so, its commit
+ * waits until each outbox (a running `Outbox.layer`) has applied the triggers' change records, that is, has invalidated
+ * the cache. A statement outside a transaction is its own transaction.
  */
 import * as Effect from "effect/Effect"
 import * as Outboxes from "../../cache/transactions/Outboxes.ts"
@@ -18,7 +18,10 @@ export const mayWrite = (writer: Outboxes.Writer, text: string): boolean => {
   return outboxes.length === 0 ? Parsed.of(text).mayWrite : outboxes.some((outbox) => Outboxes.mayWrite(outbox, [text]))
 }
 
-/** Whom a writer's wait blocks. `Outboxes.GivingWay` explains the members. */
+/**
+ * Whom a writer's wait blocks: a caller that is queued for a connection, or an open transaction that may be waiting for
+ * the writer. The writer then stops waiting if the cache hangs.
+ */
 export interface BlockedCallers {
   readonly hasQueue: () => boolean
   readonly hasTransaction?: (() => boolean) | undefined

@@ -30,7 +30,10 @@ export const unregister = (load: EnclosingLoads.Load): void => void shared.recor
 
 export const loads = (): EnclosingLoads.Loads => EnclosingLoads.ofCaller(Fiber.getCurrent())
 
-/** Whether a fiber works for a resolver's batch, or for a part that `forCallers` has split off. */
+/**
+ * Whether a fiber works for a `RequestResolver`'s batch, or for a part of one that runs with the services of some of
+ * its callers.
+ */
 export const isInBatch = (fiber: Watched.AnyFiber): boolean =>
   fiber.getRef(Watched.InBatch) || fiber.getRef(EnclosingLoads.IsPartOfBatch)
 

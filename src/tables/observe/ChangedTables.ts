@@ -1,7 +1,8 @@
 /**
  * The tables that an open transaction may have written so far. A read inside it must bypass the cache for these, in
  * order to see its own writes. Statements are only collected, and are resolved to tables when a read asks. Each running
- * layer resolves them by its copy of PostgreSQL's catalog, since a transaction does not tell which database it is on.
+ * `Outbox.layer` or `PgCache.layer` resolves them by its copy of PostgreSQL's catalog, since a transaction does not
+ * tell which database it is on.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"

@@ -180,7 +180,7 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
     return Effect.succeed(statement)
   }
   const source = sourceOf(sql)
-  // Not even `reads` makes up for the unknown state of the connections.
+  // The user's option `reads`, which names the rows, does not make up for the unknown state of the connections.
   if (!watch(statement, sql, source))
     for (const recording of recordings) recording.refuse("unseen/hook", "the SQL client of Effect")
   const compile = (withoutTransform?: boolean) => {

@@ -39,7 +39,7 @@ const close = (load: EnclosingLoads.Load, recording: Recording) =>
 
 /**
  * Runs an effect for `load` in a fiber of its own, since only a new fiber takes on a supervisor and a store of an
- * `AsyncLocalStorage`. `contextOf` gives its context, and must add the instruments.
+ * `AsyncLocalStorage`. `contextOf` gives its context, and must add the observers, as {@link instrumented} does.
  */
 export const inOwnFiber = <A, E, R>(
   load: EnclosingLoads.Load,

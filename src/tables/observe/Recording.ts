@@ -2,7 +2,7 @@
  * The log of one **load**, which is one run of the user's effect that computes a cached value. It has the SQL
  * statements that the load has sent, from which its dependencies are derived afterwards. It also has the first
  * **refusal**, a reason not to cache the result, such as a failed statement, and the first wait for something that was
- * not observed.
+ * not observed. Loads nest, and a batch of a `RequestResolver` may serve several.
  */
 import type * as Context from "effect/Context"
 import * as Fiber from "effect/Fiber"
@@ -23,7 +23,7 @@ export interface Sent {
   parameters: ReadonlyArray<unknown>
   /** The local settings of its transaction. */
   readonly settings: ReadonlyArray<readonly [name: string, value: string]>
-  /** The source's `version` when it was sent. */
+  /** The version of its pool's session state when it was sent. */
   readonly since: number
   output: Output | undefined
   /** The recent and future times in its rows, in milliseconds since 1970. */
@@ -80,7 +80,7 @@ export class Recording {
   /** Those of the loads that this one is a part of. */
   readonly outer: ReadonlyArray<Recording>
   readonly statements: Array<Sent> = []
-  /** The sequence number at which its load has begun. */
+  /** The value of a process-wide counter, which orders events, when its load has begun. */
   readonly beganAt = ReadGroups.tick()
   /** The context in which the load has begun, until it ends. */
   context: Context.Context<never> | undefined
@@ -96,7 +96,7 @@ export class Recording {
   /** How many of its statements have no answer yet. */
   unanswered = 0
   unseen: Unseen | undefined
-  /** Whether such a wait was for a promise or a callback, as that for a pool without a hook is. */
+  /** Whether such a wait was for a promise or a callback, as that for a pool that the cache has not wrapped is. */
   hasUnseenPromise = false
   /** Whether such a promise has outlasted the ticks and microtasks, as one that waits for a socket does. */
   hasAwaitedInput = false
@@ -146,7 +146,7 @@ export class Recording {
     if (this.isOpen) this.refusal ??= Refusal.make(which, subject)
   }
 
-  /** Refuses an answer from another caller's batch, for which the option `reads` is no remedy. */
+  /** Refuses an answer from another caller's batch, even if the user has named the rows by the option `reads`. */
   refuseBatch(): void {
     if (!this.isOpen) return
     this.hasForeignAnswer = true
@@ -199,7 +199,10 @@ export interface Line {
   transaction: Transaction | undefined
 }
 
-/** Follows the steps of a query on a line, and records them for these loads. It gives those that read or write. */
+/**
+ * Follows the single statements of a query on a connection, and records them for these loads. It gives those that read
+ * or write.
+ */
 export const record = (
   recordings: ReadonlyArray<Recording>,
   source: Source,

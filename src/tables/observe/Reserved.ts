@@ -1,6 +1,6 @@
 /**
- * Wraps the connections of Effect's `sql.reserve`, to notice statements such as `SET` that change their sessions. These
- * statements bypass the client's compiler, where all others are seen.
+ * Wraps the connections of Effect's `sql.reserve`, to notice statements such as `SET` that change their sessions, and
+ * so stop the caching of that pool's results. These statements bypass the client's compiler, where all others are seen.
  */
 import * as Effect from "effect/Effect"
 import type * as SqlConnection from "effect/sql/SqlConnection"

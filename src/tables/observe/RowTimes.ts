@@ -1,7 +1,7 @@
 /**
- * Finds the timestamps in a statement's rows at which a comparison with the clock may change. If a load reads a
- * session's `expires_at` and also the clock, its cached result must end at that time. They are collected when the rows
- * arrive, since the load may go on to change the rows.
+ * Finds the timestamps in a statement's rows at which a comparison with the clock may change. If a load (a computation
+ * of a cached value) reads a session's `expires_at` and also the clock, its cached result must end at that time. They
+ * are collected when the rows arrive, since the load may go on to change the rows.
  */
 import { day, Scanner } from "../text/Times.ts"
 import type { Recording, Sent } from "./Recording.ts"

@@ -1,6 +1,7 @@
 /**
- * Attributes the statements of a `RequestResolver`'s batch to every load that the batch answers. It serves the outbox's
- * loads: `Waits.ts` does the same for those of `PgCache`.
+ * Attributes the statements of a `RequestResolver`'s batch to every load (a computation of a cached value) that the
+ * batch answers, so that each depends on the rows that were read. It serves `Outbox.layer`: `Waits.ts` does the same
+ * for those of `PgCache`.
  *
  * Say loads A and B each request a user, and one batch fetches both. Effect runs it with A's context, so only A records
  * its statement. When B gets its answer, it copies A's statements. B's result is not cached if A's recording is
@@ -33,7 +34,8 @@ const onAnswer: Watched.OnAnswer = (fiber, isAnnounced) => {
     if (server !== undefined && !Callers.isInBatch(server)) own.onUnseen()
     return
   }
-  // A store's own resolver passes the tags of each entry on to its caller, and does not run as a part of that caller.
+  // A cache store's own resolver passes the tags of each entry on to its caller, and does not run as a part of that
+  // caller.
   const servedLoads = server && EnclosingLoads.of(server)
   if (isAnnounced && servedLoads !== undefined && !EnclosingLoads.of(fiber).some((load) => servedLoads.includes(load)))
     return

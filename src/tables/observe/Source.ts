@@ -18,7 +18,7 @@ import * as Setters from "../text/Setters.ts"
 import type { Step } from "../text/Steps.ts"
 import { TemporaryTables } from "./TemporaryTables.ts"
 
-/** A layer that keeps results. */
+/** A running `PgCache.layer`, which keeps results. */
 export interface Watcher {
   /** What the routines that a statement calls may change in its session. */
   readonly changesBy: (text: string) => ReadonlyArray<SessionChanges.Change>

@@ -12,7 +12,7 @@ import type { Step } from "../text/Steps.ts"
 import * as Words from "../text/Words.ts"
 import { firstWordOf } from "../text/WriteDetection.ts"
 
-/** What it needs of its `Source`, which also stands for each connection that cannot be told from the others. */
+/** What it needs of its pool, which also stands for each connection that cannot be told from the others. */
 interface Owner {
   version: number
   readonly run: (text: string, parameters: ReadonlyArray<string>) => Effect.Effect<string, unknown>

@@ -1,7 +1,7 @@
 /**
  * Wraps Effect's `Clock` for a load (a computation of a cached value). It counts the load's reads of the time, since
- * such a result may change without a write, and tells `Waits.ts` that a sleep is no input from outside. Logs and spans
- * use the `Unsafe` methods, which do not count.
+ * such a result may change without a write, and tells `Waits.ts`, which looks for inputs that the cache cannot see,
+ * that a sleep is none. Logs and spans use the `Unsafe` methods, which do not count.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"

@@ -5,7 +5,8 @@
  *
  * - Another of its fibers.
  * - Something that is **excused**: a statement of Effect's SQL client, another cached query, or a sleep.
- * - A promise during which a statement on a wrapped driver was always under way, apart from ticks and microtasks.
+ * - A promise during which a statement on a driver that `PgCache.driver` has wrapped was always under way, apart from
+ *   ticks and microtasks.
  * - A request that a resolver's batch answers, if a load has begun that batch, and has seen all that it has done.
  *
  * Any other wait is **unseen**. Suppose that one promise queries a wrapped pool, and then calls `fetch`. After the
@@ -39,7 +40,7 @@ export interface BatchContext {
   readonly context: Context.Context<never>
   /** Calls a function in its async context. */
   readonly within: (f: () => string) => string
-  /** The readers of those two callers, which are told of the stores that it reads. */
+  /** The readers of those two callers, which are told of the `AsyncLocalStorage` values that it reads. */
   readonly readers: ReadonlyArray<Reader | undefined>
 }
 
@@ -166,7 +167,7 @@ const answerOf = ({ blockedAt, waits }: Runner, fiber: AnyFiber, server: AnyFibe
     waits.hasLeftBatch ||= isInterrupted
     return isInterrupted && other === waits ? "unseen" : "foreign"
   }
-  // `forCallers` runs a part of a batch with the services of that part's first caller.
+  // A resolver may run a part of a batch with the services of that part's first caller.
   recording.hasBegunBatch ||= reader?.sees(server.context) === true
   if (other === waits && batch.starter === waits) return "seen"
   const batchContext = { context: server.context, within: batch.within, readers: [other.reader, batch.starter.reader] }

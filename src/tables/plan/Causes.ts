@@ -1,6 +1,8 @@
 /**
  * The texts by which `dependsOn` tells a user why a query depends on all rows of a table, and not just on those with
  * given values. Each completes "all rows, because". `of` finds the most useful one for a scan of the query's plan.
+ *
+ * A scan is narrowed if equalities describe its rows. A key lookup is a further query that finds the keys of a join.
  */
 import type { Condition, Equals } from "./Conditions.ts"
 import type { Narrowing, Options } from "./Narrowing.ts"

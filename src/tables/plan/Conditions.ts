@@ -16,7 +16,9 @@ export type Given =
 
 export type Operand =
   | Given
-  /** If it `isOrigin`, the other operands have the same column in the other branches of its unions. */
+  /**
+   * If it `isOrigin`, it is a column of one branch of a union, and the other operands are those of the other branches.
+   */
   | { readonly _tag: "Column"; readonly column: Column; readonly isOrigin?: boolean }
 
 export type Condition =
@@ -38,9 +40,9 @@ export interface Scope {
   readonly hasLooseTexts: boolean
   /** Whether a cast that the plan prints may hide another, to a domain. */
   readonly hasHiddenCasts: boolean
-  /** The conditions that follow from the tests of subqueries, by the texts of those. */
+  /** The conditions that follow from comparisons with subqueries, by the texts of those comparisons. */
   readonly implied?: ReadonlyMap<string, string>
-  /** The expressions that may give the values of a column, as `Origins.ts` finds them. */
+  /** The expressions that may give the values of a column, if it is that of a union or a subquery. */
   readonly originsOf?: (text: string) => ReadonlyArray<string>
 }
 

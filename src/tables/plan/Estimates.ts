@@ -1,7 +1,8 @@
 /**
  * Estimates the selectivity of equalities from the catalog's statistics, to choose which of them describe the rows that
- * a scan reads. A **term** is a conjunction of equalities, and a list of terms is their disjunction. A wrong estimate
- * costs only hits or extra queries, and never a wrong result.
+ * a cached query's scan reads. A **term** is a conjunction of equalities, and a list of terms is their disjunction. A
+ * value may be `LookedUp` in a joined table, or come from the query's `Output`. A wrong estimate costs only hits or
+ * extra queries, and never a wrong result.
  */
 import { isNull } from "./Conditions.ts"
 import type { Column } from "./Nodes.ts"

@@ -66,7 +66,8 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     const at = output.indexOf(column.text)
     if (at >= 0 && onlyAddsColumns(target.scan, column.scan)) return [{ _tag: "Output", at }]
     const terms = narrowed.get(column.scan)
-    // A source that the result narrows only adds columns. So does the target then, or the source would affect the rows.
+    // A source scan that is narrowed by the result's values only adds columns. So does the target then, or the source
+    // would affect which rows are returned.
     if (terms === undefined) return undefined
     const same = terms.map((term) => term.find((one) => one.column.name === column.name))
     if (same.every((one) => one !== undefined)) {

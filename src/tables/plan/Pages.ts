@@ -131,7 +131,7 @@ export const outputOnlyBranches = (source: Scan, scope: Conditions.Scope): Reado
         textsOf(joined.some(({ parent }) => parent === node) ? { ...node, "Join Filter": "" } : node)
       )
     ].join("\n")
-    // The plan does not print what these nodes and a subquery's test use.
+    // The plan does not print what these nodes and a comparison with a subquery use.
     if (text.includes("SubPlan") || nodes.some((node) => /Limit|Values|WindowAgg/.test(node["Node Type"]))) return []
     const unused = joined.filter(({ node }) => !uses(text, node))
     if (unused.length === joined.length) return [...joined, ...subqueries].map(({ node }) => node)

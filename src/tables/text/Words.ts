@@ -1,7 +1,7 @@
 /**
- * Lists the names, keywords and operators in SQL or PL/pgSQL, with hints at each name's role. It is a tokenizer without
- * a grammar: in `select f(x) from app.todos`, `f` is a call, and `todos` may be a table and has the qualifier `app`.
- * Callers look these words up in the catalog, to find every table and function that a statement may use.
+ * Lists the names, keywords and operators in SQL or PL/pgSQL, with guesses at each name's role. It is a tokenizer
+ * without a grammar: in `select f(x) from app.todos`, `f` is a call, and `todos` may be a table and has the qualifier
+ * `app`. Callers look these words up in the catalog, to find every table and function that a statement may use.
  */
 import * as TimeWords from "./TimeWords.ts"
 import * as Tokens from "./Tokens.ts"

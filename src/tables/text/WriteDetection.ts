@@ -1,6 +1,6 @@
 /**
  * Tells statements that may write from statements that only read, by their words. An uncertain statement counts as a
- * write, which only costs a needless query for its change records.
+ * write, which only costs a needless query for the changes that the cache must invalidate.
  */
 import { codeOf, commentEnd } from "./Tokens.ts"
 
@@ -81,8 +81,8 @@ export const mayWrite = (text: string, functions: ReadonlySet<string>): boolean 
 }
 
 /**
- * Whether a statement may outdate what the layer has read from the catalog. It may make a function that writes, or take
- * a partition or a column from a declared table, which fires no trigger.
+ * Whether a statement may outdate what the outbox has read from the catalog. It may make a function that writes, or
+ * take a partition or a column from a watched table, which fires no trigger.
  */
 export const changesCatalog = (text: string): boolean =>
   /\b(?:(?:create|replace|alter)\s+function|drop\s+table)\b/i.test(text) ||

@@ -7,7 +7,7 @@ import { dollarQuoted } from "../declare/Quote.ts"
 
 /**
  * One step of a migration. Both members are expressions for texts of SQL, and may use the SQL variable `home`, which is
- * the schema of the table of records.
+ * the schema of the table in which the triggers record changes.
  */
 export interface Step {
   /**
@@ -127,7 +127,7 @@ const lockTables = `
 
 /**
  * The statement that runs all steps. Outside a transaction, each step commits by itself, so that no attempt needs the
- * tables of several rules at once. The statement fails when a step has not got its locks for a minute.
+ * tables of several steps at once. The statement fails when a step has not got its locks for a minute.
  */
 export const statement = ({ isAtomic, product, schema, steps }: Plan): string =>
   `do ${dollarQuoted(`declare

@@ -1,7 +1,7 @@
 /**
- * The PL/pgSQL that fails a migration for a mistake in a declaration, with the remedy. It needs the variables `root`,
- * which is the declared table, and `step`. The errors for missing names have PostgreSQL's own codes, by which drivers
- * classify them.
+ * The PL/pgSQL that fails a migration for a mistake in the table and columns that the user has declared, with the
+ * remedy. It needs the variables `root`, which is the declared table, and `step`. The errors for missing names have
+ * PostgreSQL's own codes, by which drivers classify them.
  */
 import { literal } from "../declare/Quote.ts"
 import { membersOf } from "./Triggers.ts"

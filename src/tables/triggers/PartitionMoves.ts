@@ -2,10 +2,10 @@
  * The conditions of the triggers that record a row which `MERGE` moves to another partition. PostgreSQL leaves that row
  * out of the transition tables of the `UPDATE` trigger, and fires only the row triggers of `DELETE` and `INSERT`.
  *
- * A change record for each deleted or inserted row would make bulk writes slow. So these triggers fire only for a
- * deletion in a client's statement that also updates the table, and for the insertions after such a deletion. The
- * conditions pass this state on in settings. A setting's value is the statement's start time, so that nothing has to
- * reset it.
+ * Recording a change, for the cache's invalidation, of each deleted or inserted row would make bulk writes slow. So
+ * these triggers fire only for a deletion in a client's statement that also updates the table, and for the insertions
+ * after such a deletion. The conditions pass this state on in settings. A setting's value is the statement's start
+ * time, so that nothing has to reset it.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { literal } from "../declare/Quote.ts"
@@ -36,7 +36,7 @@ const isPlainUpdate = (table: string | undefined) =>
     ? `pg_trigger_depth() = 0 and current_query() ~* ${literal(`^\\s*update\\s+("?\\w+"?\\.)?"?${table}"?\\s[^;]*;?\\s*$`)}`
     : "false"
 
-/** The name of a rule's table, if it can stand in a regular expression as it is. */
+/** The name of the watched table, if it can stand in a regular expression as it is. */
 export const wordOf = ({ table }: Rule): string | undefined => (/^\w+$/.test(table) ? table : undefined)
 
 /** The part of the settings' names that tells one set of triggers from another. */

@@ -1,5 +1,6 @@
 /**
- * The SQL that puts a rule's triggers on its table.
+ * The SQL that puts on a table the triggers which record its changed rows for cache invalidation. A rule is one such
+ * table with the columns to record, and has its own triggers.
  *
  * Statement triggers are cheap for large statements, but fire only for the table that a statement names, and not for
  * logical replication. So each table also has a row trigger. Where statement triggers see all other writes, the row
