@@ -1,7 +1,7 @@
 /**
  * Each tag has a **version**, a small entry on the server, and an entry with the tag is valid while that has the id
- * which the entry has recorded. This file makes and parses the ids, which are part of the stored format. An expiry that is
- * sent a second time is **repeated**, and spares the entries that were put in between.
+ * which the entry has recorded. This file makes and parses the ids, which are part of the stored format. An expiry that
+ * is sent a second time is **repeated**, and spares the entries that were put in between.
  *
  * | id                | stands for                                                          |
  * | ----------------- | ------------------------------------------------------------------- |
