@@ -1,6 +1,7 @@
 /**
- * The option `audit`, for tests: `Loads.ts` checks what each load has read, and `Hits.ts` compares each hit with fresh
- * loads. A finding makes its read die, and the layer's end too, since a server may have caught the first defect.
+ * `PgCache`'s option `audit`, for tests: `Loads.ts` checks what each load (a run of a query's function) has read, and
+ * `Hits.ts` compares each hit with fresh loads. A finding makes its read die, and the layer's end too, since a server
+ * may have caught the first defect.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

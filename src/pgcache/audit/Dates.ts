@@ -1,7 +1,7 @@
 /**
- * Notices that an audited load reads `Date.now()` or makes a `new Date()`, which nothing shows but a patch of the global.
- * The patch lasts while such a load runs. Drivers, pools and loggers read the clock too, so only the program's own calls
- * count.
+ * Notices that a cached query's function, under the option `audit`, reads `Date.now()` or makes a `new Date()`, which
+ * nothing shows but a patch of the global. The patch lasts while such a function runs, which is called a load. Drivers,
+ * pools and loggers read the clock too, so only the program's own calls count.
  */
 import * as Effect from "effect/Effect"
 import * as Callers from "../../tables/observe/Callers.ts"

@@ -1,6 +1,7 @@
 /**
- * Chooses the connections for a layer's own queries. On the application's pool, each hit would queue behind the
- * application's queries. So the layer copies that pool, and closes the copy when it ends.
+ * Chooses the connections for the queries by which `PgCache.layer` asks what has changed. On the application's pool,
+ * each hit would queue behind the application's queries. So the layer copies that pool, and closes the copy when it
+ * ends. A wrapped driver is one that `PgCache.driver` has returned.
  *
  * | the layer gets                       | it uses                                           |
  * | ------------------------------------ | ------------------------------------------------- |

@@ -1,4 +1,7 @@
-/** Copies a pool of node-postgres, or a client of postgres.js. */
+/**
+ * Copies a pool of node-postgres, or a client of postgres.js, so that `PgCache.layer` has connections of its own with
+ * the application's settings, and its hits do not queue behind the application's queries.
+ */
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Drivers from "../../tables/driver/Driver.ts"
@@ -99,7 +102,10 @@ const ofPostgresJs = async (client: PostgresJs, size: number): Promise<Copy | un
 
 const has = <A>(driver: unknown, name: string): driver is A => Predicate.hasProperty(driver, name)
 
-/** Copies a driver that is not wrapped. There is no copy of a `Client` of pg, which forgets a password's function. */
+/**
+ * Copies the driver itself, and not its proxy from `PgCache.driver`. There is no copy of a `Client` of pg, which
+ * forgets a password's function.
+ */
 export const of = (driver: object, size: number): Effect.Effect<Copy | undefined> =>
   Effect.tryPromise(async () => {
     if (has<PgPool>(driver, "totalCount")) return ofPgPool(driver, size)

@@ -1,4 +1,4 @@
-/** Copies a client of `@effect/sql-pg`. */
+/** Copies a client of `@effect/sql-pg`, so that `PgCache.layer` has connections of its own with the same settings. */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

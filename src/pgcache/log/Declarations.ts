@@ -1,8 +1,9 @@
 /**
- * Says which tags the change records of a layer's declarations expire. A **declaration** is one `PgCache.table`, with
- * triggers of its own. A table may have several, which share its tags. But if one ignores `last_seen` and another does
- * not, the second's records would end the entries that the first has spared. So a declaration that ignores columns then
- * has a second set of tags, which its readers use, and which only its own records expire.
+ * Says which cache tags are expired by the change records that triggers write for changed rows. A **declaration** is
+ * one `PgCache.table`, with triggers of its own. A table may have several, which share its tags. But if one ignores
+ * `last_seen` and another does not, the second's records would end the entries that the first has spared. So a
+ * declaration that ignores columns then has a second set of tags, which its readers use, and which only its own records
+ * expire.
  */
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
@@ -15,7 +16,7 @@ export class Declarations {
   readonly rules: ReadonlyArray<Rule>
   /** By a declaration's name: the tag of its whole table, and its own tag for that, if it has one. */
   readonly #tables = new Map<string, ReadonlyArray<string>>()
-  /** The declarations of each table, by the tag that a change of its unknown rows expires. */
+  /** The declarations of each table, by the tag that a change of unknown rows, such as `TRUNCATE`, expires. */
   readonly #byUnknownRows: ReadonlyMap<string, ReadonlyArray<Rule>>
 
   constructor(rules: ReadonlyArray<Rule>) {

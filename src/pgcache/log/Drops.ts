@@ -1,7 +1,7 @@
 /**
- * Drops the entries of a table, or all, when change records may be missing (rules 3 and 4). That is so at a new
- * **epoch**, which follows a restart of PostgreSQL or a lost record, and at a table's new catalog version, which
- * follows DDL.
+ * Drops the cached results of a table, or all, when change records (the triggers' log of changed rows) may be missing.
+ * That is so at a new **epoch**, which follows a restart of PostgreSQL or a lost record, and after DDL on a table. An
+ * `Answer` is one read of the log, and an inspection is a read of the tables' triggers from the catalog.
  *
  * A transaction that is open at such a moment is **in doubt**: it may have written without a record. So the drop is
  * repeated when it ends. After DDL, that concerns only the one table, since only its triggers can have failed:
@@ -33,7 +33,7 @@ export class Drops {
   private readonly declarations: Declarations
   private readonly memory: Memory
   private readonly meter: Meter
-  /** The in-doubt transactions, by a table's first declaration. The key undefined stands for all tables. */
+  /** The in-doubt transactions, by a table's first `PgCache.table`. The key undefined stands for all tables. */
   readonly #inDoubt = new Map<Rule | undefined, ReadonlyArray<number>>()
 
   constructor(declarations: Declarations, memory: Memory, meter: Meter) {

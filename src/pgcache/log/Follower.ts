@@ -1,15 +1,17 @@
 /**
- * Follows the log of change records. A **confirmation** asks for those of all transactions that have ended since the
- * last one's snapshot. **Once its answer is applied, memory is right as of its snapshot.**
+ * Keeps the cached results up to date with the log, in which triggers write a change record for changed rows. A
+ * **confirmation** asks for those of all transactions that have ended since the last one's snapshot. **Once its answer
+ * is applied, memory is right as of its snapshot.**
  *
  * DDL leaves no record, but changes a table's **catalog version**. Reading that is expensive, so a confirmation returns
- * a cheap **DDL marker**, which changes with any DDL on a declared table (rule 3). After an `ALTER TABLE todos`:
+ * a cheap **DDL marker**, which changes with any DDL on a declared table. After an `ALTER TABLE todos`:
  *
  * 1. A confirmation returns an unknown marker, so a second one reads the catalog versions.
  * 2. That of `todos` differs, so a third also inspects the triggers.
  * 3. Its answer is applied: its records expire their tags, and `Drops.ts` drops the entries of `todos`.
  *
- * Once a second, a marker of all definitions is checked too, which covers views and functions (rule 10).
+ * Once a second, a marker of all definitions is checked too, which covers views and functions. An answer's **epoch**
+ * changes with a restart of PostgreSQL or a lost record, which drops all entries.
  */
 import * as Effect from "effect/Effect"
 import { isTag as isDefinition } from "../../tables/catalog/Catalog.ts"
@@ -69,7 +71,7 @@ export class Follower {
     this.#drops = new Drops(declarations, memory, meter)
   }
 
-  /** Sends a confirmation and applies its answer. A failure changes nothing, so the next one covers the gap (rule 8). */
+  /** Sends a confirmation and applies its answer. A failure changes nothing, so the next one covers the gap. */
   advance(sequenceNumber: number): Session.Query<Answer> {
     const [sentAt, { catalog, deriver }] = [RealTime.now(), this]
     if (sentAt - this.#checkedAt < this.checkInterval) return this.#advance(sequenceNumber, sentAt, false)
@@ -167,11 +169,15 @@ export class Follower {
     this.position = position
   }
 
-  /** The epoch of a shared entry with these tags, or undefined if this process cannot vouch for one of them. */
+  /**
+   * The epoch that an entry with these tags must have to be shared among processes, or undefined if this process cannot
+   * vouch for one of them.
+   */
   epochOf(tags: ReadonlyArray<string>, catalog = this.catalog): string | undefined {
     const isCurrent = tags.every((tag) => !isDefinition(tag) || this.deriver.isCurrent(tag))
     const epoch = isCurrent ? catalog?.epochOf(tags.filter((tag) => !isDefinition(tag))) : undefined
-    // A process that knows no conditions would hear of no change of such a tag, so it must not accept the entry.
+    // A tag's condition limits which changes expire it. A process that knows no conditions would hear of no change of
+    // such a tag, so it must not accept the entry.
     return epoch !== undefined && tags.some((tag) => plainOf(tag) !== tag) ? `${epoch} conditions` : epoch
   }
 

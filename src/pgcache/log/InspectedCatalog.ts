@@ -1,7 +1,9 @@
 /**
- * What the last inspection of PostgreSQL's catalog has found of the layer's tables: whose triggers work, and which
- * columns their change records have. A table whose triggers do not work is not cached. The findings hold until DDL
- * changes a table's **catalog version**, a hash of its rows in the catalog. `Follower.ts` then inspects again.
+ * What the last inspection of PostgreSQL's catalog has found of the tables of `PgCache.layer`: whose triggers work, and
+ * which columns they record for a changed row. A table whose triggers do not work is not cached. The findings hold
+ * until DDL changes a table's **catalog version**, a hash of its rows in the catalog. `Follower.ts` then inspects
+ * again. A **declaration** (a `Rule`) is one `PgCache.table`, with its own triggers. The **epoch** changes with a
+ * restart of PostgreSQL or a lost record.
  */
 
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
@@ -19,8 +21,9 @@ import type { Answer, Inspected, WithVersions } from "./Queries.ts"
 export class Catalog {
   readonly inspected: Omit<Inspected, "notes">
   /**
-   * The DDL markers that were made before a query found the catalog versions unchanged. Where one comes again, there has
-   * been no DDL since. A pooler has markers for each of its backends.
+   * The DDL markers (cheap texts that change with any DDL on the tables) that were made before a query found the
+   * catalog versions unchanged. Where one comes again, there has been no DDL since. A pooler has markers for each of
+   * its backends.
    */
   readonly #markers = new Lru<string, true>(1000)
   /** The declarations for which a write may leave no record. */
@@ -28,11 +31,14 @@ export class Catalog {
   /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
   readonly inexact: Array<{ readonly rule: Rule; readonly column: string }> = []
   readonly #rules: ReadonlyArray<Rule>
-  /** For each table whose declarations all work, by its quoted name: the columns that can narrow it, with their kinds. */
+  /**
+   * For each table whose declarations all work, by its quoted name: the columns by whose values a result can depend on
+   * some rows, with their kinds.
+   */
   readonly #columns = new Map<string, Set<string>>()
   /** For each such table, by its name in tags: a hash of the epoch, its declarations and their catalog versions. */
   readonly #epochs = new Map<string | undefined, string>()
-  /** By a declaration's name: what reads the kept columns from its records. */
+  /** By a declaration's name: what reads from its records which columns an update has left unchanged. */
   readonly #kept = new Map<string, ReturnType<typeof KeptColumns.reader>>()
 
   constructor(declarations: Declarations, { notes: _, ...inspected }: Inspected) {
@@ -82,7 +88,10 @@ export class Catalog {
     })
   }
 
-  /** The columns that can narrow a table, or undefined if its writes may leave no record. */
+  /**
+   * The columns by whose values a result can depend on some rows of a table, or undefined if its writes may leave no
+   * record.
+   */
   columnsOf(table: string): ReadonlySet<string> | undefined {
     return this.#columns.get(table)
   }
@@ -93,8 +102,8 @@ export class Catalog {
   }
 
   /**
-   * The epoch of a shared entry with these tags, or undefined if this process would not hear of their changes. It
-   * covers only their tables, so processes with different lists of tables can share it.
+   * The epoch of an entry with these tags that processes share, or undefined if this process would not hear of their
+   * changes. It covers only their tables, so processes with different lists of tables can share it.
    */
   epochOf(tags: ReadonlyArray<string>): string | undefined {
     const epochs = new Set(tags.map((tag) => this.#epochs.get(TableTagPrefix.tableOf(tag))))

@@ -1,4 +1,7 @@
-/** Reports why nothing hits, as in an outage or without the migration: by one warning, and by a gauge for each table. */
+/**
+ * Reports why `PgCache` has no hits, as in an outage or without the migration: by one warning, and by a gauge for each
+ * table. Triggers write changed rows to a log, and each hit needs a **confirmation**, the query that reads that log.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
@@ -46,7 +49,7 @@ export class Health {
   private readonly rules: ReadonlyArray<Rule>
   /** With the option `migrate`, `Migrator.ts` says why a migration is missing, unless it is about to run. */
   private readonly migrates: boolean
-  /** The declarations that lack their migration, as of the last read of the log that could tell. */
+  /** The tables that lack their migration, as of the last read of the log that could tell. */
   unmigrated: ReadonlyArray<Rule> = []
   /** What only a change of the set-up can fix, with its remedy. An audit reports it. */
   mistake: string | undefined

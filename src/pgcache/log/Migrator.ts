@@ -1,9 +1,11 @@
 /**
- * The option `migrate`: runs the migration for each table whose rows in the catalog have changed since its last one.
+ * `PgCache`'s option `migrate`: runs the migration for each table whose rows in the catalog have changed since its last
+ * one. A declaration (a `Rule`) is one table as the user has listed it.
  *
  * A **pass** reads the catalog, and then migrates the tables that are due. One runs at the layer's start, after each
- * confirmation that has found another catalog, and every few seconds while somebody reads, since no confirmation shows
- * a new index. A pass that leaves work undone is repeated for about a minute, even if nobody reads.
+ * confirmation (the query for changes that precedes a hit) that has found another catalog, and every few seconds while
+ * somebody reads, since no confirmation shows a new index. A pass that leaves work undone is repeated for about a
+ * minute, even if nobody reads.
  *
  * - **It never queues behind a long transaction**, since each writer of the table would queue behind it. A table waits
  *   until the transactions that held it in the last pass have ended.

@@ -1,7 +1,8 @@
 /**
- * How long a confirmation may go unanswered. All reads wait for it, so a connection that has fallen silent must be given
- * up soon. But a database that is merely slow must not get all reads and new connections on top. Only a late answer tells
- * the two apart, so the last attempt has the layer's whole `timeout`, and a late answer makes the next ones wait longer.
+ * How long a confirmation, the query by which `PgCache.layer` asks what has changed, may go unanswered. All reads wait
+ * for it, so a connection that has fallen silent must be given up soon. But a database that is merely slow must not get
+ * all reads and new connections on top. Only a late answer tells the two apart, so the last attempt has the layer's
+ * whole `timeout`, and a late answer makes the next ones wait longer.
  */
 import * as Effect from "effect/Effect"
 import { hasCode } from "../../tables/connection/Pool.ts"

@@ -1,7 +1,7 @@
 /**
- * Tells `read/Admission.ts` whether caching a query pays, by weighing the cost of its loads against their hits. A result
- * that is read again earns 1. Caching a load has a **price** of 1/8, or less if the load is slow. An account **closes**
- * when the wasted prices add up to 8, and the query's misses then bypass the cache.
+ * Tells `read/Admission.ts` whether caching a query pays, by weighing the cost of its loads (runs of its function)
+ * against their hits. A result that is read again earns 1. Caching a load has a **price** of 1/8, or less if the load
+ * is slow. An account **closes** when the wasted prices add up to 8, and the query's misses then bypass the cache.
  *
  * A load counts as waste only once it is known to be: its result was not stored, or has ended unread. So the first pass
  * of a warm-up wastes nothing, however long it is.
@@ -81,7 +81,7 @@ export class Stake {
   readonly hash: number
   isRead = false
   hasEnded = false
-  /** When its result expires, and the sequence number of its load's confirmation. */
+  /** When its result expires, and the sequence number of the last query for changes before its load. */
   expiresAt = Infinity
   asOf = 0
   #price = 0

@@ -1,18 +1,20 @@
 /**
- * The last change of each tag, as far back as its room allows. It checks the values that were not in memory when a
- * change record arrived: those of running loads, and those of other processes. **A change that is forgotten counts as
- * one of its whole table, so a value may be refused needlessly, but an old one is never accepted.**
+ * The last change of each tag (a name for some rows), as far back as its room allows. It checks the values that were
+ * not in memory when PostgreSQL reported a change: those of running loads (runs of a query's function), and those of
+ * other processes. **A change that is forgotten counts as one of its whole table, so a value may be refused needlessly,
+ * but an old one is never accepted.**
  *
- * Suppose that confirmation 12 brings a change of `users/id=7`. A load that relies on confirmation 10 is then not
- * stored if it has read that user, and is if it has read user 8. Once the change is forgotten, neither is. The table
- * with the most changes forgets first, so that a job on one table costs the loads of the others nothing.
+ * A **confirmation** is a query for new changes. Suppose that confirmation 12 brings a change of `users/id=7`. A load
+ * that relies on confirmation 10 is then not stored if it has read that user, and is if it has read user 8. Once the
+ * change is forgotten, neither is. The table with the most changes forgets first, so that a job on one table costs the
+ * loads of the others nothing.
  */
 import { tableOf } from "../../cache/tags/TableTagPrefix.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Snapshot from "./Snapshot.ts"
 import { type Conditions, type Kept, plainOf } from "./TagConditions.ts"
 
-/** One confirmation: when it was sent, by the counter of `ReadGroups`, and which transactions it has seen. */
+/** One confirmation: when it was sent, by a counter of the process, and which transactions it has seen. */
 export interface Position {
   readonly sequenceNumber: number
   readonly snapshot: Snapshot.Snapshot
@@ -28,7 +30,7 @@ interface Change {
   readonly kept: Kept
 }
 
-/** The last change of a plain tag, and before it those that have not kept the same columns, the newest first. */
+/** The last change of a tag, and before it those that have left other columns unchanged (`kept`), the newest first. */
 type Changes = ReadonlyArray<Change>
 
 /** A tag remembers so many changes. The oldest then counts as one of all columns. */
@@ -103,7 +105,7 @@ export class History {
     this.#tables.set(tableOf(tag), table)
   }
 
-  /** Rule 5: whether none of these tags has changed after the confirmation with this sequence number. */
+  /** Whether none of these tags has changed after the confirmation with this sequence number. */
   isUnchangedSince(sequenceNumber: number, tags: ReadonlyArray<string>): boolean {
     if (this.#start === undefined || sequenceNumber < this.#start.sequenceNumber) return false
     if (this.#changedAt <= sequenceNumber) return true
@@ -114,7 +116,10 @@ export class History {
     })
   }
 
-  /** Whether a snapshot of this epoch sees each change of these tags that this process has received, or may have missed. */
+  /**
+   * Whether a snapshot of this server sees each change of these tags that this process has received, or may have
+   * missed.
+   */
   isSeenBy(snapshot: Snapshot.Snapshot, tags: ReadonlyArray<string>): boolean {
     if (this.#start === undefined || !Snapshot.includes(snapshot, this.#start.snapshot)) return false
     return tags.every((tag) => {
@@ -128,7 +133,10 @@ export class History {
     })
   }
 
-  /** The last change that may have ended a tag. It heeds the columns of a condition, but not its further values. */
+  /**
+   * The last change that may have ended a tag. If the tag names the columns that were read, it skips the updates that
+   * have kept those. It ignores the tag's further filters.
+   */
   #lastChange({ changes, forgotten }: Table, tag: string): Change | undefined {
     return (changes.get(plainOf(tag)) ?? forgotten).find(({ kept }) => !this.#conditions.spares(tag, kept))
   }

@@ -1,6 +1,7 @@
 /**
- * Tells `read/Admission.ts` whether a key has missed before, and when its next **trial** is due: a load that is cached
- * although its query's are not. It is a hash table of fixed size, in which a collision evicts, and only costs a load.
+ * Helps to decide which misses are worth caching. It tells whether a key has missed before, and when its next **trial**
+ * is due: a load whose result is cached although caching has not paid for its query. It is a hash table of fixed size,
+ * in which a collision evicts, and only costs a load.
  */
 import * as Hash from "effect/Hash"
 

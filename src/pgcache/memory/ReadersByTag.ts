@@ -1,6 +1,7 @@
 /**
- * The index from tags to entries. A change flags the entries that it ends, so that a hit looks at no tag. A tag's
- * condition, from `TagConditions.ts`, names the columns that were read: a change of `email` flags only entry 3.
+ * The index from tags, which name database rows, to the cached results that have read those (their readers). A change
+ * flags the entries that it ends, so that a hit looks at no tag. A tag's condition, from `TagConditions.ts`, names the
+ * columns that were read: a change of `email` flags only entry 3.
  *
  * ```text
  * plain tag        condition           readers

@@ -1,7 +1,8 @@
 /**
- * A tag may have a **condition**, so that only some changes of its rows end it. That names the columns which the query has
- * read, and the values of its further equalities. The second tag below survives an update of another column, and any
- * change of an Ann in organization 8. Shared entries hold such tags, so they are a stored format.
+ * A cached result's tag names the rows that it has read. It may have a **condition**, so that only some changes of its
+ * rows end it. That names the columns which the query has read, and the values of its further equalities. The second
+ * tag below survives an update of another column, and any change of an Ann in organization 8. The entries that
+ * processes share hold such tags, so they are a stored format.
  *
  * ```text
  * outbox-table:users/login=ann                          the plain tag
@@ -11,10 +12,13 @@
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { ReadColumns } from "../../tables/declare/DeclaredTable.ts"
 
-/** The columns that an update has kept. It is undefined if it has kept none, and for any other change. */
+/**
+ * The columns that an update has kept, that is, left unchanged. It is undefined if it has kept none, and for any other
+ * change.
+ */
 export type Kept = ReadonlySet<string> | undefined
 
-/** One row of a record. */
+/** One changed row, as a trigger has recorded it. */
 export interface ChangedRow {
   /** The plain tags that it expires. */
   readonly tags: ReadonlyArray<string>

@@ -1,7 +1,8 @@
 /**
  * Decides which misses of a query are worth caching. Any other miss is **skipped**: it runs the function as a program
  * without a cache would, with no query for new changes, no recording of its statements, and no copy of its result.
- * **That only decides what a call costs, and never which value it gets.** A valid entry is always used.
+ * **That only decides what a call costs, and never which value it gets.** A valid entry is always used. A **load** is a
+ * run of the function whose result may be cached, and its `Stake` is what that is charged to an account.
  *
  * New keys and repeated ones each have an {@link Account}, which closes when their loads are wasted. A miss is admitted if
  * one of these holds:
@@ -45,7 +46,7 @@ export class Admission {
   readonly #ofRepeated = new Account()
   readonly #ofBursts = new Account()
   readonly diagnosis = new KeyDiagnosis(this.#ofNew)
-  /** How many skipped calls are running, by their slots. */
+  /** How many skipped calls are running, by their keys in memory. */
   readonly #skipped = new Map<string, number>()
   /** How many of its last loads in a row could not be shared. */
   #refusals = 0
@@ -53,7 +54,10 @@ export class Admission {
   #repeatedLoads = 0
   /** For how many milliseconds its last result was stored. A key that comes again later counts as new. */
   #lifetime = Infinity
-  /** Whether any of its loads has asked a resolver, and whether one has waited for an unseen promise. */
+  /**
+   * Whether any of its loads has asked a resolver, and whether one has waited for a promise that the cache cannot
+   * follow.
+   */
   #asksResolver = false
   #awaitsUnseen = false
   /** Whether any of its loads has called another query. */
@@ -87,11 +91,12 @@ export class Admission {
 
   /** Whether anything but its own entry needs to know what a call reads. */
   #mustObserve<A, E, R>({ cache, outer, query }: Call<A, E, R>): boolean {
-    // The loads around a call need its rows, and an audit is there to check each load.
+    // If a cached query has made this call, that needs its rows. And an audit is there to check each load.
     if (outer.length > 0 || cache.auditor !== undefined) return true
-    // A load is refused if it joins the batch of a skipped call, so trials could fail for ever.
+    // A load is not stored if it joins the resolver's batch of a skipped call, so trials could fail for ever.
     if (this.#asksResolver && this.#common.hasForeignAnswer) return true
-    // Only the first caller of a batch of promises shows whose store that has read. See `StoreReads.ts`.
+    // Only the first caller of a batch of promises shows whose `AsyncLocalStorage` value that has read. See
+    // `StoreReads.ts`.
     return this.#awaitsUnseen && query.hasReads && query.services.known.some(({ key }) => Services.storageOf(key.key))
   }
 

@@ -1,5 +1,6 @@
 /**
- * Notices that a load has sent a time which it may have computed from `Date.now()`, such as "15 minutes ago".
+ * Notices that a load (a run of a cached query's function) has sent PostgreSQL a time which it may have computed from
+ * `Date.now()`, such as "15 minutes ago".
  *
  * Such a time has a **grain**: it changes each millisecond, or was cut to a second, a minute, or a day. It also lies a
  * round distance from the present, or close to it. A constant or an id may do so by chance. So such a candidate only ends

@@ -1,19 +1,20 @@
 /**
- * Narrows the tables that an entry has joined by a **key lookup**, once one of them has changed. Until then, only their
- * other equalities narrow them, if they have any. Most entries end before that, or join tables that are seldom written,
- * and so never cost a lookup.
+ * Keeps an entry alive when a table that it has joined changes in other rows. A **key lookup** is a further query that
+ * finds which rows the join leads to, and it runs only once such a table has changed. Until then, the entry depends on
+ * all rows of those tables that match its other equalities. Most entries end before that, or join tables that are
+ * seldom written, and so never cost a lookup.
  *
- * **A late lookup finds the rows that the load has read, if none of the entry's rows has changed in between.** Only a
- * confirmation that follows the lookup can show that (rule 11):
+ * **A late lookup finds the rows that the entry was made of, if none of the entry's rows has changed in between.** Only
+ * a **confirmation**, the query for new change records, that follows the lookup can show that:
  *
- * 1. A load reads a todo and its author.
+ * 1. A cached query reads a todo and its author.
  * 2. The author is renamed, and a read gets that change record.
  * 3. The todo is deleted, so the lookup does not find the author.
  * 4. Without the todo's record, the read would get the old name.
  *
- * An entry often ends by a joined row, and its successor then needs the same lookup. So the answer is an entry in memory
- * too, which ends with the rows that it was read from. A change of those that has yet to arrive does no harm: it also
- * ends the entry that has used the answer, at that confirmation.
+ * An entry often ends by a joined row, and its successor then needs the same lookup. So the answer is an entry in
+ * memory too, which ends with the rows that it was read from. A change of those that has yet to arrive does no harm: it
+ * also ends the entry that has used the answer, at that confirmation.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

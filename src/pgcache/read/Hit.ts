@@ -1,6 +1,8 @@
 /**
- * A call of a query, up to its hit. **It uses an entry only after a confirmation that was sent after the call began.**
- * A confirmation is one query that fetches the new change records from PostgreSQL, and flags the entries that they end.
+ * A call of a `PgCache.query`, up to its hit. **It uses an entry only after a confirmation that was sent after the call
+ * began.** A confirmation is one query that fetches the new change records from PostgreSQL, and flags the entries that
+ * they end. A **load** is a run of the query's function. If that calls another query, it is a load **around** that call
+ * (`outer`), and inherits its tags, which name the rows that it has read.
  *
  * 1. {@link read} makes the key, and leaves the callers that must not use memory to `Miss.ts`.
  * 2. {@link confirm} waits for the confirmation. In `together`, only the first of several reads has to wait.
@@ -10,7 +12,7 @@
  * commits, and a call begins at 11. Confirmation 10 may not have seen that write, so the call waits for 12, as do all
  * calls that begin before 12 is sent. That flags the entry, and the call misses.
  *
- * The steps call each other directly, and make an effect only where they must wait. `../README.md` numbers the rules.
+ * The steps call each other directly, and make an effect only where they must wait.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -92,8 +94,8 @@ const isInTransaction = (fiber: Fiber.Fiber<unknown, unknown>): boolean =>
   Transaction.of(fiber.context) !== undefined || DriverTransactions.isInside(fiber, DriverTransactions.of(fiber))
 
 /**
- * Rule 1: waits for a confirmation that is sent after the read has begun, unless the call is known to miss. A call that
- * must `bypass` memory waits too, because the queries inside its load rely on that confirmation.
+ * Waits for a confirmation that is sent after the read has begun, unless the call is known to miss. A call that must
+ * `bypass` memory waits too, because the queries inside its load rely on that confirmation.
  */
 const confirm = <A, E, R>(
   call: Call<A, E, R>,
@@ -134,7 +136,10 @@ const answer = <A, E, R>(call: Call<A, E, R>, isConfirmed: boolean, bypass: Miss
   return bypass === undefined ? find(call, miss) : Miss.alone(call, bypass)
 }
 
-/** Looks into memory, unless the call is unconfirmed (rule 8). It waits for one key lookup at most. */
+/**
+ * Looks into memory, unless the call is unconfirmed. If a joined table has changed, it waits for one query at most that
+ * finds the joined rows.
+ */
 const find = <A, E, R>(
   call: Call<A, E, R>,
   onMiss: Sharing.OnMiss<A, E, R>,
@@ -198,7 +203,8 @@ const knownMissOf = <A, E, R>(call: Call<A, E, R>): MissReason | undefined => {
 /**
  * Whether a known miss may load without a confirmation, since its own statements are new enough. Its entry then counts
  * as of the last confirmation, so any record that is still to arrive for its tags ends it. Joining a load, asking a
- * server and auditing all need the confirmation. So does a trial of `Admission.ts`: skipped calls fetch no records.
+ * server and auditing all need the confirmation. So does a trial load of a query whose misses are not being cached,
+ * since those fetch no records.
  */
 const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): boolean =>
   reason !== "invalidated" &&

@@ -1,10 +1,10 @@
 /**
  * Finds the argument or the service that keeps a query's keys from repeating, for a warning. It compares the parts of
- * some new keys in a row.
+ * some new keys in a row. A load is a run of the query's function.
  *
  * A warm-up has only new keys too, so that alone shows nothing until their results have ended unread. But a part will
  * hardly come again if it is another object each time, or the present time, or makes no difference to the load. The
- * account of new keys then closes at once.
+ * `Account` of new keys then closes at once, so that their misses are no longer cached, but **skipped**.
  */
 import type * as Effect from "effect/Effect"
 import * as Hash from "effect/Hash"

@@ -1,6 +1,7 @@
 /**
- * Collects the texts of `stats` that say which writes end a query's entries. For each table, that is the columns by
- * which its statements select rows, as in "by org and login", or the reason why any write to the table ends them.
+ * Collects the texts of `PgCache.stats` that say which writes end a query's entries. For each table, that is the
+ * columns by which its statements select rows, as in "by org and login", or the reason why any write to the table ends
+ * them.
  */
 import { tableOf } from "../../cache/tags/TableTagPrefix.ts"
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
@@ -45,7 +46,7 @@ export class Narrowed {
       if (whole.has(name)) {
         if (cause !== undefined) described.set(name, `all rows, because ${cause}`)
       } else if (columns.size > 0) {
-        // A key lookup fails only now and then, as on a busy pool.
+        // The query for a join's keys fails only now and then, as on a busy pool.
         const isLasting = cause !== undefined && cause !== Causes.ofFailure
         described.set(name, isLasting ? `${by}, but not always, because ${cause}` : by)
       }

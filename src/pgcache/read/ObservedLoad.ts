@@ -1,15 +1,15 @@
 /**
- * Runs a load while its statements, waits and services are recorded, and decides whether its result may be stored. **A
- * function that depends only on its key and on its statements' results gives the same value for as long as those
- * statements' rows are unchanged.** So the services that it has read join its key, the rows of its statements join its
- * tags, and anything else is a **refusal**: a reason not to store it.
+ * Runs a **load**, one run of a cached query's function, while its statements, waits and services are recorded, and
+ * decides whether its result may be stored. **A function that depends only on its key and on its statements' results
+ * gives the same value for as long as those statements' rows are unchanged.** So the services that it has read join its
+ * key, the rows of its statements join its tags, and anything else is a **refusal**: a reason not to store it.
  *
  * Suppose that a load reads the service `Tenant`, and sends `select * from todos where org = 7`. {@link judge} finds
  * nothing against it, the statement's plan gives the tag `todos/org=7`, and {@link adopt} adds that to the load. Had it
  * also waited for a `fetch`, it would be refused as `unseen`.
  *
- * A load that is not stored hands its recording on to the loads around it, which may have a `ttl` or `reads` that it
- * lacks, or own the transaction that it has run in.
+ * A load that is not stored hands its recording on to the loads around it (those of the queries that have called it),
+ * which may have a `ttl` or `reads` that it lacks, or own the transaction that it has run in.
  */
 
 import type * as Context from "effect/Context"
@@ -114,7 +114,8 @@ const adopt = <A, E, R>(
   const time = ofTime(derived)
   cache.auditor?.onDerived(load, derived)
   if (refusal === undefined) call.tally.narrowed.add(derived)
-  // Declared rows have no condition, so a tag with one would only repeat theirs.
+  // The rows of the option `reads` are expired by any change, so a tag that is limited to some columns or filters would
+  // only repeat theirs.
   const rows = query.hasReads
     ? derived.rows.map((some) => ({ ...some, also: undefined, reads: undefined }))
     : derived.rows
@@ -173,7 +174,9 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
   return isDerived && !load.isPrivate
 }
 
-/** Starts to record the services and stores that a load reads, and gives the context for its fiber. */
+/**
+ * Starts to record the services and `AsyncLocalStorage` values that a load reads, and gives the context for its fiber.
+ */
 const watch = <A, E, R>({ query }: Call<A, E, R>, load: Load, waits: Waits.Waits, context: Context.Context<R>) => {
   const spy = new Spies.Spy(context, waits)
   load.spy = spy

@@ -1,4 +1,8 @@
-/** One call of a query, and the parts of the layer that serve it. It also counts and traces what becomes of the call. */
+/**
+ * One call of a `PgCache.query`, and the parts of the layer that serve it. It also counts and traces what becomes of
+ * the call. A hit needs a **confirmation**, a query for new changes that was sent after the call began. Both take
+ * sequence numbers from one counter. A miss runs a **load**, the user's function.
+ */
 import * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -31,7 +35,7 @@ export interface Auditor {
     load: Load,
     effect: Effect.Effect<A, E, R>
   ) => Effect.Effect<A, E, R>
-  /** Gets what was derived for a load, before the load takes that on. */
+  /** Gets what the plans of a load's statements have shown, before the load takes that on. */
   readonly onDerived: (load: Load, derived: Derived) => void
   readonly onStored: <A, E, R>(call: Call<A, E, R>, content: Content) => void
   readonly onHit: <A, E, R>(call: Call<A, E, R>, entry: Entry) => Effect.Effect<void, never, R>

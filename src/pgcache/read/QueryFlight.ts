@@ -1,6 +1,8 @@
 /**
- * A **flight** is a load that other callers of its key may wait for. **It serves a caller only if it relies on a
- * confirmation from after that caller began, or its rows were unchanged as of the caller's own confirmation** (rule 6).
+ * A **flight** is a load (a run of a query's function) that other callers of its key may wait for. A **confirmation**
+ * is a query for new changes, and takes a sequence number from the same counter as callers. **It serves a caller only
+ * if it relies on a confirmation from after that caller began, or its rows were unchanged as of the caller's own
+ * confirmation**.
  *
  * Suppose that a load relies on confirmation 10. A caller with the sequence number 9 may always take its result. One
  * with 11 waits for confirmation 12, and joins only if that has brought no change of the load's tags.
@@ -50,13 +52,13 @@ export class Flight implements Frames.Framed {
   /** Whether a waiting caller still holds every service that the load has read. */
   readonly hasOwner: () => boolean
   fiber: Fiber.Fiber<unknown, unknown> | undefined
-  /** It is undefined while the flight asks the shared tier. */
+  /** It is undefined while the flight asks the servers of `layerShared`. */
   load: Load | undefined
   /** What `Admission.ts` has charged for this load. */
   stake: Stake | undefined
   outcome: Outcome | undefined
   hasEnded = false
-  /** Gives its leader the load's value before the rows are known. */
+  /** Gives its first caller the load's value before the rows are known. */
   answer: ((value: unknown) => void) | undefined
   hasAnswered = false
   /** Is told when its load reads a further service. */
@@ -84,7 +86,8 @@ export class Flight implements Frames.Framed {
    * 1. A confirmation is sent, and has its sequence number.
    * 2. The unconfirmed load begins, and reads a row.
    * 3. A write to that row commits, and the confirmation's snapshot sees it.
-   * 4. A load around the call would store the old row, since the change record has not arrived during it.
+   * 4. An outer query that has made the call would store the old row, since the change record has not arrived during
+   *    it.
    */
   join<A, E, R>(call: Call<A, E, R>, expected: Tags | undefined): Tags | undefined {
     const { load } = this

@@ -1,6 +1,10 @@
 /**
- * One run of a query's function. It collects what its result depends on: the tags of the rows that it reads, those of
- * the queries inside it, and the time at which it expires. It also holds the reason, if any, not to store or share it.
+ * A **load**: one run of a cached query's function. It collects what its result depends on: the tags of the rows that
+ * it reads, those of the queries inside it, and the time at which it expires. It also holds the reason, if any, not to
+ * store or share it.
+ *
+ * The loads **around** it are those of the queries that have called it. A **confirmation** is a query that reads new
+ * changes from PostgreSQL's log table, and has a sequence number.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -133,7 +137,7 @@ export class Load implements QueryLoads.QueryLoad {
     if (!this.log.tables.has(table)) this.refuse(Refusal.make("unlisted", table))
   }
 
-  /** Takes on the tables whose rows a key lookup would tell. */
+  /** Takes on the tables whose joined rows only a further query, the key lookup, would tell. */
   join(lookup: KeyLookup): void {
     if (!this.isRunning || this.log === undefined) return
     const tags = new Set<string>()

@@ -1,7 +1,8 @@
 /**
- * The services that are part of a query's keys: all that any of its loads has read from its caller's context. The first
- * value of each is the **usual** one, and adds nothing to a key. So a service that all callers have in common, such as
- * an SQL client, costs a hit one look-up, and learning of a service leaves the earlier entries valid.
+ * The services that are part of a query's keys: all that any of its loads (runs of its function) has read from its
+ * caller's context. The first value of each is the **usual** one, and adds nothing to a key. So a service that all
+ * callers have in common, such as an SQL client, costs a hit one look-up, and learning of a service leaves the earlier
+ * entries valid.
  */
 import * as Context from "effect/Context"
 import * as Statement from "effect/sql/Statement"
@@ -56,7 +57,7 @@ export const wordsOf = (name: string, place: string | undefined): string => {
 
 export const allStorages = (): IteratorObject<Storage> => storages.values()
 
-/** A store is that of the calling code, which must run for the caller with this context. */
+/** The value of an `AsyncLocalStorage` is that of the calling code, which must run for the caller with this context. */
 export const valueOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): unknown => {
   const value = Context.getOrUndefined(context, key)
   if (value === undefined) {
@@ -66,7 +67,10 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
   return key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
 }
 
-/** The fingerprint of a caller's service. For a load around that caller, this counts as a read of the service. */
+/**
+ * The text that stands for a caller's service in a key. If that caller is another query's load, this counts as a read
+ * of the service.
+ */
 export const fingerprintOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
   const value = valueOf(context, key)
   if (key.key !== all) return Fingerprints.ofService(value)

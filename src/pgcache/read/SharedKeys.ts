@@ -72,7 +72,8 @@ export class SharedKeys {
   of(names: ReadonlyArray<string>, context: Context.Context<never>): SharedKey | string {
     const [data, all]: [Array<string>, Array<string>] = [[], []]
     for (const name of [...names].sort()) {
-      // Of all storages, processes can compare only that of OpenTelemetry, and only once a load has found it.
+      // Of all instances of `AsyncLocalStorage`, processes can compare only that of OpenTelemetry, and only once a load
+      // has found it.
       const isFound = Services.storageOf(name) !== undefined
       if (name === Services.all || (name === Services.ofOpenTelemetry ? !isFound : isFound)) return name
       const value = Services.valueOf(context, Services.keyOf(name))

@@ -1,6 +1,6 @@
 /**
- * How the callers of one key share loads. **A caller waits only for loads that may serve it, and begins at most one.**
- * So the database gets no more queries than without a cache.
+ * How the callers of one key share loads, which are runs of a query's function. **A caller waits only for loads that
+ * may serve it, and begins at most one.** So the database gets no more queries than without a cache.
  *
  * A **flight** is such a shared load. It runs in a fiber of its own, with the context of its first caller, its
  * **leader**. Each other caller **joins** the flights that may serve it. Whenever a flight ends, all callers of the key
@@ -12,11 +12,13 @@
  *   interrupted, then or when it reads such a service, and B begins another. A flight also ends when its last caller leaves.
  * - **The load reads a new service.** A leads, and B joins, since nothing has shown that the query reads the user. It
  *   does, and so both get other keys. If those differ, B starts anew under its own.
- * - **The rows are slow to derive**, as on a busy pool. A gets the value, and the flight goes on alone, since it runs no
- *   more of A's code. B comes later, waits for its end, and then looks into memory.
- * - **The load is refused**, as for a write. Each caller then runs its own, and later ones do not wait in the first place.
- * - **A write overtakes the load.** A leads, B joins, a write commits, and C's confirmation brings its record. A and B
- *   began before that, and take the result. C cannot, so it begins a second load beside the first, which D shares.
+ * - **The plans that tell its rows are slow to come**, as on a busy pool. A gets the value, and the flight goes on
+ *   alone, since it runs no more of A's code. B comes later, waits for its end, and then looks into memory.
+ * - **The result cannot be cached**, as when the load writes. Each caller then runs its own, and later ones do not
+ *   wait in the first place.
+ * - **A write overtakes the load.** A leads, B joins, a write commits, and C's confirmation (its query for new
+ *   changes) brings that. A and B began before that, and take the result. C cannot, so it begins a second load beside
+ *   the first, which D shares.
  * - **The load hangs.** A leads, and B and C join. When the flight is overdue, B begins a second, which C joins too.
  *   Both take whichever result comes first, since the first load may just be slow. If both have a pool that D lacks,
  *   they may be waiting for the connection that D holds. So D begins a third, and that pool is then not common to all.
@@ -71,7 +73,7 @@ interface Waiting {
   checkOwner(): void
 }
 
-/** A layer's keys, by their slots. */
+/** A layer's keys, by their slots: their texts in memory, with the services that the query reads. */
 const keysOf = ClientContext.slot(() => new Map<string, Key>())
 
 /** Whether another caller is waiting for a load of this call's key. */
@@ -216,7 +218,7 @@ export class Caller<A, E, R> implements Waiting {
 
   #lookAgain(): Effect.Effect<A, E, R> {
     const { call, joined } = this
-    // A read group goes on after a server's reply, which tells of no write.
+    // The reads of a `together` go on sharing their confirmation after a cache server's reply, which tells of no write.
     if (this.#exit !== undefined) return this.#own?.load ? this.#exit : ReadGroups.reading(call.fiber, this.#exit)
     this.#seenEnds = this.#key.ends
     for (const [flight, tags] of joined) {
@@ -281,7 +283,7 @@ export class Caller<A, E, R> implements Waiting {
     this.#own = flight
     key.running = [...key.running, flight]
     timing.onStart(call.isConfirmed, now)
-    // The group begins afresh now if it has waited, since the wait for a server will not count.
+    // A `together` begins afresh now if it has waited, since the wait for a server will not count.
     if (call.cache.servers !== undefined) ReadGroups.sinceOf(call.fiber)
     const work = Effect.withFiber((fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<A, E, R> => {
       if (flight.hasEnded) return Effect.interrupt

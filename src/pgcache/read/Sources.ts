@@ -1,8 +1,8 @@
 /**
- * Watches the application's clients and pools whose statements have given stored results. A result holds only while its
- * pool would give the same answer. So all entries go when a connection changes its state, as by `SET search_path`, or a
- * pool no longer leads to the layer's server, as after a switchover. A new temporary table ends only the entries that
- * have read a table of its name.
+ * Watches the application's clients and pools (**sources**) whose statements have given the results that
+ * `PgCache.layer` has stored. A result holds only while its pool would give the same answer. So all entries go when a
+ * connection changes its state, as by `SET search_path`, or a pool no longer leads to the layer's server, as after a
+ * switchover. A new temporary table ends only the entries that have read a table of its name.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"

@@ -1,13 +1,15 @@
 /**
- * Records which services a load reads from its caller's context, so that their values can join its key. **Each service
- * that may have shaped the result counts as read.** If a load reads `CurrentUser`, Ann's result must not serve Bob.
+ * Records which services a load (a run of a cached query's function) reads from its caller's context, so that their
+ * values can join its key. **Each service that may have shaped the result counts as read.** If a load reads
+ * `CurrentUser`, Ann's result must not serve Bob.
  *
  * Effect has no hook for that, but a context keeps its services in a `Map`. So a load gets a {@link Window}: a map that
  * forwards each look-up to the caller's context, and reports it to the load's {@link Spy}.
  *
- * `Effect.provide` and the like copy that map, and the copy tells nothing. So from the first copy on, each context that a
- * fiber of the load takes on gets such a map too. If a copy does not go to a fiber at once, anything may be read from
- * it, and the whole context counts as read.
+ * `Effect.provide` and the like copy that map, and the copy tells nothing. So from the first copy on, each context that
+ * a fiber of the load takes on gets such a map too. If a copy does not go to a fiber at once, anything may be read from
+ * it, and the whole context counts as read. A **store** is the value of an `AsyncLocalStorage`, and a **batch** is that
+ * of a `RequestResolver`, which may serve several loads.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -57,7 +59,7 @@ const quiet = (loggers: Loggers): Loggers =>
     return made
   })
 
-/** The keys of the names that loads have asked for. Plumbing has none. */
+/** The keys of the names that loads have asked for. Those for logging, tracing and the like have none. */
 const keys = new Lru<string, Context.Key<never, unknown> | null>(10_000)
 
 const keyUnlessPlumbing = (name: string) => {
@@ -270,7 +272,7 @@ export class Spy implements Waits.Reader {
   /** Takes on the reads of another load, whose batch has the context `theirs`, unless they would differ in `own`. */
   #joinServices(other: Spy, theirs: Context.Context<never>, own: Context.Context<never>): boolean {
     const { hasLeftBatch, recording } = other.#waits
-    // `forCallers` gives each part the context of a caller who is still there.
+    // A batch that is split by its callers gives each part the context of a caller who is still there.
     if (hasLeftBatch && !Context.get(theirs, EnclosingLoads.IsPartOfBatch)) return false
     const hasOwnState = recording.refusal?.reason === "transaction" || recording.refusal?.reason === "session"
     if (hasOwnState || recording.isInOuterTransaction || other.#hasLateCopy) return false

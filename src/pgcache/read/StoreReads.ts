@@ -1,12 +1,13 @@
 /**
- * Notices that a load may have got its answer from another caller's batch of promises, as made by a DataLoader or
- * Prisma. Such a batch runs in the async context of its first caller:
+ * Notices that a load (a run of a cached query's function) may have got its answer from another caller's batch of
+ * promises, as made by a DataLoader or Prisma. Such a batch runs in the async context of its first caller:
  *
  * 1. Ann's load and Bob's each call `loader.load(id)`, and wait for a promise.
  * 2. The batch reads the tenant from an `AsyncLocalStorage`, and gets Ann's. Only her load is seen to read it.
  * 3. Bob's result is made for Ann's tenant, and would be stored under a key without any.
  *
- * So a load is not stored if, during such a wait, another load of its query has read a store that is not its caller's.
+ * So a load is not stored if, during such a wait, another load of its query has read a store (a value of an
+ * `AsyncLocalStorage`) that is not its caller's.
  */
 import type * as Context from "effect/Context"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"

@@ -1,4 +1,7 @@
-/** What a layer has counted for each name of a query, so that a user can see why it does not hit. No hit passes here. */
+/**
+ * What `PgCache.layer` has counted for each name of a query, so that a user can see why it does not hit. No hit passes
+ * here.
+ */
 import type * as Effect from "effect/Effect"
 import type { NotStoredReason } from "../../cache/stats/Reasons.ts"
 import * as StoreStats from "../../cache/stats/StoreStats.ts"
@@ -28,8 +31,8 @@ export interface QueryStats {
   /** The tables on which a result has depended as a whole, so that any write to them has ended it. */
   readonly wholeTables: ReadonlyArray<string>
   /**
-   * For each table, the columns that narrow it, as `"by org and login"`, or why it counts as a whole, as
-   * `"all rows, because a function reads it"`. The texts are for people, and may change.
+   * For each table, the columns by which its rows are selected, as `"by org and login"`, or why it counts as a whole,
+   * as `"all rows, because a function reads it"`. The texts are for people, and may change.
    *
    * @since 0.14.0
    */
@@ -91,7 +94,10 @@ export class Tally {
     }
   }
 
-  /** A key lookup that has narrowed the tags `joined` outdates an earlier one without an answer. `all` are its entry's tags. */
+  /**
+   * Takes the result of a query for a join's keys, after which the tables in `joined` may no longer count as a whole.
+   * `all` are its entry's tags.
+   */
   onLookedUp(joined: ReadonlyArray<string>, all: ReadonlyArray<string>): void {
     for (const tag of joined) this.#whole.delete(tableOf(tag) ?? "")
     this.onLoaded(all)
@@ -103,7 +109,10 @@ export class Tally {
     if (table !== undefined) this.#ends.set(table, (this.#ends.get(table) ?? 0) + 1)
   }
 
-  /** The warning for a refusal that has been counted, unless this query has had one for that reason. */
+  /**
+   * The warning for a refusal (a reason not to cache) that has been counted, unless this query has had one for that
+   * reason.
+   */
   warning(
     context: ClientContext,
     query: string,

@@ -1,7 +1,8 @@
 /**
- * What stands for a tracer's store in the keys of a query that reads it. The store is new for each request, but a program
- * finds its caller only in the data that it has put there: a user, tags, baggage, or a value under a key of its own. So
- * that data counts, and the ids and times of spans do not. `tables/observe/Readers.ts` passes over the tracer's own reads.
+ * What stands for a tracer's store (its `AsyncLocalStorage` value) in the cache keys of a query that reads it. The
+ * store is new for each request, but a program finds its caller only in the data that it has put there: a user, tags,
+ * baggage, or a value under a key of its own. So that data counts, and the ids and times of spans do not.
+ * `tables/observe/Readers.ts` passes over the tracer's own reads.
  */
 
 import * as ValueKinds from "../../cache/codec/ValueKinds.ts"

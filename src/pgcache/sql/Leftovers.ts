@@ -2,9 +2,10 @@
  * Finds and drops leftover triggers: those that a table has kept after it was renamed, swapped out or detached. They cost
  * each write a change record that nobody reads, and name columns that the table may lose.
  *
- * **A trigger is left over only if no layer can resolve its declaration to its table, or to a parent of that.** So the
- * declarations of other programs and releases keep working, also where a `search_path` chooses among tables of one name.
- * The function's name tells which table was declared: `todos@QUEUE.COLUMNS`, as `RuleNames.ofTable` makes it.
+ * **A trigger is left over only if no program can resolve its declaration (a table as given to `PgCache`) to its table,
+ * or to a parent of that.** So the declarations of other programs and releases keep working, also where a `search_path`
+ * chooses among tables of one name. The function's name tells which table was declared: `todos@QUEUE.COLUMNS`, as
+ * `RuleNames.ofTable` makes it.
  */
 import { prefix as tagPrefix } from "../../cache/tags/TableTagPrefix.ts"
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"

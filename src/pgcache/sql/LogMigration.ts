@@ -1,7 +1,9 @@
 /**
- * The statements that install the log and remove declarations. Each is one statement, which any driver can run. The
- * declarations are rows of a list, so that the SQL which serves them stands once. A declaration that is up to date gets
- * no step, so a second run only reads the catalog: it locks no table, and makes no process drop its entries.
+ * `PgCache.migration` and `PgCache.removal`. The log is the table in which triggers record changed rows, and a
+ * declaration (a `Rule`) is one table as the user has listed it, with its own triggers. Each of the two is one
+ * statement, which any driver can run. The declarations are rows of a list, so that the SQL which serves them stands
+ * once. A declaration that is up to date gets no step, so a second run only reads the catalog: it locks no table, and
+ * makes no process drop its entries.
  */
 import { array, dollarQuoted, identifier, literal, qualified } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"

@@ -1,4 +1,7 @@
-/** The names of the log's objects in the database. They are a stored format, and the outbox uses none of them. */
+/**
+ * The names of `PgCache`'s objects in the database: the log, in which triggers record changed rows, and its functions.
+ * A declaration is one table as the user has listed it. The names are a stored format, and `Outbox` uses none of them.
+ */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { qualified } from "../../tables/declare/Quote.ts"
 import type { Event } from "../../tables/triggers/Triggers.ts"

@@ -1,8 +1,8 @@
 /**
- * The SQL functions by which all triggers make a change record, which the SQL calls a `note`, and write it into the log.
- * They have the rights and the settings of their caller, so anybody may call them. A variable's type names its schema,
- * since a session's first call resolves it for all later ones. They wait only briefly for a lock, and leave `lastval()`
- * alone.
+ * The SQL functions by which all of `PgCache`'s triggers make a record of changed rows, which the SQL calls a `note`,
+ * and write it into the log table. If that fails, they record a **loss** in a sequence instead. They have the rights
+ * and the settings of their caller, so anybody may call them. A variable's type names its schema, since a session's
+ * first call resolves it for all later ones. They wait only briefly for a lock, and leave `lastval()` alone.
  *
  * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
  * a transaction's first record is written there. That proves that the log works, and its lock keeps it so. The flag says
@@ -49,9 +49,9 @@ export const recordLoss = (names: Names): string =>
 const notedName = (column: string) => `'${NamedTable.nameOf(`' || ${column} || '`)}'`
 
 /**
- * Sets `note` for `changes`. A row of a declared table is the object that the record has. That of a table by name is an
- * array with the values of `columns`. An error of class 22 or 54 is one of the values, or of their size. The
- * subquery around `changes` hides its length, which would make PostgreSQL plan each call anew.
+ * Sets `note` for `changes`. A row of a table with declared columns is the object that the record has. That of a table
+ * given only by its name is an array with the values of `columns`. An error of class 22 or 54 is one of the values, or
+ * of their size. The subquery around `changes` hides its length, which would make PostgreSQL plan each call anew.
  */
 const makeNote = () => {
   const isReadable = "(step ~ '^(22|54)') is not true"

@@ -1,4 +1,7 @@
-/** The queries by which a layer with `migrate` finds the tables that may need the migration. They lock no table. */
+/**
+ * The queries by which `PgCache.layer` with `migrate` finds the tables that may need the migration. They lock no table.
+ * A declaration is one table as the user has listed it.
+ */
 import { array, identifier, literal } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"
