@@ -3,8 +3,8 @@
  * users.id = author where org = 7`, it reads the authors of those todos, so that the cached result depends on these
  * users, and not on all. If it fails or finds too many rows (**overflows**), the join restricts nothing.
  *
- * It may be deferred until a joined table changes. The cache's entry then holds it in a compact form, as {@link
- * Packed}.
+ * It may be deferred until a joined table changes. The cache's entry then holds it in a compact form, as
+ * {@link Packed}.
  */
 import * as Effect from "effect/Effect"
 import { Lru } from "../../core/runtime/Lru.ts"
