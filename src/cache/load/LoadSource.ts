@@ -1,5 +1,7 @@
 /**
  * The types of a load: its source, which is the user's effect, loader or resolver, and what a run of that gives a key.
+ * An **effect** is what `getOrElse` runs for one key, a **loader** the function that `getOrElseMany` calls with many
+ * keys, and a **resolver** an Effect `RequestResolver` behind the cache, which answers or fails each key separately.
  */
 import * as Cause from "effect/Cause"
 import type * as Effect from "effect/Effect"
@@ -38,7 +40,10 @@ export interface Auditor extends Hits {
   ): Effect.Effect<B, E, R>
 }
 
-/** A key to load, with its old entry if the user's function may look at the entry. */
+/**
+ * A key to load. `previous` is its old entry, if the user's function may look at that. `compared` is what the lookup
+ * has read about the invalidations of its tags, which the load need not read again.
+ */
 export type Wanted = Pick<Missing, "key" | "previous" | "compared">
 
 /** A source is the user's effect, loader or resolver. Its keys have the store's prefix. */
@@ -51,7 +56,10 @@ export interface Source<A, E, R> extends Asked {
   load(wanted: ReadonlyArray<Wanted>, alone?: Alone): Effect.Effect<ReadonlyMap<string, A>, E, R>
 }
 
-/** The load of one key, which a source may still run together with others. */
+/**
+ * A key that is loaded apart from the rest of its call. A loader still gets such keys in one batch if their loads start
+ * together. `flight` is what other callers of the key wait on, and `dependencies` collects the tags of its load.
+ */
 export interface Alone {
   readonly key: string
   readonly flight: Flight
@@ -87,7 +95,10 @@ interface Ended {
 export interface Loaded<A> extends Ended {
   readonly _tag: "Loaded"
   readonly value: A
-  /** A copy for the other callers, if there is no `json`, and the first has got the value itself and may change it. */
+  /**
+   * The caller whose load has run may get `value` itself, and change it. Callers who waited for that load decode their
+   * own copies from `json`. If there is no `json`, they copy this one, which was made before `value` was handed out.
+   */
   spare?: A
   readonly json?: Json | undefined
   /** What `json` decodes to, if that is at hand. It is for the caller whose effect has run. */

@@ -4,6 +4,9 @@
  *
  * A **loaded** entry comes from a load, so in doubt it is a miss. A **written** one was put by the program, may have no
  * other source, and is mostly served. An entry has **ended** once it has expired or was invalidated.
+ *
+ * A call has an `isolation` if it must not use loaded entries: it is in a transaction, or its tenant is in doubt. A
+ * **transparent** store, which `GhostDB.store` makes, hides the cache: its reads fail only if their loads do.
  */
 
 import * as Effect from "effect/Effect"
@@ -49,7 +52,7 @@ export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, rand
 
 /**
  * The verdict for a lookup that has failed. In an outage, a `get` reports a miss instead of the error only in a
- * transparent store, such as `GhostDB.store` makes, since the caller may take a miss to mean that no value exists.
+ * transparent store, since the caller of another may take a miss to mean that no value exists.
  */
 export const ofError = <A, E, R>(
   { asked, entries, settings }: Call<A, E, R>,
@@ -87,7 +90,9 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
   const { way } = asked
   const reloads = way === "one" || way === "many"
   const now = caller.clock.currentTimeMillisUnsafe()
-  // A written entry may have no other source, so it is served whatever its server has missed.
+  // A server may miss removals, as by a restart from a snapshot. Such faults are numbered, and `faultEpoch` is the last
+  // one before the entry's load. `isEvident` holds if none is known to have followed, and no news of one is due. A
+  // written entry may have no other source, so it is served whatever its server has missed.
   if (found.entry._tag === "Success" && found.entry.success.isLoaded && !found.isInvalidated) {
     const { faultEpoch = 0, expiresAt } = found.entry.success
     if (!Trust.isEvident(call, found, faultEpoch, now) && expiresAt !== nothing.expiresAt) {
@@ -114,7 +119,8 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
       return undecodable(call, found, freshness.error)
     case "Expired": {
       const miss = unusable(found, reasonOfEnded(found), freshness.entry)
-      // A store without a version would replace all versions, and a written one may be another store's only copy.
+      // Stores with the option `version` keep their values side by side under one key. A store without it would
+      // overwrite them all, so its load is not stored if one of them was written, and may have no other source.
       return call.entries.format.version === undefined && holdsWrittenVersion(found.json)
         ? { ...miss, keepsEntry: true }
         : miss
@@ -166,7 +172,10 @@ const isDoubted = <A, E, R>({ backend: { context }, entries }: Call<A, E, R>, fo
   )
 }
 
-/** If the lookup itself has found a node dead, gossip may yet show that the others miss that node too. */
+/**
+ * A doubted entry is a miss, unless the clients' next exchange about unreachable nodes (gossip) clears it. If this
+ * lookup has just found a node dead, the others may not reach it either, and then none of them has written there.
+ */
 const ofDoubted = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
   const miss = unusable(found, "outage")
   const wait = Gossip.beforeRead(call.backend.context, call.entries.settings.readTimeout)
@@ -183,7 +192,7 @@ export const reasonOfEnded = (found: Found): MissReason => {
     const state = compared?.states.get(key)
     return state?._tag === "Unknown" && state.error?._tag === "NoMoreServers"
   }
-  // A state that is unknown without an error is that of a tag in `PendingRemovals`.
+  // While a table's invalidation is still outstanding, lookups give its tags the state `unknown`, with no error.
   const isUnapplied = (key: string) => compared?.states.get(key) === TagState.unknown && TableTagPrefix.isKey(key)
   const tagKeys = found.isInvalidated ? (compared?.entry?.tagKeys ?? []) : []
   if (tagKeys.some(isUnread)) return "outage"
@@ -266,7 +275,7 @@ const decode = <A, R>(
 }
 
 /**
- * Turns a decoding failure into `None`. A transparent store (`GhostDB.store`) also logs it, since such a store reads
+ * Turns a decoding failure into `None`. A transparent store also logs it, since such a store reads
  * only entries of its own schema version, which ought to decode.
  */
 const orNone = <A, E, R, B>({ backend, entries }: Call<A, E, R>, decoded: Effect.Effect<B, Schema.SchemaError, R>) =>

@@ -155,13 +155,16 @@ export const make = <Self, A, E, R, G>(
 ): CachedFunction<Self, Args, A, E, R, G> => {
   // The signatures of cached functions have checked the arguments against the function.
   const [taking, storeOf] = [Arguments.taking(f as () => Effect.Effect<A, E, R>, args), Internals.byVariant(store)]
+  // A call's `variant` is what its key does not show: the order of members within its arguments, and `hasFurther`, that
+  // it passes more arguments than the option `args` describes. The store for such a call reads without the cache.
   const call = taking((key, result, variant) => storeOf(variant).getOrElse(key, result))
   return Object.assign(Internals.share(call, store, !args.isList), {
     invalidating: taking((key) => store.invalidating(key)),
     delete: taking((key) => store.delete(key)),
     refresh: taking((key, result, variant) => {
       if (!variant.hasFurther) return storeOf(variant).refresh(key, result)
-      // The result is not that of the key, so the old one is only removed. Without the cache, a read fails as its load does.
+      // A result that may depend on extra arguments must not be stored under the key, so the old entry is only removed.
+      // The cast is safe: this `getOrElse` skips the cache, so it has only the function's errors, and none of `G`.
       const loaded = storeOf(variant).getOrElse(key, result) as Effect.Effect<A, E, Self | R>
       return Effect.tap(loaded, () => store.delete(key))
     }),

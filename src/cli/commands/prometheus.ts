@@ -29,7 +29,7 @@ const watchdog =
   }
 
 /**
- * Reads a counter that this package's nodes record, but the published GhostDB servers do not. Those servers are
+ * Reads a counter that this package's nodes record, but GhostDB's Go servers do not. Those servers are
  * recognized by a `TotalRequests` of 0, and give no value.
  */
 const ownWatchdog = (value: (row: WatchdogMetrics) => number): Reader =>

@@ -70,7 +70,7 @@ const mistakeIn = (voices: ReadonlyArray<Voice>): string | undefined => {
       ? `leads to several nodes, at ${where.join(", ")}`
       : `leads to another node than the one in use, which still runs: now to ${where.join(", ")}`
   }
-  // GhostDB's published servers send no identity, so only the number of addresses can show that there are several. IPv4
+  // GhostDB's Go servers send no identity, so only the number of addresses can show that there are several. IPv4
   // and IPv6 are counted separately, since a single server may have one address of each.
   const ofIPv6 = where.filter((address) => address.includes(":")).length
   const isAmbiguous = identities.has(undefined) && Math.max(ofIPv6, where.length - ofIPv6) > 1

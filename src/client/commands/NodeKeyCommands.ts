@@ -216,6 +216,7 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
       // The answer is recorded, because with a configured `dialect` no first ping may have told the client whether the
       // node has fences.
       yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
+      // A node's fence serves all its keys. A gateway answers `byKey` instead, and is asked for a fence for each key.
       if (greeting.fence !== Fence.byKey)
         return keys.map(() => (isWatch && greeting.fence ? Fence.asWatch(greeting.fence) : greeting.fence))
     }

@@ -29,8 +29,9 @@ const read = (document: unknown, isGateway: boolean): Located => ({
 
 export const locate = Effect.fnUntraced(
   function* (connections: Connections, node: string, key: string): Effect.fn.Return<Located, Fault> {
-    // Only nodes of this package are asked, because a published raft server would write the unknown command into its
-    // log.
+    // GhostDB's own Go servers lack this command, and one that replicates by raft would write it into its log. So a
+    // ping comes first. Only this package's nodes and gateways (its proxies in front of other servers) answer it with
+    // `replaces`, "my put replaces the old entry". A gateway also puts the constant `Fence.byKey` into `fence`.
     const { fence, replaces } = yield* request(connections, node, greet)
     if (!replaces) return {}
     return yield* request(connections, node, {

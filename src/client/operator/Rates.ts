@@ -42,7 +42,7 @@ export const rates = <R extends Row>(all: ReadonlyArray<R>, counter: (row: R) =>
 }
 
 /**
- * All requests that a node counts. Published servers do not count adds.
+ * All requests that a node counts. Go servers do not count adds.
  *
  * @category functions
  * @since 0.1.0

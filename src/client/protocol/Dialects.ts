@@ -37,7 +37,7 @@ const isRaft = Schema.is(envelopes.raft)
 /** What a node says of itself. */
 export interface Greeting {
   readonly dialect: Dialect
-  /** Whether a `put` replaces the old entry of its key, as on nodes of this package. Published servers keep both. */
+  /** Whether a `put` replaces the old entry of its key, as on nodes of this package. Go servers keep both. */
   readonly replaces: boolean
   /**
    * A fresh fence: a token with which the node can refuse a loaded value if its key was written since. Only nodes of

@@ -30,7 +30,7 @@ export interface Request<A> {
   readonly encode: () => JsonText
   /**
    * Requests that must be carried out before this one, in this order, unless the node replaces entries by itself. A
-   * published server does not drop the old entry at a `put`, and later expires or evicts the new entry in its place.
+   * Go server does not drop the old entry at a `put`, and later expires or evicts the new entry in its place.
    */
   readonly earlier?: ReadonlyArray<Omit<Request<unknown>, "whenTooLarge">> | undefined
   /** The answer if the request is too large to be sent. */
@@ -190,7 +190,7 @@ export interface Protocol extends OnKeys {
   readonly absent?: string
   /** Whether the server accepts the empty string as a key. */
   readonly allowsEmptyKey: boolean
-  /** `ERR_FLUSH` from a published server means that the node is empty, and has miscounted its entries. */
+  /** `ERR_FLUSH` from a Go server means that the node is empty, and has miscounted its entries. */
   readonly flush: Request<FlushResult>
   /**
    * The number of entries as the server counts them, which may be below 0: {@link entriesOf} reads it. None if the

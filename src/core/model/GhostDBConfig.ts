@@ -91,11 +91,11 @@ export interface GhostDBOptions {
   readonly pipelining?: number | undefined
   /**
    * What happens to the entries of a node that is back: `"keep"` leaves them, as the other SDKs do; `"flush"` empties
-   * the node before it serves keys again, which only GhostDB's own published servers need. Default `"keep"`.
+   * the node before it serves keys again, which only GhostDB's own Go servers need. Default `"keep"`.
    */
   readonly onRevival?: "keep" | "flush" | undefined
   /**
-   * Whether `put` replaces an existing entry. GhostDB's published servers keep the old entry beside the new one, and
+   * Whether `put` replaces an existing entry. GhostDB's Go servers keep the old entry beside the new one, and
    * drop both when the old one expires or is evicted, so the client sends a `delete` with each `put`. `false` omits the
    * `delete`, which suits programs that never put a key again before it has expired or was deleted. Nodes of this
    * package replace an entry in one request, unless `dialect` keeps the client from detecting them. Default `true`.

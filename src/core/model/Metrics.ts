@@ -87,26 +87,26 @@ export class WatchdogMetrics extends Schema.Class<WatchdogMetrics>("effect-ghost
     }),
     Schema.withConstructorDefault(Effect.sync(() => ""))
   ),
-  /** Requests of any kind. Published servers leave it at 0. */
+  /** Requests of any kind. Go servers leave it at 0. */
   TotalRequests: Count,
   GetRequests: Count,
   PutRequests: Count,
-  /** Published servers leave it at 0. */
+  /** Go servers leave it at 0. */
   AddRequests: Count,
-  /** Delete requests. On GhostDB's published servers, this package's client sends one before each `put`. */
+  /** Delete requests. On GhostDB's Go servers, this package's client sends one before each `put`. */
   DeleteRequests: Count,
   FlushRequests: Count,
   /** Gets that found nothing. */
   CacheMiss: Count,
-  /** Puts and adds that stored. Published servers leave it at 0. */
+  /** Puts and adds that stored. Go servers leave it at 0. */
   Stored: Count,
   /** Adds refused because the key existed. */
   NotStored: Count,
-  /** Deletes that removed. Published servers leave it at 0. */
+  /** Deletes that removed. Go servers leave it at 0. */
   Removed: Count,
   /** Deletes that found nothing. */
   NotFound: Count,
-  /** Flushes that emptied the node. Published servers leave it at 0. */
+  /** Flushes that emptied the node. Go servers leave it at 0. */
   Flushed: Count,
   /** Flushes that failed. */
   ErrFlush: Count

@@ -22,6 +22,7 @@ export interface Settings {
   readonly health: Health
   /** What the server has said at the layer's start. */
   readonly serverInfo: ServerInfo
+  /** The user's option to keep entries over a clean restart of PostgreSQL. */
   readonly trustsRestarts: boolean
 }
 

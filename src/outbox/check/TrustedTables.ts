@@ -29,7 +29,7 @@ export interface Settings {
   readonly health: Health
   /** What the layer has found at its start. */
   readonly installation: Installation
-  /** The option `trustRestarts`. */
+  /** The option `trustRestarts`: whether entries are kept over a clean restart of PostgreSQL. */
   readonly trustsRestarts: boolean
 }
 

@@ -48,6 +48,10 @@ export interface CallEnvironment {
   readonly receipts: Receipts
   /** The idempotency key of a write that a gateway passes on. */
   readonly relayed?: IdempotencyKey | undefined
+  /**
+   * Keys that mark a nested prefix, such as `shop:staging:`, as in use, so that a flush of `shop:` spares its entries.
+   * Redis may evict them, so `beforeRead` and `beforeWrite` renew them.
+   */
   readonly markers: Markers
   /** The registry of the client's metrics; undefined if metrics are off. */
   readonly registry: Registry | undefined
@@ -72,7 +76,7 @@ export interface RedisRequest<A> {
   readonly isReadOnly?: true
   /**
    * Whether the write leaves the key's version, a small entry whose removal ends the values that were computed from the
-   * key. The storing of a loaded value leaves it.
+   * key. Most writes remove it. Storing a loaded value does not, since the data behind the key has not changed.
    */
   readonly keepsVersion?: boolean
   /** The size of the value that the request sends, if any. */
@@ -86,8 +90,8 @@ export interface RedisRequest<A> {
 }
 
 /**
- * Replacing the small entry of a tag (its version) ends the tag's entries, so that counts as a removal. The first
- * version, which is written conditionally, only serves a load.
+ * Replacing the small entry of a tag (its version) ends the tag's entries, so that counts as a removal. A load
+ * creates a tag's missing version by a conditional write, which ends no entry, and so counts as part of the load.
  */
 const kindOf = (key: string, { checksum, isConditional, kind }: RedisRequest<unknown>): WriteKind => {
   if (kind !== undefined) return kind

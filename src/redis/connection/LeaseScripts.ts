@@ -116,8 +116,10 @@ end
 return ${content}`)
 
 /**
- * What the id of a watch begins with. A **watch** lets a removal that is repeated after a commit end a value of plain
- * JSON that was loaded meanwhile, and spare one that was put.
+ * What the id of a watch begins with. A key that is deleted inside an SQL transaction may be deleted again after the
+ * commit, since a reader may have cached the old row in between. That second removal must end a loaded value, but spare
+ * one that the program has put. An entry with `expiry: "exact"` records which it is, but **plain JSON**, the bare
+ * value, does not. So a **watch** is kept between the two removals, during which loads mark the values that they store.
  */
 export const watchPrefix = `${leasePrefix}watch:`
 

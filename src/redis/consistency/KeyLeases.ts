@@ -106,8 +106,8 @@ export class Leases {
 
   /**
    * Leases a key before its value is loaded. An `"exact"` entry records its own expiry, so the server may keep it until
-   * the load is over. A `"watch"` leaves the key alone, and lets a later removal tell a value that was loaded meanwhile
-   * from one that was put. The reply is a fence, if there can be one.
+   * the load is over; a `"plain"` one is the bare JSON. A `"watch"` leaves the key alone, and lets a removal that is
+   * repeated after an SQL commit tell a value loaded meanwhile from a put one. The reply is a fence, if there is one.
    */
   take(
     route: Route,

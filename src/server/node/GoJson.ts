@@ -1,6 +1,6 @@
 /**
  * JSON as Go's `encoding/json` writes it: `<`, `>`, `&`, U+2028 and U+2029 escaped, lone surrogates lost, and the
- * members of objects sorted by their names. Only a node that imitates the published servers stores whole values in this
+ * members of objects sorted by their names. Only a node that imitates GhostDB's Go servers stores whole values in this
  * form.
  */
 

@@ -57,7 +57,7 @@ export interface Keyspace {
   readonly list: (now: number) => ReadonlyArray<readonly [key: string, entry: NodeEntry]>
   /** The number of entries that have not expired. */
   readonly size: (now: number) => number
-  /** Reports how full the node is. An imitation of a published server lacks this method. */
+  /** Reports how full the node is. An imitation of a Go server lacks this method. */
   readonly usage?: () => NodeMemory
   /** Drops all entries and stores these. */
   readonly replace: (entries: ReadonlyArray<readonly [key: string, entry: NodeEntry]>) => void

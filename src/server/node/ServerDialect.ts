@@ -194,7 +194,7 @@ export const textOf = (of: number, name: Uint8Array): string | undefined => {
 
 /**
  * Returns the value at `place` in `document`, as a node stores it: unchanged or, with `emulateQuirks`, re-encoded as
- * the published Go servers do.
+ * GhostDB's Go servers do.
  */
 export const valueAt = (place: number, emulateQuirks: boolean): JsonText =>
   emulateQuirks ? goJson(stringOf(document.json(place))) : document.json(place)

@@ -1,5 +1,5 @@
 /**
- * The contents of a node as GhostDB's published servers keep them, with their bugs, for `emulateQuirks`. A `put` on an
+ * The contents of a node as GhostDB's Go servers keep them, with their bugs, for `emulateQuirks`. A `put` on an
  * existing key leaves the old entry in the LRU list for ever. A crawler periodically looks for expired entries in that
  * list, and removes whatever their keys hold by then, even a newer value. A full node evicts in the same way. This also
  * makes the count of entries wrong.
@@ -26,7 +26,7 @@ interface Item {
   readonly createdAt: number
 }
 
-/** Entries with the mistakes of published servers; `maxMemory` does not apply. */
+/** Entries with the mistakes of Go servers; `maxMemory` does not apply. */
 export class QuirkyKeyspace implements Keyspace {
   private readonly limits: PublishedLimits
   /** The last one is the most recently used. */

@@ -54,6 +54,7 @@ export interface PoolActivity {
   readonly transactions: InFlight
   /** Whether a caller is queued for a connection. */
   readonly hasQueue: () => boolean
+  /** Detects that a transaction waits for a cache load, which waits for a connection of the full pool. */
   readonly standstill: Standstill
 }
 

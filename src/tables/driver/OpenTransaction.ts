@@ -70,6 +70,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   #hasWritten = false
   #isShared = false
   readonly #changed = new ChangedTables()
+  /** Detects that a transaction waits for a cache load, which waits for a connection of the full pool. */
   readonly #pool: Standstill | undefined
 
   constructor(writer: Writer, pool: Standstill | undefined, holder?: Holder) {

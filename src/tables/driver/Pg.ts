@@ -137,6 +137,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   let leasing = 0
   const hasQueue = () => pool.waitingCount - leasing > pool.idleCount
   const isFull = () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0)
+  // Detects a deadlock in which a transaction waits for a cache load, which waits for a connection of the full pool.
   const standstill = new Standstill(isFull)
   // The hook does not see `pool.query` return its connection, but a pool stays full only by handing that out again.
   pool.prependListener?.("acquire", standstill.onProgress)

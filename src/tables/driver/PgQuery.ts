@@ -44,6 +44,7 @@ export const statementOf = (query: unknown, values: unknown): Statement => {
 const outputOf = (result: unknown, types: unknown) => {
   const { fields, rows } = Object(result)
   const parserAt = (at: number) => Object(types).getTypeParser?.(fields?.[at]?.dataTypeID, "text")
+  // A column is kept only if its parser leaves numbers and texts as the server has sent them.
   return Outputs.of(rows, (at) => parserAt(at) !== undefined && Outputs.isPlain(parserAt(at)))
 }
 

@@ -16,7 +16,10 @@ export class Traffic implements PoolActivity {
   /** The calls of `begin` and `reserve` that hold a connection or are waiting for one. */
   readonly checkouts = new InFlight()
   readonly transactions = new InFlight()
-  /** A query of the pool takes a connection too, perhaps to wait for the locks of a transaction. */
+  /**
+   * Detects a deadlock in which a transaction waits for a cache load, which waits for a connection of the full pool. A
+   * query of the pool takes a connection too, perhaps to wait for the locks of a transaction.
+   */
   readonly standstill = new Standstill(() => this.checkouts.size + this.#running >= this.#max)
   readonly #max: number
   /** How many queries of the pool itself run or are queued. */

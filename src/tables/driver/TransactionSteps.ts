@@ -18,6 +18,7 @@ export class TransactionSteps {
   #servesLoads = false
   #current: OpenTransaction | undefined
   readonly #writer: Writer
+  /** Detects that a transaction waits for a cache load, which waits for a connection of the full pool. */
   readonly #pool: Standstill | undefined
 
   constructor(writer: Writer, pool: Standstill | undefined) {

@@ -52,6 +52,7 @@ const compiling = perProcess("Observe/compiling", () => ({ isObserved: false }))
 const sourceOf = (sql: SqlClient.SqlClient): Source =>
   sources.getOrInsertComputed(
     sql.transactionService,
+    // `false` says that this is Effect's client, and not a wrapped driver.
     () => new Source(Pool.ofClient(sql), "poolStats" in sql ? ParameterTypes.ofEffectSql : () => 0, false)
   )
 

@@ -20,6 +20,7 @@ export interface Greetings {
   readonly otherRing: Effect.Effect<string | undefined>
 }
 
+/** In a ping's reply, `fence` is a write token from a node, `byKey` from a gateway, and absent from a Go server. */
 const kindOf = ({ dialect, fence }: Greeting): ServerKind =>
   fence === Fence.byKey ? "gateway" : fence === undefined || dialect === "raft" ? "go" : "node"
 

@@ -24,7 +24,7 @@ export const isNonOwner = ({ name }: Rule, { standing }: Installation): boolean 
 
 export const hash = (parts: unknown): string => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
 
-/** A text that changes when the database may have lost commits or records. */
+/** Changes when the database may have lost commits or records. A clean restart counts, unless `trustsRestarts`. */
 export const historyOf = ({ file, serverInfo }: Installation, trustsRestarts: boolean): string =>
   `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
 

@@ -60,6 +60,7 @@ export interface Settings {
   readonly backend: Backend
   readonly health: Health
   readonly installation: Installation
+  /** The user's option to keep entries over a clean restart of PostgreSQL. */
   readonly trustsRestarts: boolean
 }
 

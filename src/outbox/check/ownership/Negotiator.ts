@@ -78,6 +78,7 @@ const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
 
 export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<Negotiator, never, Scope.Scope> {
   const { backend, health, pollInterval, query, rules } = settings
+  // Only the rules that `Outbox.table` makes have `kinds`, those of their columns.
   const tables = rules.filter(({ kinds }) => kinds !== undefined)
   const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
   const [isDecided, isUndecided] = [yield* Latch.make(false), yield* Latch.make(false)]
