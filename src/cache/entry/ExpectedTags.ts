@@ -3,14 +3,10 @@
  * entry on the server that shows whether it was expired. Reading those together with the entry saves a hit its second
  * round trip. Only the tags that the entry really has decide whether it is valid.
  *
- * | an expected tag | comes from                                                 | if its version has not come with the
- * lookup |
- * | --------------- | ---------------------------------------------------------- |
- * ------------------------------------------- |
- * | is **named**    | the options, or a tenant's key outside namespaces          | a load reads or makes it before it
- * begins   |
- * | is **guessed**  | the patterns of the store's entries, or the key's last one | nobody waits for it
- * |
+ * - A **named** tag comes from the options, or is a tenant's key outside namespaces. If its version has not come with
+ *   the lookup, a load reads or makes it before it begins.
+ * - A **guessed** tag comes from the patterns of the store's entries, or from the key's last entry. Nobody waits for
+ *   its version.
  *
  * Guesses cover the tags of `dependsOn`, of declared tables, of inner entries, and those that are made of the value.
  */
