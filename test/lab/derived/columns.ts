@@ -24,7 +24,8 @@ export const make = ({ oneOf, pick, upTo }: Dice): string => {
     () => `${from} where t.v > (select count(*) from ${other} u where u.${key()} = t.${key()})`,
     () => `${from} where t.${key()} > 1 and exists (select from ${other} u where u.v > 20)`,
     () => `select t.id + t.${key()} as few from ${own} t where exists (select from ${other} u where u.v > 20)`,
-    () => `${from}, lateral (values (t.x), (t.y)) l (n) where l.n = ${upTo(range)}`,
+    () =>
+      `${from}, lateral (values (${pick(["t.x", "(to_jsonb(t) ->> 'x')::int"])}), (t.y)) l (n) where l.n = ${upTo(range)}`,
     () => `${from}, lateral (select from ${other} u ${pick(["limit", "offset"])} t.${key()}) l`,
     () => `${from}, some_of(t.${key()}) l`,
     () => `select id, rank() over (order by ${key()}) as few from ${own}`,

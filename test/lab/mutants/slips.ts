@@ -34,7 +34,12 @@ export const slips = {
   "a plan prints the test of a subquery": ["plan/UsedColumns.ts", "|| isTested ", "", /few/],
   "a plan prints a limit": ["plan/UsedColumns.ts", "hasBounds || ", "", /few.*(?:limit|offset|some_of)/],
   "a plan prints the rows of VALUES": ["plan/UsedColumns.ts", '"Values Scan"', '""', /few.*values/],
-  "a statement names each column that it reads": ["derive/ReadColumns.ts", "&& hasWholeRows", "&& false", /few/],
+  "a statement names each column that it reads": [
+    "derive/ReadColumns.ts",
+    "&& hasWholeRows",
+    "&& false",
+    /few.*values.*jsonb/
+  ],
   "a function gives no value of its type": ["catalog/Overloads.ts", " || isSpelled(origin.givers, seen)", "", /called/],
   "a row has a type of its own": ["catalog/Overloads.ts", 'given[at] !== "typed" || ', "", /called/],
   "an immutable function reads no setting": [
