@@ -204,7 +204,7 @@ const read = (scene: Scene, action: Read): Act => {
   const began = moment()
   const isMany = way === "getOrElseMany" || way === "rows"
   const isLook = lookingWays.some((one) => one === way)
-  const takesTags = options.expiry !== undefined && !isLook && !/^(cached|resolver)/.test(way)
+  const takesTags = options.expiry !== undefined && !isLook && !/^(wholeKey|memoize|resolver)/.test(way)
   const callTags = takesTags && action.extraTag !== undefined ? [action.extraTag] : []
   const reads = (way === "refresh" ? [] : entries).map(
     (entry, at): H.Read => ({
