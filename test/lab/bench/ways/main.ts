@@ -3,7 +3,7 @@
  *
  *   --against DIR   the other build, by default the previous release
  *   --only SERVER   `a node`, `Redis`, `memory`, `PostgreSQL` or `command`. Can be given several times
- *   --rounds N      default 5
+ *   --rounds N      default 7
  *   --no-build      measures `dist` as it is
  */
 import { execFileSync } from "node:child_process"
@@ -27,7 +27,7 @@ const { values: args } = parseArgs({
   options: {
     against: { type: "string", default: previous },
     only: { type: "string", multiple: true, default: [...servers, "command"] },
-    rounds: { type: "string", default: "5" },
+    rounds: { type: "string", default: "7" },
     "no-build": { type: "boolean", default: false }
   }
 })
@@ -58,10 +58,11 @@ const linesOf = Effect.fnUntraced(function* (server: string, builds: ReadonlyArr
       for (const size of ["small", "large"] as const) {
         const ask = (process: Script, side: Round["side"], millis: number) =>
           Effect.map(process.ask({ label, size, side, millis } satisfies Round), Number)
-        const round = (millis: number) =>
-          Effect.all([ask(own, "own", millis), ask(other, "own", millis), ask(own, "bare", millis)])
-        yield* round(size === "small" ? 250 : 40)
-        line.push(...cellsOf(yield* Effect.replicateEffect(round(20), rounds)))
+        const round = (millis: number, ofBare = millis) =>
+          Effect.all([ask(own, "own", millis), ask(other, "own", millis), ask(own, "bare", ofBare)])
+        // V8 optimizes code by how often it has run, and the large value finds that done.
+        yield* size === "small" ? round(1200, 300) : round(60)
+        line.push(...cellsOf(yield* Effect.replicateEffect(round(40), rounds)))
       }
       return line
     })

@@ -58,7 +58,13 @@ class ValueOf extends Request.TaggedClass("ValueOf")<{ key: string }, object> {}
 export const make = Effect.fnUntraced(function* (server: string, port: number) {
   const { bare, layer } = server === "Redis" ? onRedis(port) : server === "a node" ? onNode(port) : inMemory()
   const context = yield* Layer.build(Layer.provideMerge(GhostDBKeyValueStore.layer({ prefix: "kv" }), layer))
-  const near = yield* Layer.build(Layer.provide(NearCache.layer({ capacity: 1000 }), Layer.succeedContext(context)))
+  // A near cache hears of each write, so it begins only with its own way, which follows those that write.
+  const near = yield* Effect.cached(
+    Layer.buildWithScope(
+      Layer.provide(NearCache.layer({ capacity: 1000 }), Layer.succeedContext(context)),
+      yield* Effect.scope
+    )
+  )
 
   const waysOf = (name: string, { decode, encode, json, schema, value }: Size): Record<string, Way> => {
     const options = { ttl: "1 hour", readTimeout: "20 seconds" } as const
@@ -103,7 +109,6 @@ export const make = Effect.fnUntraced(function* (server: string, port: number) {
       "by `memoize`": hit((at) => memoized(at % keys)),
       "by a resolver": hit((at) => Effect.request(new ValueOf({ key: held(at) }), resolver)),
       "by `get`": hit((at) => store.get(held(at)), storeHit),
-      "in a near cache": hit((at) => Effect.provideContext(storeHit(at), near)),
       "ten hits at once": {
         own: (at) => store.getOrElseMany(ten(held, at), loadAll),
         fill: storeHit,
@@ -132,6 +137,7 @@ export const make = Effect.fnUntraced(function* (server: string, port: number) {
         fill: (at) => KeyValueStore.KeyValueStore.use((texts) => texts.set(held(at), text)),
         bare: async (at) => (await bare.get(`bare:${held(at)}-text`)) ?? bare.set(`bare:${held(at)}-text`, text)
       },
+      "a near hit": hit((at) => Effect.flatMap(near, (context) => Effect.provideContext(storeHit(at), context))),
       // This comes last, since a process that has had a tenant caches no load outside namespaces.
       "a tenant's hit": hit((at) => GhostDB.withNamespace("acme")(ofTenants.getOrElse(held(at), load)))
     }
