@@ -43,6 +43,8 @@ export interface Environment {
   readonly clock: Clock.Clock
   readonly deadlines: Deadlines
   readonly writeSequence: WriteSequence
+  /** Whether the client is `GhostDBMemory`, whose node answers each request at once, and never fails. */
+  readonly isMemory: boolean
   /** The registry of the client's metrics; undefined if metrics are off. */
   readonly registry: Registry | undefined
   readonly attempts: Telemetry.Attempts

@@ -75,8 +75,9 @@ export const commands = (
 
   const write = <A>(env: Environment, command: ManyCommand<A>, options: WriteOptions | undefined): Results<A> => {
     const isLoaded = command.operation === "put" && options?.fill === "load"
-    // The repeat of a loaded value changes nothing that its fence does not refuse.
-    if (isLoaded && options.idempotencyKey === undefined) return run(env, command)
+    // The repeat of a loaded value changes nothing that its fence does not refuse, and a write to memory is never
+    // repeated or late. Neither needs an idempotency key, unless a gateway passes on that of its client.
+    if ((isLoaded || env.isMemory) && options?.idempotencyKey === undefined) return run(env, command)
     const idempotent = (env: Environment) =>
       withIdempotencyKeys(env, command, options?.idempotencyKey, (own) => run(env, own))
     // Only a write that replaces a value must later be reported to the key's node (its owner), if that is unreachable.
