@@ -78,6 +78,7 @@ const dispatchPost = (node: string): Post => {
         { ...pipelined, path: `/${command}`, body },
         {
           onRequestStart() {},
+          onResponseStart() {},
           onResponseData: (_, chunk) => void chunks.push(chunk),
           onResponseEnd: () => resolve(String(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks))),
           onResponseError: (_, error) => reject(error)

@@ -47,10 +47,11 @@ const serverFor = Effect.fnUntraced(function* (server: string, build: string) {
 })
 
 const linesOf = Effect.fnUntraced(function* (server: string, builds: ReadonlyArray<string>) {
-  const [own, other] = (yield* Effect.forEach(builds, (build) =>
+  // The bare operations have a process of their own, so that no build pays for their garbage and their compilation.
+  const [own, other, bare] = (yield* Effect.forEach([...builds, builds[0]!], (build) =>
     Effect.flatMap(serverFor(server, build), (address) => script(scriptIn(build, "ways/process"), [server, address]))
-  )) as [Script, Script]
-  const [labels] = yield* Effect.all([own.receive, other.receive])
+  )) as [Script, Script, Script]
+  const [labels] = yield* Effect.all([own.receive, other.receive, bare.receive])
   return yield* Effect.forEach(
     labels as ReadonlyArray<string>,
     Effect.fnUntraced(function* (label) {
@@ -59,7 +60,7 @@ const linesOf = Effect.fnUntraced(function* (server: string, builds: ReadonlyArr
         const ask = (process: Script, side: Round["side"], millis: number) =>
           Effect.map(process.ask({ label, size, side, millis } satisfies Round), Number)
         const round = (millis: number, ofBare = millis) =>
-          Effect.all([ask(own, "own", millis), ask(other, "own", millis), ask(own, "bare", ofBare)])
+          Effect.all([ask(own, "own", millis), ask(other, "own", millis), ask(bare, "bare", ofBare)])
         // V8 optimizes code by how often it has run, and the large value finds that done.
         yield* size === "small" ? round(1200, 300) : round(60)
         line.push(...cellsOf(yield* Effect.replicateEffect(round(40), rounds)))
