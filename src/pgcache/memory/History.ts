@@ -24,7 +24,7 @@ interface Change {
   readonly position: Position
   /**
    * The transactions that this confirmation has reported for the tag. Who sees them also sees all earlier ones. They are
-   * undefined if they are forgotten.
+   * undefined if they are unknown or forgotten, and only a snapshot that includes that of `position` sees the change.
    */
   readonly xids: ReadonlyArray<number> | undefined
   readonly kept: Kept
@@ -83,7 +83,9 @@ export class History {
     const before = table.changes.total
     table.changedAt = position.sequenceNumber
     this.#changedAt = position.sequenceNumber
-    table.changes.set(tag, withChange(table.changes.get(tag) ?? table.forgotten, { position, xids, kept }))
+    // One record that stands for too many has the id of a transaction that has not ended, and may stay open for long.
+    const known = xids.every((xid) => Snapshot.sees(position.snapshot, xid)) ? xids : undefined
+    table.changes.set(tag, withChange(table.changes.get(tag) ?? table.forgotten, { position, xids: known, kept }))
     this.#bytes += table.changes.total - before
     while (this.#bytes > this.#maxBytes) this.#forgetOne()
   }
