@@ -1,8 +1,10 @@
 /** All equalities of a scan count together, and the most selective one leads. */
+
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { tablesOf } from "../../../src/pgcache/Options.ts"
 import * as Derive from "../../../src/tables/derive/Derive.ts"
+import { bare } from "../../pgcache/log/world.ts"
 import { open, processOn, suite } from "./support.ts"
 
 const people = `create table people (id serial primary key, org int, login text, status text, note text default '', unique (org, login));
@@ -75,8 +77,12 @@ suite("the equalities of a scan", (test) => {
       "select exists (select from users where id = author) from posts where org = $1",
       "select author in (select id from users) from posts where org = $1"
     ]
-    const before = calls.length
-    yield* Effect.forEach(texts, (text) => read(text, [1]))
-    assert.lengthOf(calls, before + texts.length, "a plan for each")
+    const counts = yield* Effect.forEach(texts, (text) => {
+      const before = calls.length
+      return Effect.map(read(text, [1]), () => calls.length - before)
+    })
+    // Before version 14, a plan also has the `exists` without a hash, and only a key lookup narrows that.
+    const version = yield* Effect.flatMap(bare, ({ sql }) => sql.value("current_setting('server_version_num')"))
+    assert.deepStrictEqual(counts, [1, Number(version) < 140_000 ? 2 : 1, 1], "a plan for each")
   })
 })
