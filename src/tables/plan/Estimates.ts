@@ -34,6 +34,12 @@ const shareOfEquality = ({ column, values }: Equality) => {
   return sum(values.map((value) => (isCommon(value, column) ? 1 : countOf(value) * share)))
 }
 
+const hasNull = ({ values }: Equality) => Number(values.some(isNull))
+
+/** Orders equalities, the most selective first. Among equals, a test for null, as of `deleted_at`, comes last. */
+export const bySelectivity = (one: Equality, other: Equality): number =>
+  shareOf([[one]]) - shareOf([[other]]) || hasNull(one) - hasNull(other)
+
 const indexesOf = ([first]: Term) => first?.column.scan.relation.indexes ?? []
 
 /** How many rows a term names at most, if it has each column of a unique index. */

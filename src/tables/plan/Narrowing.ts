@@ -43,7 +43,7 @@ const combined = (lists: ReadonlyArray<ReadonlyArray<Term>>): ReadonlyArray<Term
   for (const list of others)
     if (list.length === 1 || terms.length * list.length <= maxTerms)
       terms = terms.flatMap((term) => list.map((other) => [...term, ...other]))
-  return terms.map((term) => term.toSorted((one, other) => Estimates.shareOf([[one]]) - Estimates.shareOf([[other]])))
+  return terms.map((term) => term.toSorted(Estimates.bySelectivity))
 }
 
 export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, scope }: Options): Narrowing => {

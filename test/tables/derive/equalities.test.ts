@@ -32,6 +32,18 @@ suite("the equalities of a scan", (test) => {
       yield* t.check(`select note from people where ${where}`, values, others.join(";"), change("id = 1"))
   })
 
+  test("let a constant lead, and not a null, since the outbox goes by the first alone", function* () {
+    const t = yield* open(people, tables)
+    for (const where of ["org = 1 and status is null", "status is null and org = 1"]) {
+      const { tags } = yield* t.read(`select note from people where ${where}`)
+      assert.isNotEmpty(tags)
+      assert.isEmpty(
+        tags.filter((tag) => tag.endsWith("=\\N")),
+        where
+      )
+    }
+  })
+
   test("stand in for one whose value has an unusual spelling", function* () {
     const t = yield* open(people, tables)
     yield* t.check("select note from people where id = $1 and org = $2", ["01", 1], change("id = 41"), change("id = 1"))
