@@ -14,8 +14,11 @@ export const start = Effect.gen(function* () {
   /** How many confirmations and loads the first server has begun, by its own log. */
   const statements = { confirmations: 0, loads: 0 }
   const folder = yield* Postgres.copied
+  // Only the first line of a message names its kind.
+  let kind: string | undefined
   const serve = Postgres.serve(folder, { log_statement: "all" }, "SIGQUIT", (line) => {
-    if (/LOG: .*ghostdb_log_confirm/.test(line)) statements.confirmations++
+    kind = / ([A-Z]+): {2}/.exec(line)?.[1] ?? kind
+    if (kind === "LOG" && line.includes("ghostdb_log_confirm")) statements.confirmations++
     if (/LOG: .*select version from todos where/.test(line)) statements.loads++
   })
   let primary = yield* serve

@@ -67,7 +67,7 @@ const tagsOf = (table: string, row: Schemas.Row) => {
 export const check = Effect.fnUntraced(function* ({ make, only, queries, rounds, seed }: Options) {
   const report: Report = { old: [], refused: [], narrowed: 0, compared: 0, updated: 0 }
   const w = yield* bare
-  const hasIcu = (yield* w.sql.count("pg_collation where collprovider = 'i'")) > 0
+  const hasIcu = (yield* w.sql.count("pg_collation where collname ~ '-x-icu$'")) > 0
   const [dice, schema] = [Dice.make(seed, "derived"), Schemas.make(Dice.make(seed, "schema"), hasIcu)]
   const ids = Array.from({ length: Schemas.range }, (_, at) => at + 1)
   const someRows = () => ids.filter(() => dice.chance(0.9)).map((id) => Schemas.rowOf(dice, id))

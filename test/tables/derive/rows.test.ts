@@ -121,7 +121,7 @@ suite("derived rows", (test) => {
     const bump = "update k set v = v + 1"
     const icu = "create collation loose (provider = icu, locale = '@colStrength=secondary', deterministic = false)"
     // Some builds of PostgreSQL lack ICU, and have no such collations.
-    if ((yield* t.sql.count("pg_collation where collprovider = 'i'")) > 0) {
+    if ((yield* t.sql.count("pg_collation where collname ~ '-x-icu$'")) > 0) {
       yield* t.alter(icu)
       yield* t.check("select v from k where key = $1 collate loose", ["ANN"], undefined, bump)
       yield* t.alter("alter table k alter key type text collate loose")

@@ -18,7 +18,7 @@ const order = (email: string, org = 1) => `insert into orders (email, org) value
 
 /** Some builds of PostgreSQL lack ICU, and have no such collations. */
 const lacksIcu = Effect.flatMap(bare, ({ sql }) =>
-  Effect.map(sql.count("pg_collation where collprovider = 'i'"), (count) => count === 0)
+  Effect.map(sql.count("pg_collation where collname ~ '-x-icu$'"), (count) => count === 0)
 )
 
 suite("a collation that ignores case", (test) => {
