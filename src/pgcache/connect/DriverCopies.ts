@@ -81,6 +81,9 @@ const ofPostgresJs = async (client: PostgresJs, size: number): Promise<Copy | un
     min: 0,
     max_lifetime: limits.lifetime,
     unref_sockets: true,
+    // If a connection with pipelined queries drops, PgBouncer before 1.21 gives their replies to another client.
+    // Version 3 does not count the running query.
+    max_pipeline: "batch" in client ? 1 : 0,
     // The driver writes to these two.
     parameters: {},
     shared: { retries: 0, typeArrayMap: {} },

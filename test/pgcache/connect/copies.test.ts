@@ -7,7 +7,10 @@ import { PGLiteSocketServer } from "@electric-sql/pglite-socket"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
+import postgres from "postgres"
 import { limits } from "../../../src/pgcache/connect/Copy.ts"
+import * as DriverCopies from "../../../src/pgcache/connect/DriverCopies.ts"
+import * as CountingProxy from "../../support/CountingProxy.ts"
 import * as Postgres from "../../support/postgres.ts"
 import { pem } from "../../support/tls.ts"
 import { poll, until } from "../../support/until.ts"
@@ -168,6 +171,15 @@ suite("a layer", (test) => {
     const { reserve } = onPg(driver)
     yield* Effect.all([app.warm(sum), reserve, reserve])
     yield* until(app.isHit(sum))
+  })
+
+  test("on postgres.js pipelines no queries, whose replies an older PgBouncer could give to another client", function* () {
+    const proxy = yield* CountingProxy.before(yield* Server)
+    const client = yield* closing(() => postgres(proxy.server.url))
+    const copy = yield* Effect.acquireRelease(DriverCopies.of(client, 1), (copy) => copy!.close)
+    const query = Effect.scoped(Effect.flatMap(copy!.pool, ({ run }) => run("select pg_sleep(0.02)")))
+    yield* query
+    assert.strictEqual(yield* proxy.tripsOf(Effect.replicateEffect(query, 4, { concurrency: "unbounded" })), 4)
   })
 
   class RoutingPool extends pg.Pool {
