@@ -46,7 +46,7 @@ const sqlOf = (sql: Queries): Sql => ({
 })
 
 export const postgresJs: Open = async ({ layerUrl, setting, subject, url }) => {
-  const options = { prepare: !setting.hasPgBouncer, onnotice: () => {} }
+  const options = { onnotice: () => {}, ...(setting.hasPgBouncer && { prepare: false, max_pipeline: 1 }) }
   const bare = postgres(url, { ...options, max: setting.size })
   const driver = subject?.Outbox.driver(bare) ?? bare
   const own = subject && setting.setUp === "own" ? postgres(layerUrl, { ...options, max: 2 }) : undefined
