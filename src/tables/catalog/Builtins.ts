@@ -8,7 +8,7 @@ const oneOf = (...names: ReadonlyArray<string>) => new RegExp(`^(?:${names.join(
 /** The keywords that give the present time. */
 export const timeKeyword = oneOf("current_date current_time current_timestamp localtime localtimestamp")
 
-/** The functions that do. `age` does with one argument. */
+/** The functions that give or use the present time. `age` uses it only with one argument. */
 export const timeFunction = oneOf("now age timeofday (?:clock|statement|transaction)_timestamp")
 
 /** The functions that depend only on their arguments, the session's settings and what the catalog version covers. */
@@ -21,7 +21,7 @@ export const harmless = oneOf(
   "current_(?:setting|user|database|schemas?) session_user pg_has_role"
 )
 
-/** The same for the functions in C of `unaccent`, PostGIS and `pg_trgm`. */
+/** The harmless functions in C of the extensions `unaccent`, PostGIS and `pg_trgm`. */
 export const harmlessInC = oneOf("unaccent st_asgeojson (?:strict_)?(?:word_)?similarity(?:_commutator)?_op")
 
 /** The system columns that change without a write. */

@@ -7,7 +7,7 @@
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { keyOf } from "../text/Words.ts"
-import type { Origin } from "./Overloads.ts"
+import type { TypeUsage } from "./Overloads.ts"
 import type { Answer, Relation, Routine } from "./Relations.ts"
 import type { Carrier } from "./Types.ts"
 
@@ -16,19 +16,20 @@ const prefix = "definition:"
 
 export const isTag = (tag: string): boolean => tag.startsWith(prefix)
 
-/** No name has this character. */
+/** No name in PostgreSQL has this character, so a word with this prefix is never a real name. */
 const constraintsPrefix = "\0"
 
-/** A word that stands for the constraints of the tables of a name. Its tag is apart, since few results rely on those. */
+/** A pseudo-name for the constraints of the tables of a name. They have their own tag, as few results rely on them. */
 export const constraintsOf = (word: string): string => constraintsPrefix + word
 
 export class Catalog {
+  /** The parts of the catalog query's answer that need no index. */
   readonly answer: Omit<Answer, "relations" | "routines" | "types" | "origins">
   /** The oids of the tables given to the cache (`listed`) that have row-level security enabled. */
   readonly secured: ReadonlyArray<number>
   /**
-   * The operators that take or give a type with a trait: one whose casts may change a value, or whose collation calls
-   * different texts equal.
+   * The operators that take or give a type with a **trait**: a type whose casts may change a value, or whose collation
+   * calls different texts equal.
    */
   readonly carryingOperators: ReadonlyArray<Carrier>
   readonly #carriers: ReadonlyMap<string, ReadonlyArray<Carrier>>
@@ -36,13 +37,13 @@ export class Catalog {
   readonly #relations: ReadonlyMap<string, ReadonlyArray<Relation>>
   readonly #routines: ReadonlyMap<string, ReadonlyArray<Routine>>
   readonly #byOid: ReadonlyMap<number, Relation>
-  readonly #origins: ReadonlyMap<number, Origin>
-  readonly #heirs: ReadonlySet<number>
+  readonly #origins: ReadonlyMap<number, TypeUsage>
+  readonly #childOids: ReadonlySet<number>
   /**
    * What each tag includes: the definitions that a statement may use without naming them, and the functions that may
    * hide one of PostgreSQL's.
    */
-  readonly #common: string
+  readonly #commonHash: string
   readonly #tags = new Map<string, string | undefined>()
   #allTags: ReadonlySet<string> | undefined
 
@@ -58,9 +59,9 @@ export class Catalog {
     this.#routines = Map.groupBy(routines, ({ name }) => keyOf(name))
     this.#byOid = new Map(relations.map((relation) => [relation.oid, relation]))
     this.#origins = new Map(origins?.map((origin) => [origin.oid, origin]))
-    this.#heirs = new Set(relations.flatMap(({ children }) => children ?? []))
+    this.#childOids = new Set(relations.flatMap(({ children }) => children ?? []))
     const overloads = routines.filter(({ isOverload }) => isOverload).map(({ version }) => version)
-    this.#common = Sha256.hex([answer.unnamed, ...overloads.sort()].join())
+    this.#commonHash = Sha256.hex([answer.unnamed, ...overloads.sort()].join())
   }
 
   /** The relations of a name, in all schemas. */
@@ -72,13 +73,13 @@ export class Catalog {
     return this.#routines.get(word) ?? []
   }
 
-  /** The types of a name that have a trait, and the functions of that name that use such a type. */
+  /** The **carriers** of a name: the types with a trait, and the functions that take or give such a type. */
   carriersOf(word: string): ReadonlyArray<Carrier> {
     return this.#carriers.get(word) ?? []
   }
 
-  /** Where a statement can get a value of a user's type from, by which overloads are ruled out. */
-  originOf(type: number): Origin | undefined {
+  /** What can produce and consume a value of a user's type. `Overloads.ts` rules out overloads by that. */
+  usageOf(type: number): TypeUsage | undefined {
     return this.#origins.get(type)
   }
 
@@ -96,8 +97,8 @@ export class Catalog {
   }
 
   /** Whether a relation is a partition, or inherits from another. */
-  isHeir({ oid }: Relation): boolean {
-    return this.#heirs.has(oid)
+  isChild({ oid }: Relation): boolean {
+    return this.#childOids.has(oid)
   }
 
   /** A relation, and all that inherit from it. */
@@ -118,7 +119,7 @@ export class Catalog {
           : relations.map(({ constraints }) => constraints)
       const versions = all.filter(Boolean)
       if (versions.length === 0) return undefined
-      return prefix + Sha256.hex([this.#common, word, ...versions.sort()].join()).slice(0, 16)
+      return prefix + Sha256.hex([this.#commonHash, word, ...versions.sort()].join()).slice(0, 16)
     })
   }
 

@@ -4,8 +4,8 @@
  * the `xmin` of catalog rows, which also shows a change that was undone.
  */
 
-/** The condition that an object was made after `initdb`. */
-export const isOwn = (oid = "oid"): string => `${oid} >= 16384`
+/** The condition that an object is a user's or an extension's, and not built in: it was made after `initdb`. */
+export const isUserDefined = (oid = "oid"): string => `${oid} >= 16384`
 
 /** An expression for a hash of some rows of the catalog. */
 export const hashOf = (rows: string, text = "xmin::text"): string =>
@@ -37,54 +37,54 @@ export const constraintsOf = (test: string): string =>
       then ${hashOf(`pg_attribute where attnotnull and attnum > 0 and attrelid ${test}`, "concat(attrelid, ' ', attnum)")} end`
   ].join(", ")
 
-/** The hashes of what a statement may depend on without naming it. A new role without rights is no such thing. */
+/** Hashes of what a statement may depend on without naming it. A new role without rights changes none of them. */
 export const unnamed = [
   server,
   ...["pg_enum", "pg_operator", "pg_cast", "pg_collation", "pg_ts_dict"].map((name) =>
-    hashOf(`${name} where ${isOwn()}`)
+    hashOf(`${name} where ${isUserDefined()}`)
   ),
-  hashOf(`pg_ts_config_map where ${isOwn("mapcfg")}`),
-  hashOf(`pg_constraint where ${isOwn("contypid")}`),
+  hashOf(`pg_ts_config_map where ${isUserDefined("mapcfg")}`),
+  hashOf(`pg_constraint where ${isUserDefined("contypid")}`),
   hashOf("pg_auth_members"),
   hashOf("pg_roles where rolsuper or rolbypassrls or not rolinherit", "concat(oid, rolsuper, rolbypassrls, rolinherit)")
 ].join(", ")
 
-/** The tables that have triggers of this package, the views, and the composite types. All their columns and indexes matter. */
-const watched = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union select ev_class from pg_rewrite where ${isOwn()}
+/** The relations whose every column and index matters: tables with this package's triggers, views, composite types. */
+const watched = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union select ev_class from pg_rewrite where ${isUserDefined()}
   union select oid from pg_class where relkind = 'c'`
 
 /**
- * An expression that changes with the row `c` of `pg_class`. `TRUNCATE`, `REFRESH` and `VACUUM FULL` write that row too.
- * So only what a stored result can read counts by its `xmin`, and any other relation by the fields that matter.
+ * An expression that changes with the row `c` of `pg_class`. `TRUNCATE`, `REFRESH` and `VACUUM FULL` write that row
+ * too. So only what a cached result can read counts by its `xmin`, and any other relation by the fields that matter.
  */
 export const versionOfRelation = `case when c.relkind <> 'm' and c.oid in (${watched}) then c.xmin::text
   else concat_ws(' ', c.oid, relname, relnamespace, relnatts, relowner, relacl, relrowsecurity) end`
 
-/**
- * Lists of oids that the version uses several times. Temporary relations come and go, and no stored result reads one.
- */
+/** Lists of oids that the version uses several times. No cached result reads a temporary relation. */
 const lists = `select temporary, array(${watched} except select unnest(temporary)) as watched
   from (select array(select oid from pg_class where relpersistence = 't') as temporary offset 0) as lists offset 0`
 
 /** An expression for the catalog version. */
 export const version = `(select concat_ws(' ', ${[
   unnamed,
-  hashOf(`pg_rewrite where ${isOwn()} and ev_class <> all (temporary)`),
-  ...["pg_policy", "pg_proc"].map((name) => hashOf(`${name} where ${isOwn()}`)),
+  hashOf(`pg_rewrite where ${isUserDefined()} and ev_class <> all (temporary)`),
+  ...["pg_policy", "pg_proc"].map((name) => hashOf(`${name} where ${isUserDefined()}`)),
   hashOf(`pg_namespace where nspname !~ '^pg_'`),
-  hashOf(`pg_class as c where ${isOwn()} and (${isRelation} or relkind = 'c')`, versionOfRelation),
+  hashOf(`pg_class as c where ${isUserDefined()} and (${isRelation} or relkind = 'c')`, versionOfRelation),
   // A table's type is renamed and moved with it, so it shows such a change that was undone.
-  hashOf(`pg_type where ${isOwn()} and typelem = 0 and typrelid <> all (temporary) and not typname ^@ 'pg_toast'`),
-  `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isOwn("attrelid")} and attrelid <> all (temporary) and attcollation in (${looseCollations})`)} end`,
-  constraintsOf(`in (select oid from pg_class where ${isOwn()} and ${isRelation})`),
+  hashOf(
+    `pg_type where ${isUserDefined()} and typelem = 0 and typrelid <> all (temporary) and not typname ^@ 'pg_toast'`
+  ),
+  `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isUserDefined("attrelid")} and attrelid <> all (temporary) and attcollation in (${looseCollations})`)} end`,
+  constraintsOf(`in (select oid from pg_class where ${isUserDefined()} and ${isRelation})`),
   hashOf("pg_inherits"),
   // These two also cover `SideEffects.ts`: a foreign key has triggers, and a default depends on its functions.
   hashOf("pg_trigger"),
-  hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isOwn("refobjid")} and objid <> all (temporary
+  hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isUserDefined("refobjid")} and objid <> all (temporary
     || array(select oid from pg_attrdef where adrelid = any (temporary)) || array(select oid from pg_constraint where conrelid = any (temporary)))`),
   // The columns of the users' types, for `Overloads.ts`.
   hashOf(
-    `pg_depend where refclassid = 'pg_type'::regclass and ${isOwn("refobjid")} and objsubid > 0 and objid <> all (temporary)`
+    `pg_depend where refclassid = 'pg_type'::regclass and ${isUserDefined("refobjid")} and objsubid > 0 and objid <> all (temporary)`
   ),
   hashOf("pg_attribute where attrelid = any (watched)"),
   hashOf("pg_index where indrelid = any (watched)")
@@ -98,10 +98,12 @@ export const version = `(select concat_ws(' ', ${[
  */
 export const ddlMarker = (markerOf: (oids: string) => string): string =>
   `concat_ws(' ', ${[
-    markerOf(`array(select oid from pg_class where ${isOwn()} and (${isRelation} or relkind = 'c') order by 1)::text`),
+    markerOf(
+      `array(select oid from pg_class where ${isUserDefined()} and (${isRelation} or relkind = 'c') order by 1)::text`
+    ),
     unnamed,
-    hashOf(`pg_proc where ${isOwn()}`),
+    hashOf(`pg_proc where ${isUserDefined()}`),
     hashOf(`pg_namespace where nspname !~ '^pg_'`),
-    hashOf(`pg_type where ${isOwn()} and typelem = 0 and typrelid = 0`),
+    hashOf(`pg_type where ${isUserDefined()} and typelem = 0 and typrelid = 0`),
     hashOf("pg_inherits")
   ].join(", ")})`

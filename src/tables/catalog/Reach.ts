@@ -17,13 +17,13 @@ import type { Relation, Routine } from "./Relations.ts"
 import type { Trait } from "./Types.ts"
 
 export interface Reach {
-  /** The words of all texts that it reaches. */
+  /** The names and keywords in the statement, and in all definitions that it reaches. */
   readonly words: Set<string>
-  /** Those of them that stand before a parenthesis. */
+  /** The words that stand before a parenthesis. */
   readonly calls: Set<string>
   /**
-   * Those that name a relation, a called function, or a type with a trait: one whose casts may change a value, or whose
-   * collation calls different texts equal.
+   * The words that name a relation, a called function, or a type with a **trait**: a type whose casts may change a
+   * value, or whose collation calls different texts equal.
    */
   readonly definitions: Set<string>
   /** The tables and views that its words may name. */
@@ -43,6 +43,7 @@ export interface Reach {
   hasTests: boolean
   /** Whether its plan may hold a value that depends on the server's settings, such as its time zone. */
   mayFoldSettings: boolean
+  /** What reads the present time, if anything does, such as `now()`. */
   time: string | undefined
   refusal: Refusal.Refusal | undefined
   /** What the routines that it calls may change in its session. */
@@ -55,12 +56,12 @@ interface Caller {
   readonly isFolded: boolean
 }
 
-/** `hasCall` says whether its text has the keyword `CALL`, without which no procedure runs. */
-const mayBe = ({ isCall, qualifier }: Words.Word, { isOwn, isProcedure, takesRow }: Routine, hasCall: boolean) =>
+/** Whether a word may call a routine, as `f(x)` or like a column, as `t.f`. A procedure needs a `CALL` (`hasCall`). */
+const mayCall = ({ isCall, qualifier }: Words.Word, { isOwn, isProcedure, takesRow }: Routine, hasCall: boolean) =>
   isProcedure ? isCall && hasCall : isCall || (isOwn && (qualifier === ")" || (qualifier !== undefined && takesRow)))
 
 /** The function `set_limit` of `pg_trgm` changes what an operator finds. */
-const ofSetLimit: SessionChanges.Change = {
+const changeBySetLimit: SessionChanges.Change = {
   _tag: "Set",
   name: SessionChanges.unknownName,
   value: undefined,
@@ -78,13 +79,13 @@ const computedBound = new RegExp(String.raw`${anyBound.source}(?!\s+\$?\d+\s*(?:
  */
 const testKeyword = /\b(?:in|any|some|all)\b(?!\s*\(\s*(?:\$?\d|'|array\b)|\s+select\b)|\brow\b/i
 
-/** `isSearched` says whether a name without a schema may be found in one. `types` are those of its parameters. */
+/** `isSearched` says whether a schema is on the `search_path`. `types` are the oids of the parameters' types. */
 const follow = (
   catalog: Catalog,
   statement: string,
   types: ReadonlyArray<number>,
   isSearched: (schema: string) => boolean,
-  areTexts = false
+  hasNoTimeLiteral = false
 ): Reach => {
   const reach: Reach = {
     words: new Set(),
@@ -103,13 +104,13 @@ const follow = (
     refusal: undefined,
     changes: []
   }
-  const named = new Set<Relation>()
+  const namedTables = new Set<Relation>()
   const [visited, sources] = [new Set<string>(), new Set<string | null>()]
   // True if the plan may hold a value that was right only when it was made, and may lack scans because of that.
   let hasFoldedValue = false
   const seen = { words: reach.words, operators: new Set<string>(), types: new Set(types) }
-  const originOf = (type: number) => catalog.originOf(type)
-  // The routines that run only if a test holds. It may do so only after further texts were visited.
+  const usageOf = (type: number) => catalog.usageOf(type)
+  // The routines that may be ruled out, each by its test. A test may turn true once further texts were visited.
   const undecided = new Map<() => boolean, readonly [Routine, Caller | undefined]>()
   const refuse = (which: Refusal.Case, subject?: string) => {
     reach.refusal ??= Refusal.make(which, subject)
@@ -121,21 +122,22 @@ const follow = (
     reach.paths.add(path)
     if (isOwn) reach.definitions.add(Words.keyOf(name))
     if (isOwn) reach.routines.add(routine)
+    // The volatility is `i` for immutable, `s` for stable, or `v` for volatile. `isOwn` means "not built in".
     reach.mayFoldSettings ||= caller?.isFolded === true && volatility !== "i" && (!isOwn || source !== null)
     if (isOwn ? source === null && Builtins.harmlessInC.test(name) : Builtins.harmless.test(name)) return
-    // Code that can be read is judged by what it reaches.
+    // Without a source, what a folded call reads is unknown. Code with a source is judged by what it reaches.
     hasFoldedValue ||= caller?.isFolded === true && source === null
     for (const type of routine.types) seen.types.add(type)
     if (!isOwn && Builtins.timeFunction.test(name)) reach.time ??= `${name}()`
     else if (volatility === "v") refuse(source === null ? "effect" : "volatile", name)
     else if (source === null) refuse("opaque", name)
-    if (name === "set_limit") reach.changes.push(ofSetLimit)
+    if (name === "set_limit") reach.changes.push(changeBySetLimit)
     if (source !== null && !sources.has(source)) reach.changes.push(...Setters.changesOf(source))
     sources.add(source)
     if (source !== null) visit(source, { name, isFolded: volatility === "i" || caller?.isFolded === true })
   }
 
-  /** `words` are those of the text in which the word stands. */
+  /** Whether a word may resolve to this overload. `words` are those of the text in which the word stands. */
   const mayResolve = (
     { signature }: Routine,
     word: Words.Word,
@@ -143,13 +145,13 @@ const follow = (
     isInFunction: boolean
   ) => {
     if (signature === null) return true
-    const given = word.args.map((one) => (one === "placeholder" && isInFunction ? "typed" : one))
-    if (word.isCall) return Overloads.mayResolve(signature, given, originOf, seen)
+    const argTypes = word.args.map((one) => (one === "placeholder" && isInFunction ? "typed" : one))
+    if (word.isCall) return Overloads.mayResolve(signature, argTypes, usageOf, seen)
     // In `t.geometry`, the row of a subquery would fit any type. But a column of that name comes first.
     const isColumn =
       words.some(({ isCall, qualifier, text }) => text === word.text && !isCall && qualifier === undefined) ||
       reach.relations.values().some(({ names }) => names?.some((name) => Words.keyOf(name) === word.text))
-    return Overloads.mayResolve(signature, [isColumn ? "typed" : "untyped"], originOf, seen)
+    return Overloads.mayResolve(signature, [isColumn ? "typed" : "untyped"], usageOf, seen)
   }
 
   const visitRelation = (relation: Relation, caller: Caller | undefined) => {
@@ -159,7 +161,7 @@ const follow = (
     hasFoldedValue ||= caller?.isFolded === true
     if (relation.policies !== null) visit(relation.policies, caller)
     if (relation.view !== null) visit(relation.view, caller)
-    else (caller === undefined ? named : reach.hidden).add(relation)
+    else (caller === undefined ? namedTables : reach.hidden).add(relation)
   }
 
   const visit = (text: string, caller: Caller | undefined): void => {
@@ -172,9 +174,9 @@ const follow = (
     reach.hasBounds ||= (caller === undefined ? computedBound : anyBound).test(text)
     reach.hasTests ||= testKeyword.test(text)
     if (hasEscapes) refuse("unplanned/escapes")
-    if (namesTime && !areTexts) reach.time ??= "a text such as 'now'"
+    if (namesTime && !hasNoTimeLiteral) reach.time ??= "a text such as 'now'"
     // The parser turns `'today'::date` into a constant.
-    hasFoldedValue ||= namesTime && !areTexts
+    hasFoldedValue ||= namesTime && !hasNoTimeLiteral
     const hasCall = words.some((word) => word.text === "call")
     for (const word of words) {
       const { args, isCall, isQuoted, mayBeTable, mayBeType, qualifier, text } = word
@@ -190,7 +192,7 @@ const follow = (
       // With two arguments, PostgreSQL's `age` is immutable.
       const routines = catalog.routinesOf(text).filter(({ isOwn }) => isOwn || text !== "age" || args.length < 2)
       for (const routine of routines) {
-        if (!mayBe(word, routine, hasCall)) continue
+        if (!mayCall(word, routine, hasCall)) continue
         // An overload that is ruled out may be replaced by one that is not.
         if (routine.isOwn) reach.definitions.add(text)
         undecided.set(() => mayResolve(routine, word, words, caller !== undefined), [routine, caller])
@@ -209,6 +211,7 @@ const follow = (
           visitRelation(relation, caller)
       }
     }
+    // `""` is how the catalog query spells an implicit cast, which any text may use.
     const spelled = [...operators, ...words.flatMap(({ text }) => operatorsOfKeyword.get(text) ?? []), ""]
     for (const { name, trait } of catalog.carryingOperators)
       if (spelled.some((run) => run.includes(name))) reach.traits.add(trait)
@@ -217,7 +220,7 @@ const follow = (
       if (!spelled.some((run) => run.includes(spelling))) continue
       for (const routine of catalog.routinesOf(Words.keyOf(name)))
         undecided.set(
-          () => Overloads.mayHave(originOf(from), seen) && Overloads.mayNeed(originOf(to), seen),
+          () => Overloads.mayHave(usageOf(from), seen) && Overloads.mayNeed(usageOf(to), seen),
           [routine, caller]
         )
     }
@@ -232,7 +235,7 @@ const follow = (
       visitRoutine(routine, caller)
     }
   }
-  if (hasFoldedValue) for (const relation of named) reach.hidden.add(relation)
+  if (hasFoldedValue) for (const relation of namedTables) reach.hidden.add(relation)
   return reach
 }
 
@@ -241,15 +244,15 @@ export const of = (catalog: Catalog, statement: string, types: ReadonlyArray<num
   follow(catalog, statement, types, () => true)
 
 /**
- * What it reaches if its session searches these schemas, and its functions their own. `areTexts` says that the parser is
- * known to read none of its strings as a time.
+ * What it reaches if its session searches these schemas, and its functions their own. `hasNoTimeLiteral` says that the
+ * parser is known to read none of its strings as a time.
  */
 export const within = (
   catalog: Catalog,
   statement: string,
   schemas: ReadonlyArray<string>,
   types: ReadonlyArray<number> = [],
-  areTexts = false
+  hasNoTimeLiteral = false
 ): Reach => {
   const searched = [...schemas, ...catalog.answer.schemas, ...of(catalog, statement, types).paths].join(" ")
   // A name may have quotes and escapes in a setting, so only a plain one is looked for.
@@ -258,7 +261,7 @@ export const within = (
     statement,
     types,
     (schema) => /\W/.test(schema) || new RegExp(`\\b${schema}\\b`, "i").test(searched),
-    areTexts
+    hasNoTimeLiteral
   )
 }
 

@@ -8,8 +8,8 @@ import {
   constraintsOf,
   hashOf,
   isCallable,
-  isOwn,
   isRelation,
+  isUserDefined,
   looseCollations,
   server,
   unnamed,
@@ -20,7 +20,7 @@ import * as Overloads from "./Overloads.ts"
 import * as SideEffects from "./SideEffects.ts"
 import * as Types from "./Types.ts"
 
-/** A column whose equal values have equal texts. */
+/** A column whose equal values have equal texts: an integer, a UUID, or a text under a deterministic collation. */
 export interface Column {
   readonly kind: ColumnKinds.Plain
   /** An estimate of its distinct values. */
@@ -30,7 +30,7 @@ export interface Column {
   readonly isUnique: boolean
 }
 
-/** An index that finds rows by equalities, and covers them all. */
+/** A B-tree or hash index that is valid and not partial. */
 export interface Index {
   /** An expression has null in place of a name. */
   readonly columns: ReadonlyArray<string | null>
@@ -43,7 +43,7 @@ export interface Relation {
   readonly name: string
   /** The letter of `pg_class.relkind`. */
   readonly kind: string
-  /** The positions in the layer's list of the tables that it is, or inherits from. Its own come first. */
+  /** Where this table, and then the tables that it inherits from, stand in the layer's list. It is null if nowhere. */
   readonly listed: ReadonlyArray<number> | null
   /** Whether it is an unlisted table that an extension has brought. */
   readonly isOfExtension: boolean
@@ -70,6 +70,7 @@ export interface Relation {
 /** A procedure, or a function whose result may depend on more than its arguments. */
 export interface Routine {
   readonly name: string
+  /** Whether it is a user's or an extension's, and not built in. */
   readonly isOwn: boolean
   readonly isProcedure: boolean
   /** The letter of `pg_proc.provolatile`. */
@@ -90,10 +91,10 @@ export interface Routine {
 
 /** A user's operator or cast whose function is a {@link Routine}. */
 export interface Operator {
-  /** That of a cast is `::`, or the empty text if it is implicit. */
+  /** The operator's symbol. That of a cast is `::`, or the empty text if the cast is implicit. */
   readonly spelling: string
   readonly routine: string
-  /** The type without whose values it never runs, and the type that a cast gives. 0 stands for none. */
+  /** It runs only with a value of the type `from`, and a cast gives the type `to`. The oid 0 means any type. */
   readonly from: number
   readonly to: number
 }
@@ -110,10 +111,7 @@ export interface Answer {
   readonly hasPlanFunction: boolean
   /** Whether a collation calls different texts equal. */
   readonly hasLooseCollation: boolean
-  /**
-   * Whether a user's operator `=` compares two of the types by whose values results are invalidated: integers, UUIDs
-   * and texts.
-   */
+  /** Whether a user's operator `=` compares integers, UUIDs or texts, so that no equality in a plan can be trusted. */
   readonly hasOwnEquality: boolean
   /** Whether plans print each comparison with a subquery's rows, as they do from PostgreSQL 17 on. */
   readonly printsTests: boolean
@@ -122,17 +120,17 @@ export interface Answer {
   readonly relations: ReadonlyArray<Relation>
   readonly routines: ReadonlyArray<Routine>
   readonly operators: ReadonlyArray<Operator> | null
-  readonly origins: ReadonlyArray<Overloads.Origin> | null
+  readonly origins: ReadonlyArray<Overloads.TypeUsage> | null
 }
 
-const findsEquals =
+const isBtreeOrHash =
   "(select relam from pg_class where oid = indexrelid) in (select oid from pg_am where amname in ('btree', 'hash'))"
 
 const hasIndex = (condition: string) =>
   `exists (select from pg_index where indrelid = c.oid and indkey[0] = attnum and indisvalid and indpred is null and ${condition})`
 
 const columns = `select json_object_agg(attname, json_build_object('kind', kind,
-    'isIndexed', ${hasIndex(findsEquals)},
+    'isIndexed', ${hasIndex(isBtreeOrHash)},
     'isUnique', ${hasIndex("indisunique and indimmediate and indnkeyatts = 1")},
     'distinct', coalesce((select max(case when n_distinct < 0 then -n_distinct * c.reltuples else n_distinct end) from pg_stats as s
       where (schemaname, tablename, s.attname) = (nspname, c.relname, a.attname) and n_distinct <> 0),
@@ -143,7 +141,7 @@ const columns = `select json_object_agg(attname, json_build_object('kind', kind,
 const indexes = `select json_agg(json_build_object('isUnique', indisunique, 'columns', array(
       select (select attname from pg_attribute where attrelid = indrelid and attnum = indkey[at]) from generate_series(0, indnkeyatts - 1) as at))
     order by indexrelid)
-  from pg_index where indrelid = c.oid and indisvalid and indpred is null and ${findsEquals}`
+  from pg_index where indrelid = c.oid and indisvalid and indpred is null and ${isBtreeOrHash}`
 
 const namesOf = (condition: string) =>
   `select json_agg(attname) from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and ${condition}`
@@ -152,7 +150,7 @@ const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'sche
     'listed', listed, 'children', children,
     'isOfExtension', listed is null and relkind = 'r'
       and exists (select from pg_depend where classid = c.tableoid and objid = c.oid and deptype = 'e'),
-    'view', case when relkind = 'v' and ${isOwn("c.oid")} then pg_get_viewdef(c.oid) end,
+    'view', case when relkind = 'v' and ${isUserDefined("c.oid")} then pg_get_viewdef(c.oid) end,
     'policies', case when relrowsecurity then (select coalesce(string_agg(pg_get_expr(polqual, polrelid), ' '), '')
       from pg_policy where polrelid = c.oid and polcmd in ('r', '*')) end,
     'columns', case when listed is not null then (${columns}) end,
@@ -163,7 +161,7 @@ const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'sche
     'constraints', concat_ws(' ', ${constraintsOf("= c.oid")}),
     'version', concat_ws(' ', c.oid, ${versionOfRelation}, nspname, n.nspacl, children,
       ${hashOf("pg_rewrite where ev_class = c.oid")}, ${hashOf("pg_policy where polrelid = c.oid")},
-      case when ${isOwn("c.oid")} and (listed is not null or relkind = 'v') then ${hashOf("pg_attribute where attrelid = c.oid")} end)))
+      case when ${isUserDefined("c.oid")} and (listed is not null or relkind = 'v') then ${hashOf("pg_attribute where attrelid = c.oid")} end)))
   from pg_class as c join pg_namespace as n on n.oid = relnamespace
     left join (select member, array_agg(at order by member <> root, at) as listed from family group by member) as lists on member = c.oid
     left join (select inhparent, array_agg(inhrelid::bigint order by inhrelid) as children from pg_inherits group by inhparent) as heirs on inhparent = c.oid
@@ -171,11 +169,11 @@ const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'sche
 
 const callOf = (routine: string) => `(select quote_ident(proname) || '()' from pg_proc where oid = ${routine})`
 
-/** An immutable function is trusted if it is PostgreSQL's, an extension's, or in C. A user's may be declared so falsely. */
-const isDoubtful = `(provolatile <> 'i' or ${isOwn("p.oid")} and (prokind = 'a' or lanname not in ('c', 'internal'))
+/** Only an immutable function that is built in, an extension's or in C is trusted. A user's may be labelled falsely. */
+const needsCheck = `(provolatile <> 'i' or ${isUserDefined("p.oid")} and (prokind = 'a' or lanname not in ('c', 'internal'))
     and not exists (select from pg_depend where classid = 'pg_proc'::regclass and objid = p.oid and deptype = 'e'))`
 
-/** Before PostgreSQL 14, no function has an empty `prosrc`. A later one has if its body is parsed, and that follows the header. */
+/** A routine's code. From PostgreSQL 14 on, `prosrc` is empty for a parsed body, which is cut from the definition. */
 const source = `case when prokind = 'a' then (select concat_ws(' ', ${["aggtransfn", "aggfinalfn", "aggmtransfn", "aggmfinalfn"].map(callOf).join(", ")})
       from pg_aggregate where aggfnoid = p.oid)
     when lanname in ('sql', 'plpgsql') then concat_ws(E'\\n', pg_get_expr(proargdefaults, 0),
@@ -184,15 +182,15 @@ const source = `case when prokind = 'a' then (select concat_ws(' ', ${["aggtrans
 const routines = `select json_agg(routine) from (
     select distinct on (proname, provolatile) json_build_object('name', proname, 'isOwn', false, 'isProcedure', false, 'volatility', provolatile,
       'source', null, 'path', '', 'takesRow', false, 'isOverload', false, 'signature', null, 'types', '[]'::json, 'version', '') as routine
-    from pg_proc where not ${isOwn()} and provolatile <> 'i'
+    from pg_proc where not ${isUserDefined()} and provolatile <> 'i'
     union all
     select json_build_object('name', proname, 'isOwn', true, 'isProcedure', prokind = 'p', 'volatility', provolatile, 'source', ${source},
       'path', concat_ws(' ', proconfig, case when prosecdef then proowner::regrole end),
       'takesRow', exists (select from pg_type where oid = proargtypes[0] and typtype in ('c', 'p', 'd')),
-      'isOverload', exists (select from pg_proc as other where other.proname = p.proname and not ${isOwn("other.oid")}),
+      'isOverload', exists (select from pg_proc as other where other.proname = p.proname and not ${isUserDefined("other.oid")}),
       'signature', ${Overloads.signature}, 'types', ${Overloads.typesOfRoutine}::bigint[],
       'version', concat_ws(' ', p.oid, p.xmin, pronamespace::regnamespace))
-    from pg_proc as p join pg_language as l on l.oid = prolang where ${isOwn("p.oid")} and ${isCallable} and ${isDoubtful}
+    from pg_proc as p join pg_language as l on l.oid = prolang where ${isUserDefined("p.oid")} and ${isCallable} and ${needsCheck}
   ) as routines`
 
 /**
@@ -202,14 +200,14 @@ const routines = `select json_agg(routine) from (
 const operators = `select json_agg(json_build_object('spelling', spelling, 'routine', proname, 'from', source::bigint, 'to', target::bigint)) from (
     select oprname::text, oprcode::oid, case when oprleft = oprright and oprname in ('=', '<>', '<', '<=', '>', '>=')
       and not exists (select from pg_cast where casttarget = oprleft and castcontext = 'i') then oprleft else 0 end, 0::oid
-    from pg_operator where ${isOwn()}
-    union select case castcontext when 'i' then '' else '::' end, castfunc, castsource, casttarget from pg_cast where ${isOwn()}
+    from pg_operator where ${isUserDefined()}
+    union select case castcontext when 'i' then '' else '::' end, castfunc, castsource, casttarget from pg_cast where ${isUserDefined()}
   ) as operators (spelling, routine, source, target) join pg_proc as p on p.oid = routine join pg_language as l on l.oid = prolang
-  where ${isDoubtful}`
+  where ${needsCheck}`
 
 /** A hash of the fields of the rows that serve as types. */
 const fields = hashOf(
-  `pg_attribute where attrelid = any (array(select typrelid from pg_type as t where ${isOwn()} and typtype = 'c' and exists (
+  `pg_attribute where attrelid = any (array(select typrelid from pg_type as t where ${isUserDefined()} and typtype = 'c' and exists (
     select from pg_depend where refclassid = t.tableoid and refobjid in (t.oid, typarray) and deptype = 'n'
     union all select from pg_class where oid = typrelid and relkind = 'c')))`
 )
@@ -225,9 +223,9 @@ export const query = `with recursive family (root, member, at) as (
   select case when set_config('lock_timeout', '50', true) > '' then json_build_object('version', ${version}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}, ${fields}),
     'extensions', ${hashOf("pg_extension")}::text, 'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
     'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query}, 'sideEffects', ${SideEffects.query},
-    'hasOwnEquality', exists (select from pg_operator where ${isOwn()} and oprname = '='
+    'hasOwnEquality', exists (select from pg_operator where ${isUserDefined()} and oprname = '='
       and ${ColumnKinds.ofType("oprleft")} is not null and ${ColumnKinds.ofType("oprright")} is not null),
     'printsTests', current_setting('server_version_num')::int >= 170000,
     'relations', (${relations}), 'routines', (${routines}),
-    'operators', (${operators}), 'origins', ${Overloads.query(isDoubtful)}
+    'operators', (${operators}), 'origins', ${Overloads.query(needsCheck)}
   )::text end as answer`

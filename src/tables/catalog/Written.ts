@@ -19,20 +19,22 @@ export const by = (catalog: Catalog, statement: string): ReadonlySet<Relation> |
   const { cascades, code } = catalog.answer.sideEffects
   const [written, cascaded, visited] = [new Set<Relation>(), new Set<number>(), new Set<string>()]
 
-  // Each of these functions says whether it could follow everything.
+  // `write` and `visit` give false if they meet something that they cannot follow. `assigned` has the updated columns:
+  // it is empty for an insert, and undefined if any column may change or a row may be deleted.
   const write = (target: Relation, assigned: ReadonlySet<string> | undefined): boolean => {
     const family = catalog.familyOf(target)
     const sources = (code ?? []).filter(({ table }) => table === 0 || family.some(({ oid }) => oid === table))
     // A trigger may change a key, and an update may move a row to another partition.
     const columns = assigned?.size !== 0 && (sources.length > 0 || family.length > 1) ? undefined : assigned
     for (const member of family) {
-      if (member.kind !== "r" && member.kind !== "p") return false
+      const isTable = member.kind === "r" || member.kind === "p"
+      if (!isTable) return false
       written.add(member)
-      for (const key of columns?.size === 0 ? [] : (cascades ?? [])) {
-        if (key.from !== member.oid || cascaded.has(key.to)) continue
-        if (columns !== undefined && key.columns?.some((name) => columns.has(keyOf(name))) === false) continue
-        cascaded.add(key.to)
-        const other = catalog.withOid(key.to)
+      for (const foreignKey of columns?.size === 0 ? [] : (cascades ?? [])) {
+        if (foreignKey.from !== member.oid || cascaded.has(foreignKey.to)) continue
+        if (columns !== undefined && foreignKey.columns?.some((name) => columns.has(keyOf(name))) === false) continue
+        cascaded.add(foreignKey.to)
+        const other = catalog.withOid(foreignKey.to)
         if (other === undefined || !write(other, undefined)) return false
       }
     }

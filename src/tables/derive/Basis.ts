@@ -9,7 +9,7 @@ import type { Reach } from "../catalog/Reach.ts"
 import type { Relation } from "../catalog/Relations.ts"
 import type { Listed } from "./Listed.ts"
 
-/** The estimate of distinct values is left out, since it changes by itself, and only helps to choose among right answers. */
+/** Omits each column's `distinct`: that estimate changes without DDL, and only helps to choose among right answers. */
 const hashOf = (value: unknown) =>
   Sha256.hex(
     JSON.stringify(value, (key, part) =>
@@ -18,14 +18,14 @@ const hashOf = (value: unknown) =>
   )
 
 /**
- * Gives the basis of a statement from its reach: all tables, views and functions that it may use. It holds while the
- * catalog and the recorded columns stay the same.
+ * Gives the basis of a statement from its reach: all tables, views and functions that it may use. The returned function
+ * is valid while the catalog, and the columns that the triggers record, stay the same.
  */
 export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => string) => {
-  const families = new Map<Relation, string>()
-  const ofMember = (one: Relation) => [one, catalog.isHeir(one), catalog.looseColumnsOf(one), listed.recordedOf(one)]
-  const ofFamily = (root: Relation) =>
-    families.getOrInsertComputed(root, () => hashOf(catalog.familyOf(root).map(ofMember)))
+  const familyHashes = new Map<Relation, string>()
+  const describe = (one: Relation) => [one, catalog.isChild(one), catalog.looseColumnsOf(one), listed.recordedOf(one)]
+  const hashOfFamily = (root: Relation) =>
+    familyHashes.getOrInsertComputed(root, () => hashOf(catalog.familyOf(root).map(describe)))
   const { extensions, schemas, unnamed } = catalog.answer
   return ({ hidden, relations, ...reach }) =>
     hashOf([
@@ -33,6 +33,6 @@ export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => strin
       reach,
       // A word that has named nothing may have come to name a table or a function.
       [...reach.words, ...reach.definitions].map((word) => catalog.tagOf(word)),
-      [relations, hidden].map((some) => Array.from(some, ofFamily))
+      [relations, hidden].map((some) => Array.from(some, hashOfFamily))
     ])
 }

@@ -8,10 +8,10 @@ import type { Reach } from "../catalog/Reach.ts"
 import type { Relation } from "../catalog/Relations.ts"
 import { type Node, patternOf, textsOf } from "../plan/Nodes.ts"
 
-/** These give a result the collation of a branch that the planner may drop. */
-const merging = ["union", "intersect", "except", "case", "coalesce"]
+/** These keywords give a value the collation of one of several branches, which the planner may drop. */
+const mergingKeywords = ["union", "intersect", "except", "case", "coalesce"]
 
-/** `hasRenamed` says that the plan has other names for some columns, and `omitted` has the tables that it leaves out. */
+/** `hasRenamed`: an alias renames columns, as `t (a, b)` does. `omitted`: the tables that the plan leaves out. */
 export const mayBeLoose = (
   catalog: Catalog,
   reach: Reach,
@@ -21,7 +21,7 @@ export const mayBeLoose = (
   if (reach.traits.has("collates") || (catalog.answer.hasLooseCollation && reach.words.has("collate"))) return true
   const tables = [...reach.relations].filter((relation) => catalog.looseColumnsOf(relation).length > 0)
   if (tables.length === 0) return false
-  if (hasRenamed || merging.some((word) => reach.words.has(word))) return true
+  if (hasRenamed || mergingKeywords.some((word) => reach.words.has(word))) return true
   // A column that the statement only returns lends its collation to no comparison.
   const conditions = nodes.flatMap(textsOf).join("\n")
   const isCompared = (column: string) => new RegExp(`(?<!\\w)${patternOf(column)}(?!\\w)`).test(conditions)

@@ -60,7 +60,7 @@ export interface Derived {
    * them, since those tags change with the constraint.
    */
   readonly omitted: ReadonlyArray<Rows>
-  /** The key lookups that were deferred, whose rows belong to it too. */
+  /** The key lookups that were deferred. The load also depends on the rows that these will find. */
   readonly lookups: ReadonlyArray<KeyLookup.KeyLookup>
   /** The scans of each statement, which tell by which columns it is narrowed. */
   readonly narrowings: ReadonlyArray<ReadonlyArray<Scans.Scan>>
@@ -76,9 +76,7 @@ export interface Derived {
   readonly readsSettings: boolean
   /** A column of `ignoredColumns`, whose changes are not recorded, that the load reads, as `table.column`. */
   readonly ignored: string | undefined
-  /**
-   * Why its result must not be stored. A missing migration (`unmigrated`) is given only if there is no other reason.
-   */
+  /** Why the result must not be stored. A missing migration (`unmigrated`) is given only for lack of other reasons. */
   readonly refusal: Refusal.Refusal | undefined
 }
 
@@ -87,30 +85,28 @@ export interface Options {
   /** The columns that a table's triggers record, by its quoted name, as `Rows.tagsFor` takes them. */
   readonly columnsOf: (table: string) => ReadonlySet<string> | undefined
   /**
-   * Runs a query on the layer's own pool, and gives the column `answer` of its only row. One with parameters needs `jit`
-   * off, as a session's transaction has it, since compiling the catalog's query takes seconds.
+   * Runs a query on the layer's own pool, and gives the column `answer` of its only row. A query with parameters needs
+   * `jit` off, as in a `Session`'s transaction, since compiling the catalog's query takes seconds.
    */
   readonly ask: (text: string, ...parameters: ReadonlyArray<string>) => Session.Query<string>
   /** The quoted name under which the migration has installed `PlanFunction.ts`. */
   readonly planFunction: string
-  /**
-   * How long a key lookup may wait for a connection, in milliseconds. After that, the joined tables count as a whole.
-   */
+  /** The milliseconds that a key lookup may wait for a connection. Then any row of the joined tables counts. */
   readonly queueTime?: number | undefined
   /** Whether key lookups are never deferred. A scan then gets one only if nothing else narrows it. */
   readonly looksUpEachLoad?: boolean | undefined
 }
 
 /**
- * Derives the rows of a load's statements. The caller needs no rows of the tables in `covered`, so these count as a
- * whole where that saves a key lookup.
+ * Derives the rows of a load's statements. The caller needs no rows of the tables in `covered`, so these are not
+ * narrowed if that would take a key lookup.
  */
 export type Finish = (statements: ReadonlyArray<Statement>, covered?: ReadonlySet<string>) => Effect.Effect<Derived>
 
 export interface Deriver {
   /**
-   * Call it when a load begins, and call its result with the load's statements afterwards. That starts at once, and
-   * waits a second at most. If it `defers` the key lookups and knows all plans, it gives an `Exit`.
+   * Call it when a load begins, and call its result with the load's statements afterwards. That second call starts at
+   * once, and waits a second at most. If it `defers` the key lookups and knows all plans, it gives an `Exit`.
    */
   readonly begin: (defers?: boolean) => Finish
   /** What the routines that a statement calls may change in its session beyond the transaction. */
@@ -126,7 +122,7 @@ export interface Deriver {
   readonly refresh: Session.Query<void>
   /** The version of the catalog that it has read, if it has. */
   readonly version: () => string | undefined
-  /** Stands in for a `refresh` at a time of the monotonic clock, if the caller knows that this version was current then. */
+  /** Replaces a `refresh`, if the caller knows that the catalog was still current at this monotonic time. */
   readonly renew: (time: number) => void
   /** Call it when `columnsOf` has changed. Only the statements that read a changed table are planned again. */
   readonly checkPlans: () => void
@@ -136,18 +132,19 @@ export interface Deriver {
   readonly takeOutdated: () => ReadonlyArray<string>
   /** The tag of `definitions` for a name, if a relation, a function or a domain has that. */
   readonly tagOf: (name: string) => string | undefined
-  /** Whether such a tag, which may come from another process, is up to date. */
+  /** Whether a tag of `definitions`, which may come from another process, is up to date. */
   readonly isCurrent: (tag: string) => boolean
 }
 
-const changed = Plan.refused(Refusal.make("changed"))
+const catalogChanged = Plan.refused(Refusal.make("changed"))
 
-/** For writes, the catalog is checked again after so many milliseconds, and no longer trusted after twice as many. */
+/** `followWrites` checks the catalog again after so many milliseconds, and distrusts it after twice as many. */
 const checkInterval = 1000
+const lockNotAvailable = /^55P03$/
 
-const byText = <A>() => new Lru<string, A>(Infinity, Parsed.room, (text) => text.length + 200)
+const lruByText = <A>() => new Lru<string, A>(Infinity, Parsed.room, (text) => text.length + 200)
 
-const remembered = <A>(cache: Lru<string, A>, text: string, make: (text: string) => A): A => {
+const memoized = <A>(cache: Lru<string, A>, text: string, make: (text: string) => A): A => {
   const known = cache.use(text)
   if (known !== undefined) return known
   const made = make(text)
@@ -159,13 +156,13 @@ interface Planned {
   readonly statement: Statement
   readonly shape: Shape
   readonly plan: Plan.Plan
-  /** The catalog for which the plan holds, if it is PostgreSQL's. */
+  /** The catalog for which the plan holds. It is undefined if the statement was refused for lack of a current one. */
   readonly catalog: Catalog | undefined
 }
 
 /** The load that has sent some statements. Its times are milliseconds since 1970. */
 interface Load {
-  /** The catalog when it began. */
+  /** The catalog when the load began. */
   readonly catalog: Catalog | undefined
   readonly beganAt: number
   readonly endedAt: number
@@ -176,7 +173,7 @@ interface Load {
 const rankOf = (refusal: Refusal.Refusal | undefined): number =>
   refusal === undefined ? 0 : refusal.reason === "unmigrated" ? 1 : refusal.reason === "changed" ? 2 : 3
 
-/** Fills the plans of a load's statements with their values. It leaves the key lookups to its caller. */
+/** Fills the plans of a load's statements with their values. The key lookups are returned, and not run. */
 const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): Derived => {
   const rows: Array<Rows> = []
   const omitted: Array<Rows> = []
@@ -207,19 +204,20 @@ const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): De
       }
       // The statement may have run with the definition from before.
       const hasChanged = catalog !== load.catalog && tag !== load.catalog?.tagOf(word)
-      if (hasChanged && rankOf(changed.refusal) > rankOf(refusal)) refusal = changed.refusal
+      if (hasChanged && rankOf(catalogChanged.refusal) > rankOf(refusal)) refusal = catalogChanged.refusal
     }
 
+    // Prefer the scans whose join keys come from the statement's own result, which saves a key lookup.
     const [withResult, withoutResult] = plan.narrowings
-    const ofResult = EqualityValues.of(withResult, statement, shape, plan.columns)
-    const scans = ofResult === undefined ? withoutResult : withResult
-    const known = ofResult ?? EqualityValues.of(scans, statement, shape, plan.columns) ?? new Map()
+    const valuesWithResult = EqualityValues.of(withResult, statement, shape, plan.columns)
+    const scans = valuesWithResult === undefined ? withoutResult : withResult
+    const known = valuesWithResult ?? EqualityValues.of(scans, statement, shape, plan.columns) ?? new Map()
     const needsLookup = scans.some(({ isJoined, whole }) => isJoined && !load.covered?.has(whole.table))
     const isLookedUp = needsLookup && plan.refusal === undefined && !KeyLookup.isRefused(scans)
-    const textsOf = Scans.withoutLookup(known)
+    const valuesOf = Scans.withoutLookup(known)
     for (const scan of scans) {
       if (!scan.isJoined || !isLookedUp)
-        for (const some of Scans.rowsOf(scan, textsOf, Causes.ofRefusal)) rows.push(some)
+        for (const some of Scans.rowsOf(scan, valuesOf, Causes.ofRefusal)) rows.push(some)
     }
     narrowings.push(scans)
     for (const some of plan.hidden) rows.push(some)
@@ -237,20 +235,21 @@ export const make = ({
   tables
 }: Options): Deriver => {
   const [listed, requests] = [new Listed(tables, columnsOf), new Requests(planFunction, looksUpEachLoad)]
-  const setters = byText<ReadonlyArray<Change>>()
-  const writes = byText<{ readonly tables: ReadonlyArray<string> | undefined }>()
+  const sessionChanges = lruByText<ReadonlyArray<Change>>()
+  const writes = lruByText<{ readonly tables: ReadonlyArray<string> | undefined }>()
+  /** Holds the catalog, and the plans that were made for it. It is undefined while the catalog cannot be read. */
   let planner: Planner | undefined
   /** When the last query was sent that found the catalog up to date. */
   let checkedAt = -Infinity
   let outdatedTags: Array<string> = []
 
   /** The plan of each statement while there is no catalog. */
-  let withoutCatalog = changed
+  let withoutCatalog = catalogChanged
 
-  const use = (catalog: Catalog | undefined) => {
+  const useCatalog = (catalog: Catalog | undefined) => {
     for (const tag of planner?.catalog.tags ?? []) if (!catalog?.tags.has(tag)) outdatedTags.push(tag)
     planner = catalog && new Planner(catalog, listed, requests, planner)
-    setters.clear()
+    sessionChanges.clear()
     writes.clear()
   }
   const readCatalog = Effect.gen(function* () {
@@ -260,25 +259,25 @@ export const make = ({
       planner.catalog.answer.version !== (yield* ask(`select ${CatalogVersion.version} as answer`))
     ) {
       const names = JSON.stringify(tables.map(({ all }) => all.table))
-      use(new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction)))))
+      useCatalog(new Catalog(JSON.parse(yield* ask(Relations.query, names, PlanFunction.signatureOf(planFunction)))))
     }
     checkedAt = sentAt
   }).pipe(
     // If the role may not read the catalog, or a table behind a view is locked, loads are refused. `refresh` still
     // succeeds, so that its caller goes on reading the log of changes.
     Effect.catchIf(
-      (error) => isRefusal(error) || hasCode(error, /^55P03$/),
+      (error) => isRefusal(error) || hasCode(error, lockNotAvailable),
       (error) =>
         Effect.sync(() => {
           withoutCatalog = Plan.refused(Refusal.make("unplanned/catalog", String(driverErrorOf(error))))
-          use(undefined)
+          useCatalog(undefined)
         })
     )
   )
   // An older answer must not replace a newer one.
   const oneAtATime = Semaphore.makeUnsafe(1).withPermit
 
-  /** The tables that a statement may write, as tags spell them. Another layer's tags may name any, with or without its schema. */
+  /** The tables that a statement may write, in each spelling that any layer's tags may have: with a schema or not. */
   const tablesWrittenBy = (catalog: Catalog, text: string) => {
     const relations = Written.by(catalog, text)
     const tagsOf = ({ listed, name, schema }: Relations.Relation) => [
@@ -297,9 +296,9 @@ export const make = ({
         askedAt = now
         check = AsyncContext.outside(() => run(Effect.ignore(oneAtATime(readCatalog))))
       }
-      const found = catalog && remembered(writes, text, () => ({ tables: tablesWrittenBy(catalog, text) }))
+      const found = catalog && memoized(writes, text, () => ({ tables: tablesWrittenBy(catalog, text) }))
       if (found !== undefined && now - checkedAt <= 2 * checkInterval) return found.tables
-      // The catalog is too old to tell which tables a write reaches, as by triggers. But a read stays a read.
+      // The catalog is too old to tell which tables a write reaches, as by triggers. A plain read still writes none.
       return !hasWritten && (found ? found.tables : Targets.of(text))?.length === 0 ? [] : undefined
     })
   })
@@ -309,7 +308,7 @@ export const make = ({
     const used = planner
     const { shape } = Parsed.of(statement.text)
     if (used === undefined || attempts === 0)
-      return Effect.succeed({ statement, shape, plan: used ? changed : withoutCatalog, catalog: undefined })
+      return Effect.succeed({ statement, shape, plan: used ? catalogChanged : withoutCatalog, catalog: undefined })
     return Effect.flatMapEager(used.planOf(statement, shape, deadline), (plan) => {
       if (plan !== outdated) return Effect.succeed({ statement, shape, plan, catalog: used.catalog })
       const update = oneAtATime(Effect.suspend(() => (planner === used ? readCatalog : Effect.void)))
@@ -318,7 +317,7 @@ export const make = ({
     })
   }
 
-  /** Adds the plans that `all` lacks, one after the other. It gives an `Exit` if they are known. */
+  /** Plans, in order, the statements that `all` has no plan for yet. It gives an `Exit` if those plans are cached. */
   const plansOf = (
     statements: ReadonlyArray<Statement>,
     deadline: number,
@@ -332,7 +331,7 @@ export const make = ({
     return Effect.succeed(all)
   }
 
-  /** Runs the key lookups at once, and adds their rows. */
+  /** Runs the key lookups now, in place of deferring them, and adds their rows. */
   const withLookups = (derived: Derived, deadline: number): Effect.Effect<Derived> =>
     Effect.map(
       Effect.forEach(derived.lookups, (lookup) => lookup.run(deadline, RealTime.now() + queueTime)),
@@ -354,7 +353,7 @@ export const make = ({
     },
     changesBy: (text) => {
       const catalog = planner?.catalog
-      return catalog === undefined ? [] : remembered(setters, text, () => Reach.of(catalog, text).changes)
+      return catalog === undefined ? [] : memoized(sessionChanges, text, () => Reach.of(catalog, text).changes)
     },
     followWrites,
     isOnServer: (source) =>

@@ -6,10 +6,11 @@
  */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import type { Shape } from "../text/Shape.ts"
-import type { Equality, Known, Scan, Texts } from "./Scans.ts"
+import type { ColumnValues, Equality, KnownValues, Scan } from "./Scans.ts"
 import type { Statement } from "./Statement.ts"
 
-const givenBy = (
+/** The values of one operand in this run. `slots` maps each placeholder of the plan to a range of `parameters`. */
+const resolve = (
   value: Equality["values"][number],
   { output, parameters, settings }: Statement,
   { slots }: Shape,
@@ -25,23 +26,23 @@ const givenBy = (
     case "Parameter": {
       const slot = slots[value.slot]
       if (slot === undefined) return undefined
-      const only = parameters[slot[0]]
-      return value.isArray ? (Array.isArray(only) ? only : undefined) : parameters.slice(slot[0], slot[1] + 1)
+      const first = parameters[slot[0]]
+      return value.isArray ? (Array.isArray(first) ? first : undefined) : parameters.slice(slot[0], slot[1] + 1)
     }
   }
 }
 
 const textsOf = (
-  { countsNulls, kind, values }: Equality,
+  { nullMatchesAll, kind, values }: Equality,
   statement: Statement,
   shape: Shape,
   columns: number
-): Texts => {
-  const texts: Array<string | null> = countsNulls ? [null] : []
+): ColumnValues => {
+  const texts: Array<string | null> = nullMatchesAll ? [null] : []
   for (const value of values) {
-    for (const one of givenBy(value, statement, shape, columns) ?? [undefined]) {
-      if (one === null && countsNulls) return undefined
-      // Nothing equals null, but `IS NULL` is a constant too.
+    for (const one of resolve(value, statement, shape, columns) ?? [undefined]) {
+      if (one === null && nullMatchesAll) return undefined
+      // `= null` matches no row. A null constant stands for `IS NULL`, and is kept.
       if (one === null && value._tag !== "Constant") continue
       // A driver sends a whole number for a text as its digits.
       const isDigits = value._tag === "Parameter" && (typeof one === "bigint" || Number.isSafeInteger(one))
@@ -53,14 +54,14 @@ const textsOf = (
   return texts.length < 2 ? texts : [...new Set(texts)]
 }
 
-/** It gives undefined if the result lacks a value that an equality takes from it. `columns` is how many the result has at most. */
+/** Gives undefined if an equality needs a column of the result that is unknown. `columns` is the result's width. */
 export const of = (
   scans: ReadonlyArray<Scan>,
   statement: Statement,
   shape: Shape,
   columns: number
-): Known | undefined => {
-  const known = new Map<Equality, Texts>()
+): KnownValues | undefined => {
+  const known = new Map<Equality, ColumnValues>()
   for (const { equalities } of scans) {
     for (const equality of equalities) {
       const texts = textsOf(equality, statement, shape, columns)

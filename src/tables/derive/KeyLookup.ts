@@ -17,10 +17,7 @@ import type { Requests } from "./Requests.ts"
 import * as Scans from "./Scans.ts"
 import type { Settings, Source, Statement } from "./Statement.ts"
 
-/**
- * The plans' lists of table scans whose lookup PostgreSQL has refused, as for a table that the role may read only
- * through a view.
- */
+/** The scans of each plan whose lookup PostgreSQL has refused, as when a role may read a table only through a view. */
 const refused = new WeakSet<ReadonlyArray<Scans.Scan>>()
 
 export const isRefused = (scans: ReadonlyArray<Scans.Scan>): boolean => refused.has(scans)
@@ -32,21 +29,16 @@ export const limits = {
    * milliseconds. Rows seldom become fewer.
    */
   pause: 300_000,
-  /** The room for the keys of those steps, in characters. */
+  /** The capacity for the fingerprints of those steps, in characters. */
   room: 1_000_000
 }
 
-/**
- * For each source (a pool of the application), until when the steps with these keys are left out, by the monotonic
- * clock.
- */
-const overflows = new WeakMap<Source, Lru<string, number>>()
+/** For each pool, the fingerprints of the steps that have overflowed, with the monotonic time of their next try. */
+const pausedSteps = new WeakMap<Source, Lru<string, number>>()
 
-const noOverflows = () => new Lru<string, number>(Infinity, limits.room, (key) => key.length + 100)
+const makePausedSteps = () => new Lru<string, number>(Infinity, limits.room, (key) => key.length + 100)
 
-/**
- * How many rows a lookup may read where its statement has read only those up to a `LIMIT`, if their number is known.
- */
+/** The row limit of a lookup whose statement has a `LIMIT`: a few times its result's rows, if those are known. */
 const maxPagedRowsOf = ({ output }: Statement, columns: number) => {
   for (let at = 0; at < columns; at++) {
     const values = output?.(at, columns)
@@ -72,8 +64,8 @@ const overhead = 80
 const equalitiesOf = (scans: ReadonlyArray<Scans.Scan>) => scans.flatMap(({ equalities }) => equalities)
 
 /**
- * A lookup as an entry holds it: its own values in one text. It keeps neither its plan alive, which has a budget of its
- * own, nor its pool, since a program may make one for each tenant and give it up.
+ * A lookup as a cache entry holds it, with its values as one JSON text. It refers only weakly to its plan, which has
+ * its own memory budget, and to its pool, since a program may make one for each tenant and give it up.
  */
 export class Packed {
   readonly #shared: Shared
@@ -97,16 +89,15 @@ export class Packed {
   unpack(): KeyLookup | undefined {
     const [scans, source] = [this.#shared.scans.deref(), this.#shared.source.deref()]
     if (scans === undefined || source === undefined) return undefined
-    const [lists, settings, maxPagedRows]: [Array<Scans.Texts | null>, Settings, number | null] = JSON.parse(this.#text)
+    const [lists, settings, maxPagedRows]: [Array<Scans.ColumnValues | null>, Settings, number | null] = JSON.parse(
+      this.#text
+    )
     const known = new Map(equalitiesOf(scans).map((equality, at) => [equality, lists[at] ?? undefined]))
     return new KeyLookup(this.#shared.requests, scans, known, { settings, source }, maxPagedRows ?? Infinity)
   }
 }
 
-/**
- * Where the answer of one lookup is remembered. Only a caller that asks PostgreSQL for the latest changes after the
- * lookup may have one.
- */
+/** Caches one lookup's answer. Only for a caller that asks PostgreSQL for the latest changes after the lookup. */
 export interface Memo {
   /** The last answer, unless the rows that it was read from are known to have changed. */
   readonly answer: string | undefined
@@ -116,7 +107,7 @@ export interface Memo {
 export class KeyLookup {
   readonly #requests: Requests
   readonly #scans: ReadonlyArray<Scans.Scan>
-  readonly #known: Scans.Known
+  readonly #known: Scans.KnownValues
   readonly #settings: Settings
   readonly #maxPagedRows: number
   readonly #source: Source
@@ -124,7 +115,7 @@ export class KeyLookup {
   constructor(
     requests: Requests,
     scans: ReadonlyArray<Scans.Scan>,
-    known: Scans.Known,
+    known: Scans.KnownValues,
     { settings, source }: Pick<Statement, "settings" | "source">,
     maxPagedRows: number
   ) {
@@ -136,7 +127,7 @@ export class KeyLookup {
     this.#source = source
   }
 
-  /** The rows of the joined tables that count without the lookup, which may be all of them. */
+  /** The rows of the joined tables that the result depends on until the lookup has run, which may be all of them. */
   get fallbackRows(): ReadonlyArray<Rows> {
     return this.#rowsOf(Scans.withoutLookup(this.#known))
   }
@@ -159,59 +150,60 @@ export class KeyLookup {
    */
   run(deadline: number, connectedBy?: number, memo?: Memo): Effect.Effect<ReadonlyArray<Rows>> {
     const source = this.#source
-    const widened = (cause: string) => this.#rowsOf(Scans.withoutLookup(this.#known), cause)
-    if (isRefused(this.#scans)) return Effect.succeed(widened(Causes.ofRefusal))
-    const paused = overflows.getOrInsertComputed(source, noOverflows)
+    const fallBack = (cause: string) => this.#rowsOf(Scans.withoutLookup(this.#known), cause)
+    if (isRefused(this.#scans)) return Effect.succeed(fallBack(Causes.ofRefusal))
+    const paused = pausedSteps.getOrInsertComputed(source, makePausedSteps)
     let cause = Causes.ofValues
     const query = KeyLookupQuery.make(this.#scans, this.#known, {
       maxPagedRows: this.#maxPagedRows,
-      overflows: (key) => {
-        const isPaused = (paused.use(key) ?? -Infinity) > RealTime.now()
+      isKnownToOverflow: (fingerprint) => {
+        const isPaused = (paused.use(fingerprint) ?? -Infinity) > RealTime.now()
         if (isPaused) cause = Causes.ofOverflow
         return isPaused
       }
     })
-    if (query === undefined) return Effect.succeed(widened(cause))
-    // A step that is left out changes the query.
-    const isWhole = cause === Causes.ofValues
-    if (isWhole && memo?.answer !== undefined)
-      return Effect.succeed(this.#rowsOf(query.read(memo.answer).textsOf, cause))
+    if (query === undefined) return Effect.succeed(fallBack(cause))
+    // A query that leaves out a paused step has another answer, so it neither uses nor fills the memo.
+    const hasAllSteps = cause === Causes.ofValues
+    if (hasAllSteps && memo?.answer !== undefined)
+      return Effect.succeed(this.#rowsOf(query.read(memo.answer).valuesOf, cause))
     const call = { settings: [...this.#settings, ...KeyLookupQuery.settings], queries: [query.text()], deadline }
     const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, source, call), {
       onSuccess: ([text]) => text,
       onFailure: ({ code }) => {
+        // SQLSTATE class 42 includes a missing privilege, which would fail each later lookup too.
         if (code.startsWith("42")) refused.add(this.#scans)
         return undefined
       }
     })
     return Effect.map(this.#requests.ask(source, answer, deadline, connectedBy), (text) => {
-      if (text === undefined) return widened(Causes.ofFailure)
-      const { overflows, textsOf } = query.read(text)
-      for (const key of overflows) paused.set(key, RealTime.now() + limits.pause)
-      if (isWhole && overflows.length === 0) memo?.keep(text, this.#readFrom(textsOf))
-      return this.#rowsOf(textsOf, overflows.length > 0 ? Causes.ofOverflow : cause)
+      if (text === undefined) return fallBack(Causes.ofFailure)
+      const { overflows, valuesOf } = query.read(text)
+      for (const fingerprint of overflows) paused.set(fingerprint, RealTime.now() + limits.pause)
+      if (hasAllSteps && overflows.length === 0) memo?.keep(text, this.#readFrom(valuesOf))
+      return this.#rowsOf(valuesOf, overflows.length > 0 ? Causes.ofOverflow : cause)
     })
   }
 
   /**
-   * The rows whose change may change the answer. The columns that count for a scan under a `LIMIT` may lack the one
-   * that it is joined by.
+   * The rows whose change may change the lookup's answer. Under a `LIMIT`, a scan's `reads` may lack a column that the
+   * lookup uses. It is then dropped, so that an update of any column counts.
    */
-  #readFrom(textsOf: (equality: Scans.Equality) => Scans.Texts): ReadonlyArray<Rows> {
+  #readFrom(valuesOf: (equality: Scans.Equality) => Scans.ColumnValues): ReadonlyArray<Rows> {
     const sources = Map.groupBy(
       equalitiesOf(this.#scans).flatMap(({ lookedUp }) => lookedUp),
       ({ scan }) => scan
     )
     return [...sources].flatMap(([scan, lookedUp]) => {
-      const isCounted = [...lookedUp, ...scan.equalities].every(({ column }) =>
+      const readsAllUsed = [...lookedUp, ...scan.equalities].every(({ column }) =>
         scan.whole.reads?.names.includes(column)
       )
-      return Scans.rowsOf(scan, textsOf).map((rows) => (isCounted ? rows : { ...rows, reads: undefined }))
+      return Scans.rowsOf(scan, valuesOf).map((rows) => (readsAllUsed ? rows : { ...rows, reads: undefined }))
     })
   }
 
-  #rowsOf(textsOf: (equality: Scans.Equality) => Scans.Texts, cause?: string): ReadonlyArray<Rows> {
-    return this.#scans.flatMap((scan) => (scan.isJoined ? Scans.rowsOf(scan, textsOf, cause) : []))
+  #rowsOf(valuesOf: (equality: Scans.Equality) => Scans.ColumnValues, cause?: string): ReadonlyArray<Rows> {
+    return this.#scans.flatMap((scan) => (scan.isJoined ? Scans.rowsOf(scan, valuesOf, cause) : []))
   }
 }
 
@@ -219,7 +211,7 @@ export class KeyLookup {
 export const of = (
   requests: Requests,
   scans: ReadonlyArray<Scans.Scan>,
-  known: Scans.Known,
+  known: Scans.KnownValues,
   statement: Statement,
   columns: number
 ): KeyLookup => {

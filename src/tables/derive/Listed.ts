@@ -1,7 +1,7 @@
 /**
  * The **listed** tables: those that the user has given to `PgCache.layer` or `Outbox.layer`, whose triggers record each
  * change with the values of some columns. It finds a relation's declarations (the user's `Table` objects for it), and
- * makes a cached result's dependency on the rows with given values in a column.
+ * builds the `Rows`, as for `where org = 7`, that a cached result depends on.
  */
 import type { Relation } from "../catalog/Relations.ts"
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
@@ -29,7 +29,7 @@ export class Listed {
     return this.declarationsOf(relation).map(({ all }) => this.#columnsOf(all.table))
   }
 
-  /** The function that gives the rows with some texts in a column, if one of these declarations records that column. */
+  /** Gives `values => the rows with those in the column`, or undefined if no declaration records that column. */
   whereOf(
     tables: ReadonlyArray<Table>,
     { kind, name }: Column

@@ -5,14 +5,14 @@
 import type { Scan } from "./Scans.ts"
 
 export const of = (scans: ReadonlyArray<Scan>): ReadonlyArray<Scan> => {
-  // A key lookup queries these scans by their own relations, so none stands for another.
+  // The scans from which join keys are read. That query names each one's own partition, so none is a duplicate.
   const lookedUp = new Map<unknown, number>()
-  const describe = (field: string, value: unknown) => {
+  const replacer = (field: string, value: unknown) => {
     if (field === "scan") return lookedUp.getOrInsert(value, lookedUp.size)
-    // The rows of any value tell by which declaration a column narrows.
+    // JSON would drop this function. Its result for a sample value tells which declaration it belongs to.
     return field === "where" && typeof value === "function" ? value([null]) : value
   }
-  const keys = scans.map((scan) => JSON.stringify({ ...scan, relation: undefined }, describe))
+  const fingerprints = scans.map((scan) => JSON.stringify({ ...scan, relation: undefined }, replacer))
   const seen = new Set<string | undefined>()
-  return scans.filter((scan, at) => lookedUp.has(scan) || (!seen.has(keys[at]) && seen.add(keys[at])))
+  return scans.filter((scan, at) => lookedUp.has(scan) || (!seen.has(fingerprints[at]) && seen.add(fingerprints[at])))
 }

@@ -20,7 +20,7 @@ import type * as PlanFunction from "./PlanFunction.ts"
 export interface Parameters {
   /** Whether it casts an expression to a time, which may take any part of a text. */
   readonly hasCast: boolean
-  /** For each placeholder, whether its value stays a text. */
+  /** For each placeholder, whether its value is sure to stay a text. */
   readonly areTexts: ReadonlyArray<boolean | null>
 }
 
@@ -31,34 +31,35 @@ export const isTextType = (oid: string): string =>
   `(select typcategory in ('S', 'E') or typname ~ '^(jsonb?|xml|bytea|hstore|tsquery|tsvector|ltree|lquery)$'
     from pg_type as text_type where text_type.oid = ${oid})`
 
-/** Whether the parser reads no literal of a statement as such a time. `prepare` lets it parse another text. */
+/** Whether no literal of a statement is a time such as `'today'`. `prepare` has PostgreSQL parse another text. */
 export const hasOnlyTexts = (
   text: string,
   prepare: (text: string) => Effect.Effect<unknown, PlanFunction.Failure>
 ): Effect.Effect<boolean, PlanFunction.Failure> => {
-  const spoiled = TimeWords.spoiled(text)
-  if (spoiled === text) return Effect.succeed(true)
-  return Effect.matchEffect(prepare(spoiled), {
+  const withBrokenTimes = TimeWords.withBrokenTimes(text)
+  if (withBrokenTimes === text) return Effect.succeed(true)
+  return Effect.matchEffect(prepare(withBrokenTimes), {
+    // The SQLSTATE classes 22 and 42 have the errors for an invalid value or type.
     onFailure: (failure) => (/^(?:22|42)/.test(failure.code) ? Effect.succeed(false) : Effect.fail(failure)),
     onSuccess: () => Effect.succeed(true)
   })
 }
 
-/** Whether a statement calls code of the database's own, whose casts no plan shows. */
+/** Whether a statement calls a user's function in SQL or PL/pgSQL, whose casts no plan shows. */
 export const callsCode = (catalog: Catalog, { definitions }: Reach): boolean =>
   definitions.values().some((word) => catalog.routinesOf(word).some(({ isOwn, source }) => isOwn && source !== null))
 
 /** Matches the functions of PostgreSQL that parse a text into any type. */
 const parsers = /^(?:\w*(?:populate|to)_record(?:set)?|json_(?:table|value|query)|xmltable|\w+_in)$/
 
-/** `areTexts` says which placeholders have such a type. It also says whether a constant of the plan may become a time. */
+/** `areTexts` has {@link isTextType} for each placeholder. `hasLiteral` says that a constant may become a time. */
 export const of = (
   catalog: Catalog,
   reach: Reach,
   root: Node,
   areTexts: Parameters["areTexts"]
 ): Parameters & { readonly hasLiteral: boolean } => {
-  const hasCast = TimeCasts.hasOneOfGiven(root)
+  const hasCast = TimeCasts.castsParameterOrConstant(root)
   const converts =
     hasCast ||
     TimeCasts.hasUnknownCast(root) ||
@@ -68,23 +69,23 @@ export const of = (
   return {
     hasCast,
     areTexts: converts ? [] : areTexts,
-    hasLiteral: strings.some(hasCast ? TimeWords.hasOne : TimeWords.mayBeOne)
+    hasLiteral: strings.some(hasCast ? TimeWords.hasTimeWord : TimeWords.mayBeTime)
   }
 }
 
 /** No parameter is nested deeper, unless it has a cycle. */
-const mostLevels = 8
+const maxDepth = 8
 
-const hasText = (value: unknown, test: (text: string) => boolean, level = 0): boolean => {
+const hasText = (value: unknown, test: (text: string) => boolean, depth = 0): boolean => {
   if (typeof value === "string") return test(value)
-  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || level === mostLevels) return false
-  return Object.values(value).some((part) => hasText(part, test, level + 1))
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || depth === maxDepth) return false
+  return Object.values(value).some((part) => hasText(part, test, depth + 1))
 }
 
-/** Whether one of a statement's values becomes such a time. */
+/** Whether a parameter has a word such as `today`, and its placeholder is not sure to stay a text. */
 export const isAmong = (values: ReadonlyArray<unknown>, { slots }: Shape, { areTexts, hasCast }: Parameters): boolean =>
   values.some(
     (value, at) =>
-      hasText(value, hasCast ? TimeWords.hasOne : TimeWords.mayBeOne) &&
+      hasText(value, hasCast ? TimeWords.hasTimeWord : TimeWords.mayBeTime) &&
       areTexts[slots.findIndex(([first, last]) => first <= at && at <= last)] !== true
   )

@@ -1,7 +1,7 @@
 /**
- * Finds the tables that a statement reads and its plan leaves out. PostgreSQL drops a left join whose columns are unused
- * if a unique index says that it repeats no row, and a scan whose condition contradicts `NOT NULL`. Such a table matters
- * again once that constraint is dropped.
+ * Finds the tables that a statement reads and its plan leaves out. PostgreSQL drops a left join whose columns are
+ * unused if a unique index says that it repeats no row, and a scan whose condition contradicts `NOT NULL`. Such a table
+ * matters again once that constraint is dropped.
  */
 import type { Catalog } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"
@@ -23,15 +23,15 @@ export const of = (
   secured: ReadonlyArray<number>
 ): ReadonlyArray<Relation> => {
   const reached = (word: string) => catalog.relationsOf(word).filter((relation) => reach.relations.has(relation))
-  const known = new Map<string, Counts>()
+  const countsByText = new Map<string, Counts>()
 
   /** How often a text names each table, also through views and policies. */
   const countsOf = (text: string): Counts => {
-    const earlier = known.get(text)
+    const earlier = countsByText.get(text)
     if (earlier !== undefined) return earlier
-    // A policy may name its own table, so this is known before it is complete.
+    // A policy may name its own table. Caching the counts before they are complete ends that recursion.
     const counts = new Map<string, number>()
-    known.set(text, counts)
+    countsByText.set(text, counts)
     const add = (word: string, count: number) => counts.set(word, (counts.get(word) ?? 0) + count)
     for (const { mayBeTable, text: word } of Words.of(text).words) {
       const relations = mayBeTable ? reached(word) : []
@@ -46,9 +46,10 @@ export const of = (
 
   const scans = Map.groupBy(nodes, (node) => catalog.find(node.Schema ?? "", node["Relation Name"] ?? ""))
   // A partitioned table is scanned as often as any of its partitions.
-  const scansOf = (table: Relation) => Math.max(...catalog.familyOf(table).map((one) => scans.get(one)?.length ?? 0))
+  const scanCountOf = (table: Relation) =>
+    Math.max(...catalog.familyOf(table).map((one) => scans.get(one)?.length ?? 0))
   return [...countsOf(statement)].flatMap(([word, count]) => {
     const tables = reached(word).filter(({ view }) => view === null)
-    return tables.reduce((sum, table) => sum + scansOf(table), 0) < count ? tables : []
+    return tables.reduce((sum, table) => sum + scanCountOf(table), 0) < count ? tables : []
   })
 }

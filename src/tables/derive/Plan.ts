@@ -32,23 +32,23 @@ import type { Root } from "./Roots.ts"
 import * as Scans from "./Scans.ts"
 
 export interface Plan {
-  /**
-   * Its scans of listed tables, twice: for when the result's rows can give the keys of joins, and for when they cannot.
-   */
+  /** Its scans of listed tables, narrowed twice: with join keys from the statement's own result, and without. */
   readonly narrowings: readonly [ReadonlyArray<Scans.Scan>, ReadonlyArray<Scans.Scan>]
   /** How many columns the result has. */
   readonly columns: number
-  /** The listed tables that it may read apart from its scans. */
+  /** The listed tables that it may read without a scan in the plan, as inside a function. */
   readonly hidden: ReadonlyArray<Rows>
   /** The listed tables that PostgreSQL has optimized out, as a unique index allows for an unused left join. */
   readonly omitted: ReadonlyArray<Rows>
   readonly unlisted: ReadonlyArray<string>
   /** The words that name its relations, functions and domains, and the constraints on which it may rely. */
   readonly definitions: ReadonlyArray<string>
+  /** What reads the present time, if anything does, such as `now()`. */
   readonly time: string | undefined
   /** How a parameter such as `today` may become a time. */
   readonly namedTimes: NamedTimes.Parameters
   readonly readsSettings: boolean
+  /** A column that it reads although the user's `ignoredColumns` has it, as `table.column`. */
   readonly ignored: string | undefined
   readonly refusal: Refusal.Refusal | undefined
 }
@@ -56,9 +56,9 @@ export interface Plan {
 /** What PostgreSQL has said of a statement. */
 export interface Explained extends Root {
   readonly text: string
-  /** The kinds of its placeholders. */
+  /** For each placeholder, whether its type is an integer, a UUID or a text. It is null for any other type. */
   readonly kinds: ReadonlyArray<Plain | null>
-  /** Whether their types hold only texts. */
+  /** For each placeholder, whether its type holds only texts, and never a time. */
   readonly areTexts: NamedTimes.Parameters["areTexts"]
   /** The oids of the tables whose policies apply to its role. */
   readonly secured: ReadonlyArray<number>
@@ -69,7 +69,7 @@ export interface Explained extends Root {
   readonly avoidsLookups: boolean
 }
 
-/** The plan of a statement of which nothing is known but what its words reach. */
+/** The plan of a statement whose results are not cached. It has only what the statement's words tell. */
 export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
   narrowings: [[], []],
   columns: 0,
@@ -84,7 +84,7 @@ export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
   refusal: reach?.refusal ?? refusal
 })
 
-const untracked: Readonly<Record<string, string>> = { m: "materialized view", f: "foreign table", S: "sequence" }
+const untrackedKinds: Readonly<Record<string, string>> = { m: "materialized view", f: "foreign table", S: "sequence" }
 
 const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refusal.Refusal | undefined => {
   if (type === "ModifyTable") return Refusal.make("writes")
@@ -101,22 +101,22 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   let ignored: string | undefined
 
   /**
-   * The user's `Table` objects whose triggers tell a relation's reader of each change. Those that ignore columns come
-   * first, since they spare it some invalidations. `isRead` says whether it may read a column.
+   * The user's `Table` objects for a relation, if possible only those that ignore no column which `isRead`. Those that
+   * ignore the most come first, to save invalidations. It also sets `refusal`, `unlisted` and `ignored`.
    */
   const declarationsOf = (relation: Relation | undefined, name: string, isRead: (column: string) => boolean) => {
     const all = relation === undefined ? [] : listed.declarationsOf(relation)
-    const kind = untracked[relation?.kind ?? ""]
+    const kind = untrackedKinds[relation?.kind ?? ""]
     if (kind !== undefined) refusal ??= Refusal.make("untracked", `the ${kind} ${name}`)
     else if (name.startsWith("pg_temp")) refusal ??= Refusal.make("untracked", `the temporary table ${name}`)
     else if (all.length === 0) refusal ??= Refusal.make("unlisted", name)
     if (all.length === 0) unlisted.add(name)
-    // An update that leaves no change record changes `xmin` too.
-    const missed = all.map(
+    // For each declaration, an ignored column that is read. An ignored update changes `xmin` too.
+    const ignoredReads = all.map(
       ({ ignoredColumns }) => ignoredColumns && (reach.words.has("xmin") ? "xmin" : ignoredColumns.find(isRead))
     )
-    const complete = all.filter((_, at) => missed[at] === undefined)
-    if (complete.length === 0 && all[0] !== undefined) ignored ??= `${all[0].table}.${missed[0]}`
+    const complete = all.filter((_, at) => ignoredReads[at] === undefined)
+    if (complete.length === 0 && all[0] !== undefined) ignored ??= `${all[0].table}.${ignoredReads[0]}`
     const rank = ({ ignoredColumns }: Table) => ignoredColumns?.length ?? -1
     return (complete.length > 0 ? complete : all).toSorted((one, other) => rank(other) - rank(one))
   }
@@ -138,10 +138,13 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     scans.set(scan, tables)
     if (readsAll || isRenamed(node)) continue
     const all = ReadColumns.of(relation, used, reach)
-    const bare = Pages.isPaged(scan) && !avoidsLookups ? Pages.withoutOutputs(root, scan) : undefined
-    const placed = bare && pathsOf(bare)[at]
+    // Under a `LIMIT`, also find the columns that decide which rows are returned: those used without the outputs.
+    const withoutOutputs = Pages.isPaged(scan) && !avoidsLookups ? Pages.withoutOutputs(root, scan) : undefined
+    const sameScan = withoutOutputs && pathsOf(withoutOutputs)[at]
     const deciding =
-      bare && placed && ReadColumns.of(relation, UsedColumns.make(bare, reach, printsTests)(placed), reach)
+      withoutOutputs &&
+      sameScan &&
+      ReadColumns.of(relation, UsedColumns.make(withoutOutputs, reach, printsTests)(sameScan), reach)
     reads.set(scan, { all, deciding: deciding?.id === all?.id ? undefined : deciding })
   }
   const hidden = [...reach.hidden]
@@ -159,7 +162,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     hasLooseTexts: Collations.mayBeLoose(catalog, reach, tree, { hasRenamed: tree.some(isRenamed), omitted }),
     hasHiddenCasts: reach.traits.has("converts")
   }
-  // A plan does not show an operator's schema, and its own values must not pass for placeholders.
+  // No equality is trusted beside a user's `=`, since a plan does not show an operator's schema. Nor is it if the
+  // plan's own values reach `$1000`, and so look like placeholders.
   const isEqualityExact =
     !catalog.answer.hasOwnEquality && !nodes.some(({ node }) => /\$\d{4}/.test(node["Subplan Name"] ?? ""))
   const subqueries = avoidsLookups ? Subqueries.none : Subqueries.of(root, reach.words)
@@ -178,7 +182,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   const textColumns = [...scans.keys()].flatMap(({ relation }) =>
     Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))
   )
-  const storedTime = TimeCasts.hasOne(root, new Set(textColumns)) ? TimeCasts.stored : undefined
+  const storedTime = TimeCasts.castsStoredText(root, new Set(textColumns)) ? TimeCasts.stored : undefined
   const { hasLiteral, ...namedTimes } = NamedTimes.of(catalog, reach, root, explained.areTexts)
 
   // Unique indexes let the planner remove an outer join, and let a query with a limit count on one partner for each
@@ -202,6 +206,6 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
 
 const wholeScansOf = ({ narrowings: [scans] }: Plan) => scans.filter(({ terms }) => terms === undefined).length
 
-/** Chooses between two plans of one statement. The second shows more, so it wins unless it narrows fewer scans. */
+/** Chooses between the plans of a statement and of its rewritten form. The second wins unless it narrows less. */
 export const better = (first: Plan, second: Plan): Plan =>
   second.refusal === undefined && wholeScansOf(second) <= wholeScansOf(first) ? second : first

@@ -53,7 +53,7 @@ const source = `  declare
     return json_build_object('answers', answers, 'failure', failure);
   end`
 
-/** The PL/pgSQL by which a migration installs it. One that exists stays, so another source needs another name. */
+/** The PL/pgSQL that installs the function. It never replaces one, so a changed source needs another name. */
 export const install = (name: string): string => `
   if to_regprocedure(${literal(signatureOf(name))}) is null then
     create function ${signatureOf(name)} returns json language plpgsql as ${dollarQuoted(source)};
@@ -83,7 +83,7 @@ export interface Failure {
 export const needed = (settings: Settings): Settings =>
   settings.filter(([name]) => !/^(?:\w+_timeout|transaction_\w+|application_name)$/i.test(name))
 
-/** These follow the application's settings, so that those cannot undo them. */
+/** These are applied after the application's settings, so that those cannot undo them. */
 const guards: Settings = [
   ["lock_timeout", "50"],
   ["jit", "off"],
@@ -91,7 +91,7 @@ const guards: Settings = [
   ["client_min_messages", "error"]
 ]
 
-/** Gives the texts of the queries' values. */
+/** Calls the function of this quoted name on a pool, and gives the value of each query as a text. */
 export const call = (
   name: string,
   { run }: Source,

@@ -31,7 +31,7 @@ import type { Statement } from "./Statement.ts"
 export const limits = {
   /** How long a cache miss waits for all its plans, and its queries for the keys of joins. */
   wait: 1000,
-  /** How long a statement is not planned again after a failure that passes, such as a lock, and after any other. */
+  /** How long a statement is not planned again after a temporary failure, such as a lock, and after any other. */
   shortPause: 1000,
   longPause: 10_000,
   /** How long a plan is kept whose constants may depend on the server's settings, which the catalog version lacks. */
@@ -43,12 +43,12 @@ export const limits = {
 }
 
 /**
- * Without indexes and hashes, a plan shows each condition at a scan or a join, and hardly depends on the statistics.
- * Without pruning, it has each partition whatever the parameters are. With little memory, it hashes a subquery only if
- * that has few rows. A self-join stays, since the index that makes it needless may be dropped. A setting that the server
- * lacks is left out.
+ * The settings for `EXPLAIN`. Without indexes and hashes, a plan shows each condition at a scan or a join, and hardly
+ * depends on the statistics. Without pruning, it has each partition whatever the parameters are. With little memory, it
+ * hashes a subquery only if that has few rows. A self-join stays, since the index that makes it needless may be
+ * dropped. Unknown settings are skipped.
  */
-const settings = `select concat(${Object.entries({
+const plannerSettings = `select concat(${Object.entries({
   plan_cache_mode: "force_generic_plan",
   constraint_exclusion: "off",
   join_collapse_limit: "1",
@@ -76,7 +76,7 @@ const ofPlaceholders = (valueOf: (type: string) => string) =>
     from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at)
     where name = '${PlanFunction.prepared}' and at >= ${Shape.firstPlaceholder} order by at)`
 
-/** A query for all that is asked beside the plan. */
+/** A query for what `Plan.Explained` needs besides the plan, and for the server and catalog that have made it. */
 const factsOf = ({
   secured
 }: Catalog) => `select json_build_object('server', ${CatalogVersion.server}, 'version', ${CatalogVersion.version},
@@ -85,20 +85,20 @@ const factsOf = ({
   'kinds', ${ofPlaceholders(ColumnKinds.ofType)}, 'areTexts', ${ofPlaceholders(NamedTimes.isTextType)})`
 
 /**
- * A query for the prefixes of the extensions' settings. A connection knows a library's settings only once it has loaded
- * that, as the plan does for its functions. The names of extensions and of their kinds of indexes stand for the others.
+ * A query for the prefixes of the extensions' settings. A connection lists a library's settings only once it has loaded
+ * the library, as planning does for the functions in use. So the names of extensions and access methods count too.
  */
-const extensions = `select json_agg(lower(prefix)) from (select split_part(name, '.', 1) from pg_settings where name like '%.%'
-  union select extname::text from pg_extension union select amname::text from pg_am where ${CatalogVersion.isOwn()}) as found (prefix)`
+const extensionPrefixes = `select json_agg(lower(prefix)) from (select split_part(name, '.', 1) from pg_settings where name like '%.%'
+  union select extname::text from pg_extension union select amname::text from pg_am where ${CatalogVersion.isUserDefined()}) as found (prefix)`
 
 const [notNullViolation, checkViolation] = ["23502", "23514"]
 
-/** A query for a null of each parameter's type. A domain may forbid null, but does not check an element of a missing array. */
+/** A query for a null of each parameter's type that even a `NOT NULL` domain accepts: an element of a null array. */
 const uncheckedNulls = `select string_agg(case typtype when 'd' then format('(null::%s)[1]', typarray::regtype) else 'null' end, ',' order by at)
   from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at) join pg_type on oid = type
   where name = '${PlanFunction.prepared}'`
 
-/** The types of a shape's placeholders. A list's two placeholders get different ones if its members have. */
+/** The oids of the placeholders' types. An `IN` list has two placeholders, whose types differ if its members' do. */
 const typesOf = ({ slots }: Shape.Shape, { parameters, source }: Statement) =>
   slots.map(([first, last], at) => {
     const type = source.typeOf(parameters[first])
@@ -112,7 +112,7 @@ const isQuery = (text: string) =>
   !WriteDetection.mayWrite(text, new Set()) &&
   !/(?<!(?:\bas|\.)\s*)\binto\b/i.test(Tokens.codeOf(text))
 
-/** Says that the catalog has changed since it was read. */
+/** Is given in place of a plan if the catalog has changed since it was read. */
 export const outdated = Symbol()
 
 type Outcome = Plan.Plan | typeof outdated
@@ -120,11 +120,11 @@ type Outcome = Plan.Plan | typeof outdated
 interface Entry {
   readonly outcome: Outcome | Fiber.Fiber<Outcome>
   readonly bytes: number
-  /** When it is asked again, by the monotonic clock. */
+  /** When it expires, by the monotonic clock. */
   readonly until: number
-  /** The number of the planner for whose catalog it is known to hold. */
+  /** The id of the last planner for whose catalog the plan is known to be valid. */
   planner: number
-  /** What a later planner needs to check it. A refusal has none, and is asked again. */
+  /** What a later planner needs to check the plan. A refusal has none, so its statement is planned again. */
   readonly basis?: { readonly hash: string; readonly schemas: ReadonlyArray<string> } | undefined
 }
 
@@ -141,20 +141,20 @@ const bytesOf = (value: unknown, seen = new Set<unknown>()): number => {
 const isFiber = (outcome: Entry["outcome"]): outcome is Fiber.Fiber<Outcome> =>
   outcome !== outdated && "pollUnsafe" in outcome
 
-const late = Plan.refused(Refusal.make("unplanned", "its pool has not answered in time"))
+const timedOut = Plan.refused(Refusal.make("unplanned", "its pool has not answered in time"))
 
-let planners = 0
+let lastPlannerId = 0
 
 /** Plans for one state of the catalog, and of the columns that the triggers record. */
 export class Planner {
   readonly catalog: Catalog
   readonly #listed: Listed
   readonly #requests: Requests
-  readonly #id = ++planners
+  readonly #id = ++lastPlannerId
   readonly #basisOf: (reach: Reach.Reach) => string
   readonly #plans: Lru<string, Entry>
 
-  /** It takes over the plans of an `earlier` one, and checks each at its next use. */
+  /** Takes over the plans of an `earlier` planner, and checks each at its next use. */
   constructor(catalog: Catalog, listed: Listed, requests: Requests, earlier?: Planner) {
     this.catalog = catalog
     this.#listed = listed
@@ -169,23 +169,23 @@ export class Planner {
     if (shape.text.length > limits.length) return Effect.succeed(Plan.refused(Refusal.make("unplanned/long")))
     const types = typesOf(shape, statement)
     // The application's own settings, such as the current user, do not change a generic plan.
-    const own = PlanFunction.needed(statement.settings).filter(
+    const relevant = PlanFunction.needed(statement.settings).filter(
       ([name]) => !SessionChanges.isCustom(name, statement.source.extensions)
     )
-    const key = `${this.#requests.idOf(statement.source)} ${types} ${own.length > 0 ? JSON.stringify(own) : ""} ${shape.text}`
+    const key = `${this.#requests.idOf(statement.source)} ${types} ${relevant.length > 0 ? JSON.stringify(relevant) : ""} ${shape.text}`
     const known = this.#plans.use(key)
     const outcome =
-      known !== undefined && this.#holds(known, shape, types)
+      known !== undefined && this.#isValid(known, shape, types)
         ? known.outcome
         : this.#start(key, statement, shape, types)
     if (!isFiber(outcome)) return Effect.succeed(outcome)
     return Effect.map(
       this.#requests.join(statement.source, outcome, deadline),
-      Option.getOrElse(() => late)
+      Option.getOrElse(() => timedOut)
     )
   }
 
-  #holds(entry: Entry, shape: Shape.Shape, types: ReadonlyArray<number>): boolean {
+  #isValid(entry: Entry, shape: Shape.Shape, types: ReadonlyArray<number>): boolean {
     const { basis, planner, until } = entry
     if (planner !== this.#id && basis !== undefined) {
       const reach = Reach.within(this.catalog, shape.text, basis.schemas, types)
@@ -195,19 +195,20 @@ export class Planner {
   }
 
   #start(key: string, statement: Statement, shape: Shape.Shape, types: ReadonlyArray<number>): Entry["outcome"] {
-    const keep = (outcome: Outcome, pause = Infinity, basis?: Entry["basis"]) => {
+    const cache = (outcome: Outcome, pause = Infinity, basis?: Entry["basis"]) => {
       const bytes = 300 + bytesOf([outcome, basis])
       this.#plans.set(key, { outcome, bytes, until: RealTime.now() + pause, planner: this.#id, basis })
       return outcome
     }
-    if (shape.text === "") return keep(Plan.refused(Refusal.make("unplanned/hidden")))
+    // The text is empty if the driver does not show it.
+    if (shape.text === "") return cache(Plan.refused(Refusal.make("unplanned/hidden")))
     const [text = "", ...further] = Tokens.split(shape.text)
     if (!isQuery(text) || further.some((part) => Tokens.codeOf(part).trim() !== ""))
-      return keep(Plan.refused(Refusal.make("writes")))
+      return cache(Plan.refused(Refusal.make("writes")))
     if (!this.catalog.answer.hasPlanFunction) {
       const locks = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i.test(Tokens.codeOf(text))
       const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
-      return keep(Plan.refused(refusal, Reach.of(this.catalog, text)))
+      return cache(Plan.refused(refusal, Reach.of(this.catalog, text)))
     }
     const avoidsLookups = this.#requests.looksUpEachLoad
     const needsTests = !avoidsLookups && !this.catalog.answer.printsTests
@@ -215,59 +216,52 @@ export class Planner {
     const prepare = (some: string) => this.#call(statement, some, types, [])
     const planned = Effect.match(Effect.zip(explained, NamedTimes.hasOnlyTexts(text, prepare)), {
       onFailure: ({ code, message }) => {
+        // Errors of syntax or access (42), unsupported features (0A) and data (22) do not pass by themselves.
         const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
-        // These messages may quote a value.
+        // The messages of data errors, `RAISE` and syntax errors may quote a value, so only their codes are shown.
         const error = /^(?:22|P0|42601)/.test(code) ? `error ${code}` : message
-        return keep(Plan.refused(Refusal.make("unplanned", error), Reach.of(this.catalog, text)), pause)
+        return cache(Plan.refused(Refusal.make("unplanned", error), Reach.of(this.catalog, text)), pause)
       },
       onSuccess: ([{ facts, prefixes, roots }, hasOnlyTexts]) => {
         for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
         const { schemas, server, version, ...rest } = JSON.parse(facts)
-        // The application's pool may lead to the watched server again, as after a failover.
+        // The pause is short, since the pool may soon lead to the layer's server again, as after a failover.
         if (server !== this.catalog.answer.server)
-          return keep(Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
+          return cache(Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
         // The statement may call a function that this catalog lacks.
-        if (version !== this.catalog.answer.version) return keep(outdated, 0)
+        if (version !== this.catalog.answer.version) return cache(outdated, 0)
         const reach = Reach.within(this.catalog, shape.text, schemas, types)
+        // If a word such as `today` has proved to be a mere text, compute the reach again without counting it.
         const areTexts = reach.time !== undefined && hasOnlyTexts && !NamedTimes.callsCode(this.catalog, reach)
-        const read = areTexts ? Reach.within(this.catalog, shape.text, schemas, types, true) : reach
+        const finalReach = areTexts ? Reach.within(this.catalog, shape.text, schemas, types, true) : reach
         const made = roots
-          .map((root) => Plan.make(this.catalog, this.#listed, read, { ...rest, ...root, text, avoidsLookups }))
+          .map((root) => Plan.make(this.catalog, this.#listed, finalReach, { ...rest, ...root, text, avoidsLookups }))
           .reduce(Plan.better)
-        const life = reach.mayFoldSettings ? limits.foldedLife : Infinity
-        return keep(made, life, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)
+        const ttl = reach.mayFoldSettings ? limits.foldedLife : Infinity
+        return cache(made, ttl, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)
       }
     })
     const guarded = Effect.catchDefect(planned, (defect) =>
-      Effect.succeed(keep(Plan.refused(Refusal.make("unplanned", String(defect))), limits.longPause))
+      Effect.succeed(cache(Plan.refused(Refusal.make("unplanned", String(defect))), limits.longPause))
     )
     const fiber = this.#requests.start(statement.source, guarded)
-    if (fiber === undefined) return late
+    if (fiber === undefined) return timedOut
     if (fiber.pollUnsafe() === undefined)
       this.#plans.set(key, { outcome: fiber, bytes: 0, until: RealTime.now() + limits.longPause, planner: this.#id })
     return fiber
   }
 
-  /** Prepares a text, and runs some queries. */
-  #call(
-    { settings: own, source }: Statement,
-    text: string,
-    given: ReadonlyArray<number>,
-    queries: ReadonlyArray<string>
-  ) {
-    const types = [...Array<number>(Shape.firstPlaceholder - 1).fill(int4), ...given.map((type) => type || unknownType)]
-    return PlanFunction.call(this.#requests.planFunction, source, {
-      settings: own,
-      statement: { text, types },
-      queries
-    })
+  /** Prepares a text and runs some queries. Dummy types fill the numbers below the shape's first placeholder. */
+  #call({ settings, source }: Statement, text: string, oids: ReadonlyArray<number>, queries: ReadonlyArray<string>) {
+    const types = [...Array<number>(Shape.firstPlaceholder - 1).fill(int4), ...oids.map((type) => type || unknownType)]
+    return PlanFunction.call(this.#requests.planFunction, source, { settings, statement: { text, types }, queries })
   }
 
   #explain(statement: Statement, text: string, types: ReadonlyArray<number>) {
     const call = (...queries: ReadonlyArray<string>) => this.#call(statement, text, types, queries)
     const explain = (values: string) => {
       const plan = `explain (verbose, costs off, format json) execute ${PlanFunction.prepared} (${values})`
-      return call(factsOf(this.catalog), settings, plan, extensions)
+      return call(factsOf(this.catalog), plannerSettings, plan, extensionPrefixes)
     }
     return explain(
       Array(Shape.firstPlaceholder - 1 + types.length)

@@ -10,14 +10,15 @@ import type { ReadColumns } from "../declare/DeclaredTable.ts"
 import type { Used } from "../plan/UsedColumns.ts"
 
 /**
- * Whether an update can change a statement's result although it keeps each column. It does if that reads a system column,
- * or names a partition, which a row may enter or leave by a column that the statement does not read.
+ * Whether an update can change a statement's result without changing a column that it reads. That is so if it reads a
+ * system column, or names a partition, which a row may enter or leave by a column that the statement does not read.
  */
 export const areUnknown = (catalog: Catalog, { relations, words }: Reach): boolean =>
-  words.has("xmin") || words.has("tableoid") || relations.values().some((relation) => catalog.isHeir(relation))
+  words.has("xmin") || words.has("tableoid") || relations.values().some((relation) => catalog.isChild(relation))
 
+/** `hasWholeRows`: the SQL may use columns without naming them, as by `*`, so its words alone do not list them. */
 export const of = ({ names, virtual }: Relation, used: Used, { hasWholeRows }: Reach): ReadColumns | undefined => {
-  if (names === null || (used.isByWords && hasWholeRows)) return undefined
+  if (names === null || (used.mayBeHidden && hasWholeRows)) return undefined
   // A plan prints a virtual column as its expression. So if one counts as used, the columns behind it are hidden.
   if (virtual?.some(used.has)) return undefined
   const read = names.filter(used.has).sort()

@@ -19,10 +19,7 @@ interface State {
 export class Requests {
   /** The quoted name of the function of `PlanFunction.ts`. */
   readonly planFunction: string
-  /**
-   * Whether the queries for a join's keys run at each miss, and are never deferred. One then costs more than the hits
-   * that it may win.
-   */
+  /** Whether the queries for a join's keys run at each miss, so that they cost more than the hits that they win. */
   readonly looksUpEachLoad: boolean
   readonly #states = new WeakMap<Source, State>()
   #lastId = 0
@@ -32,23 +29,23 @@ export class Requests {
     this.planFunction = planFunction
   }
 
-  /** The number under which a source's plans are kept. */
+  /** The id under which a source's plans are cached. */
   idOf(source: Source): number {
     return this.#stateOf(source).id
   }
 
-  /** Gives a source a new number, so that its statements are planned again. */
+  /** Gives a source a new id, so that its statements are planned again. */
   forget(source: Source): void {
     this.#stateOf(source).id = ++this.#lastId
   }
 
-  /** Starts a query outside its caller's context, unless its source is overdue. */
+  /** Starts a query outside its caller's context. It gives undefined if the source has too many overdue queries. */
   start<A>(source: Source, query: Effect.Effect<A>): Fiber.Fiber<A> | undefined {
     const isStalled = this.#stateOf(source).overdue.size >= maxOverdue
     return isStalled ? undefined : Effect.runFork(Effect.withTracerEnabled(query, false))
   }
 
-  /** Waits for a query until the `deadline`, which is a time of the monotonic clock. Nobody waits for an overdue one. */
+  /** Waits for a query until the `deadline` of the monotonic clock, unless the query is overdue already. */
   join<A>(source: Source, fiber: Fiber.Fiber<A>, deadline: number): Effect.Effect<Option.Option<A>> {
     const { overdue } = this.#stateOf(source)
     if (overdue.has(fiber)) return Effect.succeedNone
@@ -61,7 +58,7 @@ export class Requests {
     })
   }
 
-  /** Starts a query and waits for it. It gives undefined if there is no answer in time, or no connection by `connectedBy`. */
+  /** Runs a query. It gives undefined without an answer by `deadline`, or without a connection by `connectedBy`. */
   ask<A>(
     source: Source,
     query: Effect.Effect<A>,
@@ -74,6 +71,7 @@ export class Requests {
       const answerBy = (time: number) => Effect.map(this.join(source, fiber, time), Option.getOrUndefined)
       if (connectedBy >= deadline) return answerBy(deadline)
       return Effect.flatMap(RealTime.joinWithin(fiber, Math.max(connectedBy - RealTime.now(), 0)), (answer) =>
+        // While the pool has queued queries, this one is taken to be among them, and is given up at once.
         Option.isSome(answer) ? Effect.succeed(answer.value) : answerBy(source.queued ? 0 : deadline)
       )
     })

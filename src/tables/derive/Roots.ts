@@ -13,12 +13,13 @@ export interface Root {
   readonly output: ReadonlyArray<string>
 }
 
-/** The text of a plan, and of all that was asked beside it. */
+/** The JSON of a plan, and of the facts that came with it, such as the catalog's version. */
 export interface Answer {
   readonly plan: string
   readonly facts: string
 }
 
+/** Parses a plan, and removes the top node if `Rewritten.asSubquery` has added that. */
 const rootOf = ({ plan }: Answer): Root => {
   const top: Node = JSON.parse(plan)[0].Plan
   const [only, ...others] = top.Plans ?? []

@@ -16,10 +16,10 @@ import * as Pages from "../plan/Pages.ts"
 import * as Terms from "../plan/Terms.ts"
 import type { Listed } from "./Listed.ts"
 
-/** Texts of a column's values. It is undefined if any is uncertain, and the column then narrows nothing. */
-export type Texts = ReadonlyArray<string | null> | undefined
+/** The values, as texts, that a column may have in the rows read. If that is unknown, it is undefined. */
+export type ColumnValues = ReadonlyArray<string | null> | undefined
 
-/** A column whose values, in the narrowed rows of its scan, lead to another scan. */
+/** The other side of a join: a column whose values a key lookup reads from the narrowed rows of its scan. */
 export interface LookedUp {
   readonly scan: Scan
   readonly column: string
@@ -31,24 +31,27 @@ export interface Equality {
   readonly kind: Plain
   readonly values: ReadonlyArray<Exclude<Terms.Value, { readonly _tag: "LookedUp" }>>
   readonly lookedUp: ReadonlyArray<LookedUp>
-  readonly countsNulls: boolean
+  /** Whether the rows with a null match too, and all rows if one of the values is null, as under `NOT IN`. */
+  readonly nullMatchesAll: boolean
+  /** Gives the rows with some values in this column. It is undefined if the triggers do not record the column. */
   readonly where: ((texts: ReadonlyArray<string | null>) => Rows) | undefined
 }
 
 /** The rows that match `all` of some equalities, of which the most selective comes first. */
 export interface Term {
   readonly all: ReadonlyArray<Equality>
-  /** Those by which an index finds the rows, in the order of its columns. */
-  readonly byIndex: ReadonlyArray<Equality>
+  /** The equalities on the first columns of the best index, in the order of those columns. */
+  readonly indexPrefix: ReadonlyArray<Equality>
 }
 
 export interface Scan {
   /** The quoted name of its relation. */
   readonly relation: string
+  /** All rows of its table, with the columns that it reads, and the cause to report if it is not narrowed. */
   readonly whole: Rows
-  /** Its rows are those that match one of these. Without any, it counts as a whole. */
+  /** Its rows are those that match one of these terms. If that is undefined, they are the `whole` table. */
   readonly terms: ReadonlyArray<Term> | undefined
-  /** Those of all its terms. */
+  /** The equalities of all its terms. */
   readonly equalities: ReadonlyArray<Equality>
   /** Whether only a key lookup can tell its rows. */
   readonly isJoined: boolean
@@ -56,8 +59,8 @@ export interface Scan {
   readonly isPaged: boolean
 }
 
-/** The texts of each equality's `values` in one statement. */
-export type Known = ReadonlyMap<Equality, Texts>
+/** The `values` of each equality in one run of a statement. The looked-up ones are not among them. */
+export type KnownValues = ReadonlyMap<Equality, ColumnValues>
 
 /** The columns that a scan reads: all of them, and those that decide which rows are on its page, if they are fewer. */
 export interface Reads {
@@ -81,12 +84,12 @@ export const of = (
   const make = (scan: Nodes.Scan, whole: Rows, terms: ReadonlyArray<Terms.Term> | undefined): Scan => {
     const equalities = new Map<Terms.Equality, Equality>()
     const equalityOf = (equality: Terms.Equality) =>
-      equalities.getOrInsertComputed(equality, ({ column, countsNulls, values }) => ({
+      equalities.getOrInsertComputed(equality, ({ column, nullMatchesAll, values }) => ({
         column: column.name,
         kind: column.kind,
         values: values.filter((value) => value._tag !== "LookedUp"),
         lookedUp: values.flatMap((value) => (value._tag === "LookedUp" ? lookedUpBy(value.column) : [])),
-        countsNulls,
+        nullMatchesAll,
         where: listed.whereOf(declared.get(scan) ?? [], column)
       }))
     const indexPaths = terms?.map(Estimates.indexPathsOf) ?? []
@@ -95,7 +98,7 @@ export const of = (
       whole,
       terms: terms?.map((term, at) => ({
         all: term.map(equalityOf),
-        byIndex: indexPaths[at]?.[0]?.equalities.map(equalityOf) ?? []
+        indexPrefix: indexPaths[at]?.[0]?.equalities.map(equalityOf) ?? []
       })),
       equalities: [...equalities.values()],
       isJoined: equalities.keys().some(Terms.isLookedUp),
@@ -107,10 +110,11 @@ export const of = (
     const [[table] = [], terms, condition] = [declared.get(scan), narrowing.get(scan), options.conditions.get(scan)]
     if (table === undefined) continue
     const { all, deciding } = reads.get(scan) ?? {}
-    // A column that is only returned matters only in the page's own rows, which the result names without a key lookup.
-    const isWide = deciding !== undefined && (terms?.flat().some(Terms.isLookedUp) ?? true)
+    // A column that is only returned matters only in the page's own rows. So a broad scan is split in two: the page's
+    // rows, which the result names without a key lookup, with all columns; and the others, with the `deciding` ones.
+    const isBroad = deciding !== undefined && (terms?.flat().some(Terms.isLookedUp) ?? true)
     const shown =
-      isWide && condition
+      isBroad && condition
         ? Pages.shownOf(scan, condition, options.output, options.scope, options.isRecorded)
         : undefined
     if (shown !== undefined) pages.push(make(scan, { ...table.all, reads: all, cause: Causes.ofValues }, [[shown]]))
@@ -120,43 +124,43 @@ export const of = (
   return [...made.values(), ...pages]
 }
 
-/** The texts of the equalities that need no key lookup. */
+/** The values of the equalities that need no key lookup. All others are unknown. */
 export const withoutLookup =
-  (known: Known) =>
-  (equality: Equality): Texts =>
+  (known: KnownValues) =>
+  (equality: Equality): ColumnValues =>
     equality.lookedUp.length === 0 ? known.get(equality) : undefined
 
 /**
- * The rows of a scan, by the equalities of which `textsOf` is certain. If a term has none, they are the whole table.
+ * The rows of a scan, by the equalities whose values `valuesOf` knows. If a term has none, they are the whole table.
  * `cause` says why a key lookup has given no values.
  */
 export const rowsOf = (
   { terms, whole }: Scan,
-  textsOf: (equality: Equality) => Texts,
+  valuesOf: (equality: Equality) => ColumnValues,
   cause?: string
 ): ReadonlyArray<Rows> => {
   if (terms === undefined) return [whole]
   const all: Array<Rows> = []
   for (const term of terms) {
     const matched: Array<Rows> = []
-    let [isEmpty, widened]: [boolean, string | undefined] = [false, undefined]
+    let [isEmpty, causeOfWidening]: [boolean, string | undefined] = [false, undefined]
     for (const equality of term.all) {
-      const texts = textsOf(equality)
+      const texts = valuesOf(equality)
       isEmpty ||= texts?.length === 0
       const rows = texts && texts.length <= maxWhereValues ? equality.where?.(texts) : undefined
       if (rows !== undefined) matched.push(rows)
       else
-        widened ??=
+        causeOfWidening ??=
           equality.lookedUp.length > 0 && cause !== Causes.ofValues
             ? cause
-            : equality.countsNulls
+            : equality.nullMatchesAll
               ? Causes.ofNull
               : whole.cause
     }
     if (isEmpty) continue
     const [main, ...also] = matched
-    if (main === undefined) return [{ ...whole, cause: widened }]
-    all.push({ ...main, reads: whole.reads, also: also.length > 0 ? also : undefined, cause: widened })
+    if (main === undefined) return [{ ...whole, cause: causeOfWidening }]
+    all.push({ ...main, reads: whole.reads, also: also.length > 0 ? also : undefined, cause: causeOfWidening })
   }
   // A scan that can match no row still reads its table, whose triggers must work.
   return all.length === 0 ? [{ ...noneOf(whole), cause: undefined }] : all

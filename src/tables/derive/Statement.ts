@@ -1,6 +1,4 @@
-/**
- * The input from which a cached value's dependencies are derived: an SQL statement, and the pool that it was sent to.
- */
+/** What a cached value's dependencies are derived from: an SQL statement, and the pool that it was sent to. */
 import type * as Effect from "effect/Effect"
 
 /** A client or a pool of the application. Plans are kept for each such object, so make it once. */
@@ -25,7 +23,7 @@ export type Settings = ReadonlyArray<readonly [name: string, value: string]>
 export interface Statement {
   readonly source: Source
   readonly text: string
-  /** The values as they were when it was sent. */
+  /** The parameters as they were when the statement was sent. */
   readonly parameters: ReadonlyArray<unknown>
   /** The local settings that its transaction had by then. */
   readonly settings: Settings

@@ -22,29 +22,30 @@ const equalitiesOf = (condition: Condition): ReadonlyArray<Equals> =>
 export const of = (scan: Scan, { conditions, isRecorded, isSecured }: Options, narrowing: Narrowing): string => {
   const condition = conditions.get(scan)
   if (condition === undefined) return "the database has an operator = of its own"
-  const ofJoin = (source: Scan) => {
-    const { name } = source.relation
-    if (!narrowing.has(source)) return `it is joined to all rows of ${name}`
-    return isSecured(source)
+  const ofJoin = (joined: Scan) => {
+    const { name } = joined.relation
+    if (!narrowing.has(joined)) return `it is joined to all rows of ${name}`
+    return isSecured(joined)
       ? `a policy keeps a key lookup from reading ${name}`
       : `no index of ${name} begins with a column that narrows it`
   }
   const all = equalitiesOf(condition)
-  const sources = all
+  // The scans that this one is joined to, by columns whose values the triggers record.
+  const joinedScans = all
     .filter(({ column }) => isRecorded(column))
     .flatMap(({ operands }) => operands.flatMap((one) => (one._tag === "Column" ? one.column.scan : [])))
   const unrecorded = all.find(({ column }) => !isRecorded(column))
   // A join is likely to be more selective than a further filter.
-  if (unrecorded !== undefined && sources.length === 0)
+  if (unrecorded !== undefined && joinedScans.length === 0)
     return `its column ${unrecorded.column.name} is neither indexed nor declared`
-  const source = sources.find((one) => narrowing.has(one)) ?? sources[0]
+  const joined = joinedScans.find((one) => narrowing.has(one)) ?? joinedScans[0]
   const hasOr = (some: Condition): boolean =>
     some._tag === "Or" ? equalitiesOf(some).length > 0 : some._tag === "And" && some.parts.some(hasOr)
   if (hasOr(condition)) return "a branch of an OR does not narrow it"
-  if (source !== undefined && narrowing.has(source)) return ofJoin(source)
+  if (joined !== undefined && narrowing.has(joined)) return ofJoin(joined)
   if (scan.path.some((node) => Subqueries.hidesTest({ ...node, Plans: [] }, false)))
     return "PostgreSQL before 17 hides the test of an EXISTS or IN, as in a view or a policy"
-  if (source !== undefined) return ofJoin(source)
+  if (joined !== undefined) return ofJoin(joined)
   const isJoined = scan.path.some((node) => node["Join Type"] !== undefined || node["Subplan Name"] !== undefined)
   return isJoined && scan.path.slice(0, 1).flatMap(treeOf).some(isUnion)
     ? "it has no equality of its own, and a partitioned table or a union hides that of its join"

@@ -8,37 +8,36 @@ import { firstPlaceholder } from "../text/Shape.ts"
 import { type Column, namesOf, type Scan } from "./Nodes.ts"
 
 /** A value that is known without the tables. Only `IS NULL` and `IS NOT DISTINCT FROM` give a constant that is null. */
-export type Given =
-  /** With `ifNull`, it counts only if the parameter in that slot is null. */
+export type Input =
+  /** With `ifNull`, the constant counts only if the placeholder of that index is null. */
   | { readonly _tag: "Constant"; readonly text: string | null; readonly ifNull?: number }
   | { readonly _tag: "Parameter"; readonly slot: number; readonly isArray: boolean }
   | { readonly _tag: "Setting"; readonly name: string }
 
 export type Operand =
-  | Given
-  /**
-   * If it `isOrigin`, it is a column of one branch of a union, and the other operands are those of the other branches.
-   */
+  | Input
+  /** A column of a scan. If it `isOrigin`, it is that of one branch of a union, and each branch has an operand. */
   | { readonly _tag: "Column"; readonly column: Column; readonly isOrigin?: boolean }
 
 export type Condition =
-  /** The column equals one of the operands. If it `countsNulls`, it also holds if either side is null. */
+  /** The column equals one of the operands. With `nullMatchesAll`, it also holds if either side is null. */
   | {
       readonly _tag: "Equals"
       readonly column: Column
       readonly operands: ReadonlyArray<Operand>
-      readonly countsNulls?: boolean
+      readonly nullMatchesAll?: boolean
     }
   | { readonly _tag: "And" | "Or"; readonly parts: ReadonlyArray<Condition> }
 
+/** What the parser needs to know of the plan around a condition. */
 export interface Scope {
   /** The scan of an alias, if the plan calls its columns by their own names. */
   readonly scanOf: (alias: string) => Scan | undefined
-  /** The kind of each placeholder's type, or of its elements. */
+  /** Whether each placeholder, or each of its elements, is an integer, a UUID or a text. It is null otherwise. */
   readonly kinds: ReadonlyArray<Plain | null>
   /** Whether texts may be compared under a collation that calls different ones equal. */
   readonly hasLooseTexts: boolean
-  /** Whether a cast that the plan prints may hide another, to a domain. */
+  /** Whether a printed cast may hide a cast to a domain, which may change the value. */
   readonly hasHiddenCasts: boolean
   /** The conditions that follow from comparisons with subqueries, by the texts of those comparisons. */
   readonly implied?: ReadonlyMap<string, string>
@@ -46,7 +45,7 @@ export interface Scope {
   readonly originsOf?: (text: string) => ReadonlyArray<string>
 }
 
-const always: Condition = { _tag: "And", parts: [] }
+const alwaysTrue: Condition = { _tag: "And", parts: [] }
 
 /** Splits a text at each `separator` outside all quotes and brackets. */
 const split = (
@@ -58,7 +57,7 @@ const split = (
   for (const { 0: token, index } of text.matchAll(/'[^']*'|"[^"]*"|[()[\]]| AND | OR | = | IS DISTINCT FROM |, /g)) {
     if (token === "(" || token === "[") depth++
     else if (token === ")" || token === "]") depth--
-    // The parentheses that the caller has taken off were no pair.
+    // The outer parentheses that the caller has removed were no pair, as in `(a) AND (b)`.
     if (depth < 0) return [text]
     if (depth > 0 || token !== separator) continue
     parts.push(text.slice(from, index))
@@ -75,14 +74,14 @@ const casts: Readonly<Record<string, Plain>> = {
   bigint: "integer"
 }
 
-/** Takes a cast to one of the kinds off an expression. One that may hide another stays, and so is not understood. */
+/** Strips a cast to an integer, a UUID or a text. If it may hide another cast, it stays, and is not understood. */
 const uncast = (text: string, { hasHiddenCasts }: Scope): readonly [inner: string, cast: Plain | undefined] => {
   if (hasHiddenCasts) return [text, undefined]
   const [, inner, type = ""] = /^\((.*)\)::(text|uuid|smallint|integer|bigint)(?:\[\])?$/s.exec(text) ?? []
   return inner === undefined ? [text, undefined] : [inner, casts[type]]
 }
 
-/** The column of a scan that an expression is, perhaps under a cast that keeps its values apart. */
+/** Parses an expression that is a column of a scan, perhaps under a cast that keeps different values apart. */
 export const columnOf = (expression: string, scope: Scope): Column | undefined => {
   const [text, cast] = uncast(expression, scope)
   const [alias, name] = namesOf(text)
@@ -91,7 +90,7 @@ export const columnOf = (expression: string, scope: Scope): Column | undefined =
   const columns = scan?.relation.columns ?? {}
   const traits = Object.hasOwn(columns, name) ? columns[name] : undefined
   if (scope.hasLooseTexts && (cast ?? traits?.kind) === "text") return undefined
-  // Several texts are cast to the number 7, but the number only to one text.
+  // Both "7" and "07" are cast to the number 7, so such a cast is not exact. A cast to text is.
   const isExact = cast === undefined || cast === "text" || cast === traits?.kind
   return scan && traits && isExact ? { ...traits, scan, name, text } : undefined
 }
@@ -99,14 +98,14 @@ export const columnOf = (expression: string, scope: Scope): Column | undefined =
 /** Matches a string with its type. The types of fixed length ignore blanks, or cut the other side. */
 const typedString = /^'((?:[^'\\]|'')*)'::(?!(?:name|bpchar|"char")(?:\[\])?$)(?:[\w."]+|character varying)(\[\])?$/
 
-const parameterOf = (text: string, cast: Plain | undefined, isArray: boolean, { kinds }: Scope): Given | undefined => {
+const parameterOf = (text: string, cast: Plain | undefined, isArray: boolean, { kinds }: Scope): Input | undefined => {
   const slot = Number(/^\$(\d+)$/.exec(text)?.[1]) - firstPlaceholder
   const kind = kinds[slot] ?? undefined
-  // The number that is sent as "07" has the text "7".
+  // A number that is sent as "07" and cast to text becomes "7", so its parameter does not tell the value.
   return kind !== undefined && (cast !== "text" || kind === "text") ? { _tag: "Parameter", slot, isArray } : undefined
 }
 
-/** `outerCast` is that of the array in which it stands. */
+/** Parses a parameter, a setting, a constant or a column. `outerCast` is the cast of the array around it. */
 const operandOf = (expression: string, scope: Scope, outerCast?: Plain): Operand | undefined => {
   const [text, ownCast] = uncast(expression, scope)
   if (ownCast !== undefined && outerCast !== undefined) return undefined
@@ -130,7 +129,7 @@ const membersOf = (array: string, scope: Scope): ReadonlyArray<Operand | undefin
   return constants?.split(",").map((text) => ({ _tag: "Constant", text })) ?? [parameterOf(text, cast, true, scope)]
 }
 
-/** The operands for the other side of an equality. Without a cast, that cannot be a column of another kind. */
+/** The operands that a column is compared with, one for each branch of a union. Undefined is "not understood". */
 const operandsOf = (
   expression: string,
   { kind }: Column,
@@ -150,6 +149,7 @@ const operandsOf = (
       relation === undefined
         ? /^\d+$/.test(origin) && kind !== "integer"
         : relation.names?.includes(name) && (kind !== "text" || !isText)
+    // An origin of another type cannot be the compared column, unless there is a cast, so it is skipped.
     return isOther && !isCast && cast === undefined ? [] : [undefined]
   })
   return operands.length === 0 ? [undefined] : operands
@@ -157,19 +157,19 @@ const operandsOf = (
 
 const equality = (left: string, right: string, scope: Scope): Condition => {
   const column = columnOf(left, scope)
-  if (column === undefined) return always
+  if (column === undefined) return alwaysTrue
   const array = /^ANY \((.*)\)$/s.exec(right)?.[1]
   const operands =
     array === undefined ? operandsOf(right, column, left !== column.text, scope) : membersOf(array, scope)
-  return operands.every((operand) => operand !== undefined) ? { _tag: "Equals", column, operands } : always
+  return operands.every((operand) => operand !== undefined) ? { _tag: "Equals", column, operands } : alwaysTrue
 }
 
 /** `IS NOT DISTINCT FROM` is an equality that also holds for two nulls. */
-const sameness = (left: string, right: string, scope: Scope): Condition => {
+const nullSafe = (left: string, right: string, scope: Scope): Condition => {
   const [column, operand] = [columnOf(left, scope), operandOf(right, scope)]
-  if (column === undefined || operand === undefined) return always
-  const none: Given = { _tag: "Constant", text: null, ...(operand._tag === "Parameter" && { ifNull: operand.slot }) }
-  return { _tag: "Equals", column, operands: operand._tag === "Constant" ? [operand] : [operand, none] }
+  if (column === undefined || operand === undefined) return alwaysTrue
+  const orNull: Input = { _tag: "Constant", text: null, ...(operand._tag === "Parameter" && { ifNull: operand.slot }) }
+  return { _tag: "Equals", column, operands: operand._tag === "Constant" ? [operand] : [operand, orNull] }
 }
 
 /** Longer conditions are not read, since they may hold a string of any size. */
@@ -177,7 +177,7 @@ const maxLength = 50_000
 
 export const parse = (printed: string | undefined, scope: Scope): Condition => {
   const text = scope.implied?.get(printed ?? "") ?? printed
-  if (text === undefined || text.length > maxLength || !text.startsWith("(") || !text.endsWith(")")) return always
+  if (text === undefined || text.length > maxLength || !text.startsWith("(") || !text.endsWith(")")) return alwaysTrue
   const inner = text.slice(1, -1)
   const [all, any] = [split(inner, " AND "), split(inner, " OR ")]
   if (all.length > 1) return { _tag: "And", parts: all.map((part) => parse(part, scope)) }
@@ -185,12 +185,12 @@ export const parse = (printed: string | undefined, scope: Scope): Condition => {
   const [left = "", right] = split(inner, " = ")
   if (right !== undefined) return { _tag: "And", parts: [equality(left, right, scope), equality(right, left, scope)] }
   const [one = "", other] = split(/^NOT \((.*)\)$/s.exec(inner)?.[1] ?? "", " IS DISTINCT FROM ")
-  if (other !== undefined) return { _tag: "And", parts: [sameness(one, other, scope), sameness(other, one, scope)] }
+  if (other !== undefined) return { _tag: "And", parts: [nullSafe(one, other, scope), nullSafe(other, one, scope)] }
   const column = inner.endsWith(" IS NULL") ? columnOf(inner.slice(0, -" IS NULL".length), scope) : undefined
-  return column === undefined ? always : { _tag: "Equals", column, operands: [{ _tag: "Constant", text: null }] }
+  return column === undefined ? alwaysTrue : { _tag: "Equals", column, operands: [{ _tag: "Constant", text: null }] }
 }
 
-/** The parts of a condition that only `AND` and `OR` combine. In a filter, such a part may as well be false as null. */
+/** Splits a condition at each `AND` and `OR`. In a filter, it makes no difference if such a part is false or null. */
 export const atomsOf = (text: string | undefined): ReadonlyArray<string> => {
   if (text === undefined || text.length > maxLength) return []
   const inner = /^\((.*)\)$/s.exec(text)?.[1] ?? ""
@@ -199,15 +199,15 @@ export const atomsOf = (text: string | undefined): ReadonlyArray<string> => {
 
 export type Equals = Extract<Condition, { readonly _tag: "Equals" }>
 
-/** Drops the equalities that do not pass a test. */
+/** Replaces the equalities that do not pass a test by `true`. */
 export const keep = (condition: Condition, test: (equals: Equals) => boolean): Condition => {
-  if (condition._tag === "Equals") return test(condition) ? condition : always
+  if (condition._tag === "Equals") return test(condition) ? condition : alwaysTrue
   return { ...condition, parts: condition.parts.map((part) => keep(part, test)) }
 }
 
 /** The equalities that hold in each row for which the condition does. */
-export const certainOf = (condition: Condition): ReadonlyArray<Equals> =>
-  condition._tag === "Equals" ? [condition] : condition._tag === "And" ? condition.parts.flatMap(certainOf) : []
+export const conjunctsOf = (condition: Condition): ReadonlyArray<Equals> =>
+  condition._tag === "Equals" ? [condition] : condition._tag === "And" ? condition.parts.flatMap(conjunctsOf) : []
 
 /** Whether an operand is that of `IS NULL`. */
 export const isNull = (operand: { readonly _tag: string }): boolean => "text" in operand && operand.text === null

@@ -16,11 +16,12 @@ const manyValues = 100_000
 
 const sum = (numbers: ReadonlyArray<number>) => numbers.reduce((all, one) => all + one, 0)
 
+/** How many values an operand stands for. A result is taken to have 20 rows. */
 const countOf = (value: Value) => (value._tag === "LookedUp" ? value.count : value._tag === "Output" ? 20 : 1)
 
 const valuesIn = ({ values }: Equality) => sum(values.map(countOf))
 
-/** A table has at least as many rows as a column has values. */
+/** Estimates the rows of a column's table, which has at least as many rows as any column has distinct values. */
 const sizeOf = ({ scan }: Column) =>
   Math.max(1, ...Object.values(scan.relation.columns ?? {}).map(({ distinct }) => distinct))
 
@@ -42,8 +43,8 @@ export const bySelectivity = (one: Equality, other: Equality): number =>
 
 const indexesOf = ([first]: Term) => first?.column.scan.relation.indexes ?? []
 
-/** How many rows a term names at most, if it has each column of a unique index. */
-const keysOf = (term: Term): number =>
+/** How many rows a term matches at most if it covers a unique index, and otherwise infinity. */
+const rowCap = (term: Term): number =>
   Math.min(
     ...indexesOf(term).map(({ columns, isUnique }) => {
       const equalities = columns.map((name) => term.find(({ column }) => column.name === name))
@@ -56,18 +57,18 @@ const keysOf = (term: Term): number =>
 export const shareOf = (terms: ReadonlyArray<Term>): number =>
   sum(
     terms.map((term) =>
-      Math.min(...term.map(shareOfEquality), term[0] ? keysOf(term) / Math.max(sizeOf(term[0].column), manyValues) : 1)
+      Math.min(...term.map(shareOfEquality), term[0] ? rowCap(term) / Math.max(sizeOf(term[0].column), manyValues) : 1)
     )
   )
 
 export const rowsOf = (terms: ReadonlyArray<Term>): number => {
   const rowsOfEquality = (one: Equality) => valuesIn(one) * (sizeOf(one.column) / Math.max(one.column.distinct, 1))
-  return sum(terms.map((term) => Math.min(...term.map(rowsOfEquality), keysOf(term))))
+  return sum(terms.map((term) => Math.min(...term.map(rowsOfEquality), rowCap(term))))
 }
 
 /** How an index finds the rows of a term. */
 export interface IndexPath {
-  /** Those for the first columns of the index, in its order. */
+  /** The term's equalities on the first columns of the index, in the index's order. */
   readonly equalities: Term
   /** The index's next column, by which it gives these rows in order. */
   readonly order: string | null | undefined
@@ -84,5 +85,5 @@ export const indexPathsOf = (term: Term): ReadonlyArray<IndexPath> => {
       return { equalities: found.slice(0, length).filter((one) => one !== undefined), order: columns[length] }
     })
     .filter(({ equalities }) => equalities.length > 0)
-    .sort((one, other) => keysOf(one.equalities) - keysOf(other.equalities) || costOf(one) - costOf(other))
+    .sort((one, other) => rowCap(one.equalities) - rowCap(other.equalities) || costOf(one) - costOf(other))
 }

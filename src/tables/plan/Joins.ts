@@ -9,11 +9,11 @@ import { type Column, isUnion, type Node, type Scan, sideOf } from "./Nodes.ts"
 import * as Origins from "./Origins.ts"
 import type { Subqueries } from "./Subqueries.ts"
 
-/** Through these nodes, a row changes only the rows that it is a part of. That is not so for a limit or a window. */
-const passing = /^(?:Hash|Sort|Incremental Sort|Materialize|Result|Nested Loop|Hash Join|Merge Join)$/
+/** Above these nodes, an input row affects only the rows made of it. Under a limit or a window, it affects others. */
+const rowWiseNodes = /^(?:Hash|Sort|Incremental Sort|Materialize|Result|Nested Loop|Hash Join|Merge Join)$/
 
 /** The sides of each kind of join on which a row without a partner has no effect. */
-const droppedSides: Readonly<Record<string, ReadonlyArray<string | undefined>>> = {
+const filteredSides: Readonly<Record<string, ReadonlyArray<string | undefined>>> = {
   Inner: ["Outer", "Inner"],
   Semi: ["Outer", "Inner"],
   Left: ["Inner"],
@@ -25,7 +25,7 @@ const droppedSides: Readonly<Record<string, ReadonlyArray<string | undefined>>> 
 const sharesSubquery = ({ path }: Scan, union: Node) =>
   path.slice(path.indexOf(union)).some((node) => sideOf(node) === "SubPlan")
 
-/** Whether an operand in a condition of the scan always stands for what its name says. */
+/** Whether an operand means what the plan prints. Under a union, a plan prints only the first branch's names. */
 const isReliable = (operand: Conditions.Operand, scan: Scan, hasUnion: boolean): boolean => {
   // A branch of `UNION` may have a parameter where the others have a column. A partition cannot.
   if (operand._tag === "Parameter")
@@ -42,7 +42,7 @@ const groupKeyOf = (node: Node) => {
   return /^(?:Aggregate|Group)$/.test(node["Node Type"]) && !node["Grouping Sets"] ? node["Group Key"] : undefined
 }
 
-/** Whether a column of the scan may be null above it, although it is in no row. */
+/** Whether an outer join or a grouping set above the scan may make a null that none of its rows has. */
 const mayBeNulled = ({ path }: Scan) =>
   path.some((node, at) => {
     const [type = "Inner", side] = [path[at - 1]?.["Join Type"], sideOf(node)]
@@ -50,7 +50,7 @@ const mayBeNulled = ({ path }: Scan) =>
     return node["Grouping Sets"] !== undefined || ((side === "Outer" || side === "Inner") && !isKept)
   })
 
-/** `hasUnion` says whether the statement has the keyword. */
+/** Walks from the scan to the root, and collects its conditions. `hasUnion`: the statement may have a `UNION`. */
 export const conditionOf = (
   scan: Scan,
   scope: Conditions.Scope,
@@ -73,19 +73,20 @@ export const conditionOf = (
   let below = scan.node
   for (const node of scan.path.toReversed().slice(1)) {
     const side = sideOf(below)
-    const { countsNulls = false, text } = tests.get(below) ?? {}
-    for (const equals of Conditions.certainOf(Conditions.parse(text, scope))) {
+    // If `below` is the top of a subquery, its test is the comparison with the outer query, as of an `IN`.
+    const { nullMatchesAll = false, text } = tests.get(below) ?? {}
+    for (const equals of Conditions.conjunctsOf(Conditions.parse(text, scope))) {
       const { column, operands } = equals
       const sources = operands.flatMap((operand) => (operand._tag === "Column" ? operand.column.scan : []))
       if (column.scan !== scan || !isGroupedBy(column) || sources.some(({ path }) => path.some(isUnion))) continue
-      if (countsNulls && [scan, ...sources].some(mayBeNulled)) continue
-      if (operands.every((one) => isReliable(one, scan, hasUnion))) parts.push({ ...equals, countsNulls })
+      if (nullMatchesAll && [scan, ...sources].some(mayBeNulled)) continue
+      if (operands.every((one) => isReliable(one, scan, hasUnion))) parts.push({ ...equals, nullMatchesAll })
     }
     if (side !== "Outer" && side !== "Inner") break
     const key = groupKeyOf(node)
     if (key !== undefined) groupKeys.push(key)
-    else if (!passing.test(node["Node Type"])) break
-    if (droppedSides[node["Join Type"] ?? ""]?.includes(side)) {
+    else if (!rowWiseNodes.test(node["Node Type"])) break
+    if (filteredSides[node["Join Type"] ?? ""]?.includes(side)) {
       add(
         [node["Join Filter"], node["Hash Cond"], node["Merge Cond"]],
         // An outer join below may have made the null, for the lack of a row.

@@ -14,7 +14,7 @@ import { type Equality, isLookedUp, type Term, type Value } from "./Terms.ts"
 
 /**
  * The narrowed scans, each after those from which it looks keys up. A scan's rows are those that match one of its
- * terms.
+ * **terms**, and a term is a conjunction of equalities.
  */
 export type Narrowing = ReadonlyMap<Scan, ReadonlyArray<Term>>
 
@@ -35,8 +35,8 @@ export interface Options {
 /** Several `OR`s multiply a scan's terms. Beyond so many, the less selective ones are left out. */
 const maxTerms = 16
 
-/** The terms of the rows that match one of each list. */
-const combined = (lists: ReadonlyArray<ReadonlyArray<Term>>): ReadonlyArray<Term> | undefined => {
+/** The `AND` of several disjunctions of terms, multiplied out into one. It is undefined if there are none. */
+const conjunctionOf = (lists: ReadonlyArray<ReadonlyArray<Term>>): ReadonlyArray<Term> | undefined => {
   const [first, ...others] = lists.toSorted((one, other) => Estimates.shareOf(one) - Estimates.shareOf(other))
   if (first === undefined) return undefined
   let terms = first
@@ -58,7 +58,7 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
 
   const valuesOf = (
     operand: Conditions.Operand,
-    { column: target, countsNulls }: Conditions.Equals
+    { column: target, nullMatchesAll }: Conditions.Equals
   ): ReadonlyArray<Value> | undefined => {
     if (operand._tag !== "Column") return [operand]
     const { column } = operand
@@ -66,14 +66,15 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     const at = output.indexOf(column.text)
     if (at >= 0 && onlyAddsColumns(target.scan, column.scan)) return [{ _tag: "Output", at }]
     const terms = narrowed.get(column.scan)
-    // A source scan that is narrowed by the result's values only adds columns. So does the target then, or the source
-    // would affect which rows are returned.
+    // The joined scan must be narrowed first. If the result's values narrow it, it only adds columns to the result. So
+    // does the target then, or the joined scan would affect which rows are returned.
     if (terms === undefined) return undefined
-    const same = terms.map((term) => term.find((one) => one.column.name === column.name))
-    if (same.every((one) => one !== undefined)) {
-      const values = same.flatMap((one) => one.values)
-      if (!countsNulls) return values.filter((value) => !Conditions.isNull(value))
-      if (!same.some((one) => one.countsNulls)) return values
+    // If the joined scan is narrowed by the join's own column, its values carry over without a key lookup.
+    const onJoinColumn = terms.map((term) => term.find((one) => one.column.name === column.name))
+    if (onJoinColumn.every((one) => one !== undefined)) {
+      const values = onJoinColumn.flatMap((one) => one.values)
+      if (!nullMatchesAll) return values.filter((value) => !Conditions.isNull(value))
+      if (!onJoinColumn.some((one) => one.nullMatchesAll)) return values
     }
     if (!terms.every(canLookUp) || isSecured(column.scan)) return undefined
     return [{ _tag: "LookedUp", column, count: Estimates.rowsOf(terms) }]
@@ -81,23 +82,24 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
 
   const termsOf = (condition: Conditions.Condition, mayLookUp: boolean): ReadonlyArray<Term> | undefined => {
     if (condition._tag === "Equals") {
-      const { column, countsNulls = false, operands } = condition
+      const { column, nullMatchesAll = false, operands } = condition
       const values = operands.map((operand) => valuesOf(operand, condition))
       if (!isRecorded(column) || !values.every((some) => some !== undefined)) return undefined
-      const equality: Equality = { column, values: values.flat(), countsNulls }
+      const equality: Equality = { column, values: values.flat(), nullMatchesAll }
       return mayLookUp || !isLookedUp(equality) ? [[equality]] : undefined
     }
     const parts = condition.parts.map((part) => termsOf(part, mayLookUp))
-    if (condition._tag === "And") return combined(parts.filter((terms) => terms !== undefined))
+    if (condition._tag === "And") return conjunctionOf(parts.filter((terms) => terms !== undefined))
     return parts.every((terms) => terms !== undefined) ? parts.flat() : undefined
   }
 
-  /** A key lookup costs a query, so it must at least halve the rows. */
+  /** Chooses between the terms with and without key lookups. A lookup costs a query, so it must halve the rows. */
   const choose = (condition: Conditions.Condition) => {
     const [direct, joined] = [termsOf(condition, false), termsOf(condition, true)]
     if (direct === undefined || joined === undefined) return joined
     return !avoidsLookups && 2 * Estimates.shareOf(joined) < Estimates.shareOf(direct) ? joined : direct
   }
+  /** The lowest rank is narrowed first. With `avoidsLookups`, a scan that needs a lookup comes after all others. */
   const rankOf = (terms: ReadonlyArray<Term> | undefined) =>
     terms === undefined
       ? Infinity
@@ -105,17 +107,17 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
 
   // Among equals, a scan that a join finds by its key comes last, since it gains the most from the others.
   const isFoundByKey = (condition: Conditions.Condition) =>
-    Conditions.certainOf(condition).some(({ column, operands }) => column.isUnique && operands[0]?._tag === "Column")
-  let open = [...conditions].sort(([, one], [, other]) => Number(isFoundByKey(one)) - Number(isFoundByKey(other)))
+    Conditions.conjunctsOf(condition).some(({ column, operands }) => column.isUnique && operands[0]?._tag === "Column")
+  let remaining = [...conditions].sort(([, one], [, other]) => Number(isFoundByKey(one)) - Number(isFoundByKey(other)))
   for (;;) {
-    const ranks = open.map(([, condition]) => rankOf(choose(condition)))
+    const ranks = remaining.map(([, condition]) => rankOf(choose(condition)))
     const best = Math.min(...ranks)
     if (best === Infinity) return narrowed
     // Scans of about the same rank share a round, or a thousand partitions would take a thousand.
-    for (const [scan, condition] of open.filter((_, at) => (ranks[at] ?? Infinity) <= 2 * best)) {
+    for (const [scan, condition] of remaining.filter((_, at) => (ranks[at] ?? Infinity) <= 2 * best)) {
       const terms = choose(condition)
       if (terms !== undefined) narrowed.set(scan, terms)
     }
-    open = open.filter(([scan]) => !narrowed.has(scan))
+    remaining = remaining.filter(([scan]) => !narrowed.has(scan))
   }
 }

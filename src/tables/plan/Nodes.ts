@@ -32,7 +32,7 @@ export interface Scan {
   readonly relation: Relation
 }
 
-/** A column of a scan, whose equal values have equal texts. */
+/** A column of a scan, of a type whose equal values have equal texts: an integer, a UUID or a text. */
 export interface Column extends Traits {
   readonly scan: Scan
   readonly name: string
@@ -40,7 +40,7 @@ export interface Column extends Traits {
   readonly text: string
 }
 
-/** How a node hangs on its parent: `Outer`, `Inner`, `SubPlan`, `InitPlan`, `Member` or `Subquery`. */
+/** A node's role for its parent: `Outer`, `Inner`, `SubPlan`, `InitPlan`, `Member` or `Subquery`. */
 export const sideOf = (node: Node): string | undefined => node["Parent Relationship"]
 
 export const childOf = (node: Node, side: string): Node | undefined => node.Plans?.find((one) => sideOf(one) === side)
@@ -57,7 +57,7 @@ export const treeOf = (node: Node): ReadonlyArray<Node> => [node, ...(node.Plans
 /** Whether a node has the rows of several scans. The plan names their columns after the first. */
 export const isUnion = (node: Node): boolean => /Append|Recursive Union|SetOp/.test(node["Node Type"])
 
-/** The expressions by which a node chooses, groups or orders rows, among its other texts. */
+/** All strings of a node but its outputs and children. They include its conditions, group keys and sort keys. */
 export const textsOf = ({ Output: _, Plans: __, ...fields }: Node): ReadonlyArray<string> => {
   const flatten = (value: unknown): ReadonlyArray<string> =>
     typeof value === "string" ? [value] : Object.values(value ?? {}).flatMap(flatten)

@@ -10,12 +10,12 @@ import { childOf, isUnion, type Node, namesOf, sideOf } from "./Nodes.ts"
 
 type Path = ReadonlyArray<Node>
 
-/** The paths from the root to the nodes that have an alias, by that. */
+/** For each alias, the nodes from the root down to the node that has it. */
 export type Paths = ReadonlyMap<string, Path>
 
 const membersOf = (union: Node) => union.Plans?.filter((node) => sideOf(node) === "Member") ?? []
 
-/** The origins of an expression that the last node of `path` has. One that the plan does not tell is the empty text. */
+/** The origins of an expression in the last node of `path`. An origin that the plan does not tell is `""`. */
 export const of = (text: string, path: Path, paths: Paths): ReadonlyArray<string> => {
   const found = paths.get(namesOf(text)[0] ?? "") ?? []
   const at = found.findIndex((node) => isUnion(node) && !path.includes(node))

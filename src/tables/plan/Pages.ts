@@ -10,7 +10,7 @@ import { type Column, childOf, isUnion, type Node, patternOf, type Scan, sideOf,
 import type { Equality } from "./Terms.ts"
 
 /** Whether each row that comes out of the scan reaches the result as it is, or is dropped. */
-const isPlain = ({ node: leaf, path }: Scan) =>
+const passesRowsThrough = ({ node: leaf, path }: Scan) =>
   path.every((node, at) => {
     const [side, type] = [sideOf(node), node["Node Type"]]
     if (at > 0 && side !== "Outer" && !(side === "Inner" && path[at - 1]?.["Join Type"] === "Inner")) return false
@@ -19,8 +19,9 @@ const isPlain = ({ node: leaf, path }: Scan) =>
     return node === leaf || /^(?:Sort|Result|Nested Loop|Materialize)$/.test(type)
   })
 
-/** Whether the result is a page of such rows. */
-export const isPaged = (scan: Scan): boolean => isPlain(scan) && scan.path.some((node) => node["Node Type"] === "Limit")
+/** Whether the scan's rows reach the result in that way, and through a `LIMIT`. */
+export const isPaged = (scan: Scan): boolean =>
+  passesRowsThrough(scan) && scan.path.some((node) => node["Node Type"] === "Limit")
 
 /** Whether the result is a page of a scan's rows in the order of one of its columns. */
 export const isOrderedBy = (scan: Scan, column: string): boolean => {
@@ -28,21 +29,21 @@ export const isOrderedBy = (scan: Scan, column: string): boolean => {
   return isPaged(scan) && scan.path.some((node) => key.test(node["Sort Key"]?.[0] ?? ""))
 }
 
-/** The plan without the outputs on the way from a paged scan to the result. What it still uses decides on the page's rows. */
+/** Removes the outputs between a paged scan and the result. The columns still in use decide which rows are returned. */
 export const withoutOutputs = (node: Node, scan: Scan): Node =>
   scan.path.includes(node)
     ? { ...node, Output: [], Plans: (node.Plans ?? []).map((child) => withoutOutputs(child, scan)) }
     : node
 
-/** The equalities for the rows on a page by the columns by which their scan is joined, if the result has those. */
+/** Equalities that name a scan's rows on the page by a join's column, if the result has either side of the join. */
 const shownByJoins = (condition: Conditions.Condition, output: ReadonlyArray<string>): ReadonlyArray<Equality> =>
-  Conditions.certainOf(condition).flatMap(({ column, operands: [operand, ...others] }) => {
+  Conditions.conjunctsOf(condition).flatMap(({ column, operands: [operand, ...others] }) => {
     if (operand?._tag !== "Column" || others.length > 0 || operand.column.kind !== column.kind) return []
     const at = Math.max(output.indexOf(column.text), output.indexOf(operand.column.text))
-    return at < 0 ? [] : { column, values: [{ _tag: "Output", at }], countsNulls: false }
+    return at < 0 ? [] : { column, values: [{ _tag: "Output", at }], nullMatchesAll: false }
   })
 
-/** The same by the scan's unique columns. No join keeps those from being null, so the rows with a null count too. */
+/** Equalities that name them by a unique column in the result. No join rules out a null, so null matches too. */
 const shownByKeys = (scan: Scan, output: ReadonlyArray<string>, scope: Conditions.Scope): ReadonlyArray<Equality> =>
   output.flatMap((text, at) => {
     const column = Conditions.columnOf(text, scope)
@@ -53,11 +54,11 @@ const shownByKeys = (scan: Scan, output: ReadonlyArray<string>, scope: Condition
         { _tag: "Output", at },
         { _tag: "Constant", text: null }
       ],
-      countsNulls: false
+      nullMatchesAll: false
     }
   })
 
-/** The most selective equality for the rows of a scan that are on the page, if the result has a column that names them. */
+/** The most selective equality that names a scan's rows on the page by a column of the result, if there is one. */
 export const shownOf = (
   scan: Scan,
   condition: Conditions.Condition,
@@ -85,7 +86,7 @@ const givesOneRowAtMost = (node: Node | undefined, scope: Conditions.Scope): boo
         (node["Inner Unique"] === true || givesOneRowAtMost(childOf(node, "Inner"), scope))
       )
     case "Seq Scan":
-      return Conditions.certainOf(Conditions.parse(node.Filter, scope)).some(
+      return Conditions.conjunctsOf(Conditions.parse(node.Filter, scope)).some(
         ({ column, operands }) =>
           column.scan.node === node && column.isUnique && operands.length === 1 && operands.every(isOneValue(node))
       )
@@ -99,14 +100,15 @@ const isOneValue = (node: Node) => (operand: Conditions.Operand) =>
     ? operand.column.scan.node !== node
     : !Conditions.isNull(operand) && !(operand._tag === "Parameter" && operand.isArray)
 
-/** Whether a text may use what a branch gives. */
+/** Whether an expression of the plan may use an output or a table of a branch. */
 const uses = (text: string, branch: Node) =>
   (branch.Output ?? []).some((output) => text.includes(output.replace(/^\(+|\)+$/g, ""))) ||
   treeOf(branch).some(({ Alias }) => Alias !== undefined && new RegExp(`(?<!\\w)${patternOf(Alias)}\\.`).test(text))
 
 /** The left joins and subqueries that only add columns to the rows of a scan. */
 export const outputOnlyBranches = (source: Scan, scope: Conditions.Scope): ReadonlyArray<Node> => {
-  if (!isPlain(source)) return []
+  if (!passesRowsThrough(source)) return []
+  // The spine leads from the root to the scan, and a branch is any other child of its nodes.
   const spine = source.path
   const branches = spine.flatMap((parent, at) => {
     const isLimited = spine.slice(0, at).some((node) => node["Node Type"] === "Limit")

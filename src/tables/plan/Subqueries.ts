@@ -15,16 +15,16 @@ import { childOf, type Node, pathsOf, patternOf, sideOf, textsOf, treeOf } from 
 import type { Paths } from "./Origins.ts"
 
 export interface Test {
-  /** The condition without which a row of the subquery has no effect, apart from nulls. */
+  /** The comparison, as in `(todos.org = members.org)`. A row that fails it has no effect, apart from nulls. */
   readonly text: string
-  /** Whether null differs from false there, as under `NOT`. A null on either side then makes any other row count. */
-  readonly countsNulls: boolean
+  /** Whether null differs from false for the test, as under `NOT`. A null on either side then makes any row count. */
+  readonly nullMatchesAll: boolean
 }
 
 export interface Subqueries {
   /** The test of each subquery that has one, by its topmost node. */
   readonly tests: ReadonlyMap<Node, Test>
-  /** For the text of a test, a condition that holds for some row of its subquery if the test is true. */
+  /** By the printed text of a test, a condition that holds for some row of its subquery if the test is true. */
   readonly implied: ReadonlyMap<string, string>
   /** Where each alias stands, so that a column can be followed into a subquery. */
   readonly paths: Paths
@@ -34,7 +34,7 @@ export const none: Subqueries = { tests: new Map(), implied: new Map(), paths: n
 
 const allTextsOf = ({ "Subplan Name": _, ...node }: Node) => [...textsOf(node), ...(node.Output ?? [])]
 
-/** Each part of a text that stands in parentheses, with these. */
+/** Each parenthesized part of a text, at any depth, with its parentheses. */
 const groupsOf = (text: string): ReadonlyArray<string> => {
   const open: Array<number> = []
   return [...text.matchAll(/'[^']*'|"[^"]*"|[()]/g)].flatMap(({ 0: token, index }) => {
@@ -43,7 +43,7 @@ const groupsOf = (text: string): ReadonlyArray<string> => {
   })
 }
 
-/** PostgreSQL 12 and 13 keep two plans of an `EXISTS`, which give the same answer. The hashed one lacks the condition. */
+/** PostgreSQL 12 and 13 keep two equivalent plans of an `EXISTS`. Drops the hashed one, which lacks the condition. */
 export const withoutAlternatives = (node: Node): Node => {
   if (node.Plans === undefined) return node
   const text = allTextsOf(node)
@@ -53,7 +53,7 @@ export const withoutAlternatives = (node: Node): Node => {
   return { ...node, Plans: needed.map(withoutAlternatives) }
 }
 
-/** Whether a plan has a subquery whose test it does not print. Before PostgreSQL 17, an `IN` looks like a scalar one. */
+/** Whether a plan omits a subquery's test. Before version 17, `IN` looks like a scalar subquery, hence `hasIn`. */
 export const hidesTest = (root: Node, hasIn: boolean): boolean => {
   const hidden = hasIn ? /\((?:hashed )?SubPlan \d+\)(?!\.)/ : /\(hashed SubPlan \d+\)(?!\.)/
   return treeOf(root).some((node) => allTextsOf(node).some((text) => hidden.test(text)))
@@ -71,20 +71,20 @@ const filtersOf = (node: Node | undefined): ReadonlyArray<string> => {
   ].flat(2)
 }
 
-/** A column of a subquery's result, if it is a column of one of its own scans. */
+/** A column of a subquery's result. It is `NULL`, which narrows nothing, unless one of its own scans gives it. */
 const outputOf = (subquery: Node, at: number): string => {
   const output = subquery.Output?.[at] ?? ""
   const isOwn = ({ Alias }: Node) => Alias !== undefined && new RegExp(`^\\(?${patternOf(Alias)}\\.`).test(output)
   return treeOf(subquery).some(isOwn) && !output.endsWith("[]") ? output : "NULL"
 }
 
-/** `words` are those that the statement reaches. */
+/** `words` are the names and keywords in the statement, and in the views and functions that it uses. */
 export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
   const nodes = treeOf(root)
   const subqueries = nodes.filter((node) => sideOf(node) === "SubPlan" || sideOf(node) === "InitPlan")
   const texts = nodes.flatMap(allTextsOf).filter((text) => /Plan \d|\$\d{1,3}\b/.test(text))
   const comparisons = texts.flatMap(groupsOf).filter((group) => / = | <> /.test(group))
-  const groups = comparisons.filter((group) => /ANY \(|ALL \(/.test(group))
+  const quantified = comparisons.filter((group) => /ANY \(|ALL \(/.test(group))
   const filters = nodes.flatMap((node) => [node.Filter, node["Join Filter"], node["One-Time Filter"]].flatMap(atomsOf))
   // Without these words, each test is that of an `EXISTS`, which is never null.
   const mayBeNull = ["in", "any", "some", "all"].some((word) => words.has(word))
@@ -95,13 +95,14 @@ export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
   for (const subquery of subqueries) {
     const [, name, returned] = /^(\w+Plan \d+)(?: \(returns \$(\d+)\))?$/.exec(subquery["Subplan Name"] ?? "") ?? []
     if (name === undefined) continue
+    // A subquery without outputs is an `EXISTS`. The two `true`s make the text parse as an `AND` in any case.
     if (subquery.Output === undefined) {
       const found = texts.flatMap((text) => text.match(`\\(alternatives: ${name} or hashed SubPlan \\d+\\)`) ?? [])
       for (const exists of [`EXISTS(${name})`, `(${name})`, ...found])
         implied.set(exists, `(${["true", "true", ...filtersOf(subquery)].join(" AND ")})`)
       continue
     }
-    // A single value is that of one of the subquery's rows. Each of those has a say in it, so there is no test.
+    // `= (select …)`: the value is that of one of the subquery's rows. Any row may affect it, so there is no test.
     const value = RegExp.escape(returned === undefined ? `(${name}).col1` : `$${returned}`)
     const operand = `(?:${value}|\\(${value}\\)::text)`
     const ofValue = new RegExp(`^\\((?:(.*) = (${operand})|(${operand}) = (.*))\\)$`, "s")
@@ -110,10 +111,11 @@ export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
       const output = first?.endsWith("::text") ? `(${outputOf(subquery, 0)})::text` : outputOf(subquery, 0)
       if (other !== undefined) implied.set(group, `(${other} = ${output})`)
     }
+    // The forms with `ANY` or `ALL`: the first two rows of the table above.
     const array = returned === undefined ? `(?:ARRAY)?\\(${name}\\)(?:\\.col1)?` : `\\$${returned}`
     const ofArray = new RegExp(`^\\((.*) (= ANY|<> ALL) \\((?:${array}|\\(${array}\\)(::text\\[\\]))\\)\\)$`, "s")
     const column = new RegExp(`\\((?:hashed )?${name}\\)\\.col(\\d+)`, "g")
-    const found = groups.flatMap((group) => {
+    const found = quantified.flatMap((group) => {
       const [, left, operator, cast] = ofArray.exec(group) ?? []
       if (left !== undefined)
         return cast === undefined || mayCast ? { group, text: `(${left} = ${outputOf(subquery, 0)})`, operator } : []
@@ -126,7 +128,7 @@ export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
     const [first] = found
     if (first !== undefined && !texts.some((text) => mention.test(text.replaceAll(first.group, "")))) {
       const isFilter = filters.filter((atom) => atom === first.group).length === found.length
-      tests.set(subquery, { text: first.text, countsNulls: mayBeNull && !(isFilter && first.operator === "= ANY") })
+      tests.set(subquery, { text: first.text, nullMatchesAll: mayBeNull && !(isFilter && first.operator === "= ANY") })
     }
     for (const { group, operator, text } of found) if (operator === "= ANY") implied.set(group, text)
   }

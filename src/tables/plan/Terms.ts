@@ -2,11 +2,11 @@
  * Describes the rows that a scan depends on, in disjunctive normal form: they match one of some **terms**, and a term
  * is a list of equalities. `org = $1 and (a = 1 or b = 2)` has the terms `[org, a]` and `[org, b]`.
  */
-import type { Given } from "./Conditions.ts"
+import type { Input } from "./Conditions.ts"
 import type { Column } from "./Nodes.ts"
 
 export type Value =
-  | Given
+  | Input
   /** The values of a column of the result. */
   | { readonly _tag: "Output"; readonly at: number }
   /** The values of a column in another scan's rows, which a further query reads, with an estimate of their number. */
@@ -17,7 +17,7 @@ export interface Equality {
   readonly column: Column
   readonly values: ReadonlyArray<Value>
   /** Whether the rows with a null belong to them too, and all rows if one of the values is null. */
-  readonly countsNulls: boolean
+  readonly nullMatchesAll: boolean
 }
 
 /** The rows that match all of these. The most selective one comes first. */

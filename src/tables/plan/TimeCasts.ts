@@ -11,28 +11,29 @@ const givesNoText = /^(?:(?:date_\w+|timezone|to_date|to_timestamp|make_\w+)\(| 
 export const expressionsOf = (root: Node): ReadonlyArray<string> =>
   treeOf(root).flatMap((node) => [...textsOf(node), ...(node.Output ?? [])])
 
-/** `isSource` says whether the token at an index of an expression may be such a text. A member of a JSON value may. */
+/** Whether a text is cast to a time. `isSource` says whether a token may be that text. `->>` and `#>>` always may. */
 const hasCast = (root: Node, isSource: (part: string, index: number, text: string) => boolean): boolean =>
   expressionsOf(root).some((text) => {
-    const open: Array<{ hasText: boolean; isOther: boolean }> = []
+    // For each open parenthesis: whether such a text is inside, and whether a call or operator makes it a non-text.
+    const open: Array<{ hasText: boolean; givesOther: boolean }> = []
     for (const { 0: part, index } of text.matchAll(token)) {
       const closed = part.startsWith(")") ? open.pop() : undefined
-      const isText = closed?.hasText === true && !closed.isOther
+      const isText = closed?.hasText === true && !closed.givesOther
       if (isText && part !== ")") return true
-      if (part.endsWith("(")) open.push({ hasText: false, isOther: false })
+      if (part.endsWith("(")) open.push({ hasText: false, givesOther: false })
       const inner = open.at(-1)
       if (inner === undefined) continue
       inner.hasText ||= isText || isSource(part, index, text) || /^ [-#]>> $/.test(part)
-      inner.isOther ||= givesNoText.test(part)
+      inner.givesOther ||= givesNoText.test(part)
     }
     return false
   })
 
-/** What a statement reads if it casts a stored text, in the words of a message. */
+/** For a message, what a statement reads if it casts a stored text. */
 export const stored = "a stored text as a time, such as 'now'"
 
-/** Whether it casts a stored text. `columns` are the names of the text columns of its tables. */
-export const hasOne = (root: Node, columns: ReadonlySet<string>): boolean =>
+/** Whether a plan casts a stored text to a time. `columns` are the names of the text columns of its tables. */
+export const castsStoredText = (root: Node, columns: ReadonlySet<string>): boolean =>
   hasCast(
     root,
     (part, index, text) =>
@@ -45,8 +46,8 @@ const renames = (node: Node): boolean =>
   node["Subplan Name"] !== undefined ||
   (node["Node Type"].endsWith(" Scan") && node["Relation Name"] === undefined)
 
-/** Whether it may cast a text that a parameter or a constant has given. */
-export const hasOneOfGiven = (root: Node): boolean => {
+/** Whether a plan may cast the text of a parameter or a constant to a time. */
+export const castsParameterOrConstant = (root: Node): boolean => {
   const isAny = treeOf(root).some(renames)
   return hasCast(root, (part, index, text) => isAny || part.startsWith("'") || text[index - 1] === "$")
 }

@@ -3,7 +3,7 @@
  * alone. `EXPLAIN VERBOSE` prints nearly each use. Where it may hide one, each column that the SQL text names counts
  * too.
  *
- * One such use is a subquery's **test**, the comparison with its rows, as in `org in (select …)`. Plans print that only
+ * One such use is a subquery's **test**, the comparison with its rows, as in `org in (select …)`. Plans print it only
  * from PostgreSQL 17 on (`printsTests`).
  */
 import type { Reach } from "../catalog/Reach.ts"
@@ -11,16 +11,16 @@ import { keyOf } from "../text/Words.ts"
 import { isUnion, type Node, pathsOf, type Scan, sideOf, textsOf } from "./Nodes.ts"
 import { hidesTest } from "./Subqueries.ts"
 
-type Placed = Pick<Scan, "node" | "path">
+type NodeWithPath = Pick<Scan, "node" | "path">
 
 export interface Used {
   readonly has: (column: string) => boolean
   /** Whether the plan may hide a use, so that only the statement's words tell of it. */
-  readonly isByWords: boolean
+  readonly mayBeHidden: boolean
 }
 
 /** Whether a scan's `Output` lists unused columns too. PostgreSQL passes whole rows to a parent that projects them. */
-const isPadded = ({ node, path }: Placed) =>
+const outputsWholeRow = ({ node, path }: NodeWithPath) =>
   node["Relation Name"] !== undefined &&
   (sideOf(node) === "Outer" || sideOf(node) === "Inner") &&
   /^(?:Nested Loop|Aggregate|Group|Hash Join|Merge Join|Result)$/.test(path.at(-2)?.["Node Type"] ?? "")
@@ -36,11 +36,11 @@ const unquoted = (text: string) => (text[0] === '"' ? text.slice(1, -1).replaceA
  * The aliases under which a plan prints each column, or `*` for a whole row. A plan of one table prints no alias, which
  * is `""` here.
  */
-const printedIn = (all: ReadonlyArray<Placed>): ReadonlyMap<string, ReadonlySet<string>> => {
+const printedIn = (all: ReadonlyArray<NodeWithPath>): ReadonlyMap<string, ReadonlySet<string>> => {
   const printed = new Map<string, Set<string>>()
   for (const one of all) {
     const { Alias: _, "Relation Name": __, ...node } = one.node
-    for (const text of [...textsOf(node), ...(isPadded(one) ? [] : (node.Output ?? []))])
+    for (const text of [...textsOf(node), ...(outputsWholeRow(one) ? [] : (node.Output ?? []))])
       for (const [, alias = "", column] of text.matchAll(token))
         if (column !== undefined) printed.getOrInsertComputed(unquoted(column), () => new Set()).add(unquoted(alias))
   }
@@ -48,25 +48,25 @@ const printedIn = (all: ReadonlyArray<Placed>): ReadonlyMap<string, ReadonlySet<
 }
 
 /** Whether a subquery may give several columns, and so be compared with a row. A union does not print its output. */
-const mayBeRow = ({ node }: Placed) => isUnion(node) || (node.Output?.length ?? 0) > 1
+const mayBeRow = ({ node }: NodeWithPath) => isUnion(node) || (node.Output?.length ?? 0) > 1
 
 export const make = (
   root: Node,
   { hasBounds, hasTests, words }: Reach,
   printsTests: boolean
-): ((scan: Placed) => Used) => {
+): ((scan: NodeWithPath) => Used) => {
   const all = pathsOf(root)
   const printed = printedIn(all)
-  // The plan does not print the rows of `VALUES`, or the bounds of a limit or a window.
+  // The plan does not print the rows of `VALUES`, or the computed bounds of a limit or a window (`hasBounds`).
   const hidesAnywhere = hasBounds || all.some(({ node }) => node["Node Type"] === "Values Scan")
   const subqueries = all.filter(({ node }) => sideOf(node) === "SubPlan")
-  // A subquery that only gives a value has no test, nor has an `EXISTS` that is not hashed.
+  // `hasTests`: the SQL has a keyword such as `IN`. A scalar subquery has no test, nor has an unhashed `EXISTS`.
   const mayTest = !printsTests && (hasTests || subqueries.some(mayBeRow) || hidesTest(root, false))
   return ({ node, path }) => {
-    const own = path.findLast((one) => sideOf(one) === "SubPlan") ?? root
-    const isTested = mayTest && subqueries.some((other) => other.node !== own && other.path.includes(own))
+    const ownQuery = path.findLast((one) => sideOf(one) === "SubPlan") ?? root
+    const isTested = mayTest && subqueries.some((other) => other.node !== ownQuery && other.path.includes(ownQuery))
     // The index may be partial, and the plan then omits the conditions that its predicate implies.
-    const isByWords = hidesAnywhere || isTested || "Index Name" in node
+    const mayBeHidden = hidesAnywhere || isTested || "Index Name" in node
     // Above a union, the column has the alias of another scan.
     const isInUnion = path.some((one) => /Append/.test(one["Node Type"]))
     const isPrinted = (column: string) => {
@@ -74,8 +74,8 @@ export const make = (
       return aliases !== undefined && (isInUnion || aliases.has("") || aliases.has(node.Alias ?? ""))
     }
     return {
-      isByWords,
-      has: (column) => isPrinted(column) || isPrinted("*") || (isByWords && words.has(keyOf(column)))
+      mayBeHidden,
+      has: (column) => isPrinted(column) || isPrinted("*") || (mayBeHidden && words.has(keyOf(column)))
     }
   }
 }

@@ -63,6 +63,8 @@ const keyword =
 const ofWholeRows = /\btable\b|\bnatural\b|\bdistinct\s+from\b|\.\s*"?(?:row_)?to_json/i
 
 export const of = (text: string): Words => {
+  // One pass: `addCode` reads the text between strings and comments, and `addName` guesses each name's role from the
+  // two tokens before it and from the open brackets. The arguments of calls are resolved at the end.
   const words: Array<{ -readonly [Field in keyof Word]: Word[Field] }> = []
   type Token = string | (typeof words)[number] | undefined
   const operators = new Set<string>()
@@ -70,7 +72,7 @@ export const of = (text: string): Words => {
   // The names and aliases of tables, and the words that may be values by themselves.
   const [tables, values] = [new Set<Word>(), new Set<Word>()]
   let [hasStar, isBeforeAlias] = [false, false]
-  // The last two tokens. `last` is a word's own record.
+  // The last two tokens. A name is kept as its `Word`, and any other token as a string.
   let [before, last]: Array<Token> = []
   const push = (next: Token) => {
     before = last
@@ -94,27 +96,29 @@ export const of = (text: string): Words => {
       follows(/^(?:as|returning)$/) || ((before === "(" || before === ",") && !follows(/^(?:select|distinct|not)$/))
     )
   }
-  // The last token of each argument, the calls that name one, and the words that a `FROM` clause may give to a row.
-  const [ends, withNames, rows] = [new Map<Token, Array<Word | Argument>>(), new Set<Token>(), new Set<string>()]
+  // For each call, the last token of each of its arguments.
+  const argumentEnds = new Map<Token, Array<Word | Argument>>()
+  // The calls with a named argument, and the words in `FROM` clauses, which may stand for whole rows.
+  const [callsWithNames, rows] = [new Set<Token>(), new Set<string>()]
   // What precedes the bracket that was closed last.
-  let closed: Token
+  let lastOpener: Token
   const endOfArgument = (): Word | Argument => {
     if (typeof last === "object") {
       if (follows(/^null$/) || (typeof before === "object" && before.text === "collate")) return "untyped"
       return last.qualifier === undefined && before !== "::" ? last : "typed"
     }
-    if (last === ")") return typeof closed === "object" && closed.text !== "row" ? "typed" : "untyped"
+    if (last === ")") return typeof lastOpener === "object" && lastOpener.text !== "row" ? "typed" : "untyped"
     return /^[\d\]]/.test(last ?? "") ? "typed" : /^\$\d+$/.test(last ?? "") ? "placeholder" : "untyped"
   }
   const addName = (name: string, isQuoted = false) => {
-    const first = last === "." && typeof before === "object" ? before : undefined
-    const qualifier = last !== "." ? undefined : (first?.text ?? ")")
-    const [mayBeTable, mayBeType] = [first?.mayBeTable ?? expectsTable(), first?.mayBeType ?? expectsType()]
+    const qualifying = last === "." && typeof before === "object" ? before : undefined
+    const qualifier = last !== "." ? undefined : (qualifying?.text ?? ")")
+    const [mayBeTable, mayBeType] = [qualifying?.mayBeTable ?? expectsTable(), qualifying?.mayBeType ?? expectsType()]
     // Before a dot, a name is a schema's or an alias.
-    if (first !== undefined) first.mayBeTable = first.mayBeType = false
+    if (qualifying !== undefined) qualifying.mayBeTable = qualifying.mayBeType = false
     const word = { text: keyOf(name), qualifier, isCall: false, args: [], isQuoted, mayBeTable, mayBeType }
     const mayBeAlias = isBeforeAlias
-    if (first !== undefined) for (const some of [tables, values]) some.delete(first)
+    if (qualifying !== undefined) for (const some of [tables, values]) some.delete(qualifying)
     if (mayBeTable || (mayBeAlias && word.text !== "as")) tables.add(word)
     else if (qualifier === undefined && last !== ")" && !follows(/^as$/)) values.add(word)
     hasStar ||= last === ")" && isAfterJoin && (isQuoted || !keyword.test(word.text))
@@ -128,17 +132,18 @@ export const of = (text: string): Words => {
   const addCode = (end: number) => {
     for (const [whole, name, operator] of text.slice(codeFrom, end).matchAll(token)) {
       if (operator !== undefined) operators.add(operator)
-      // After any other word, it multiplies.
+      // A star after any other word is a multiplication, and one after `(` is that of `count(*)`.
       if (whole[0] === "*") hasStar ||= typeof last === "object" ? follows(/^(?:select|distinct|all)$/) : last !== "("
       if (whole === "(" && typeof last === "object") last.isCall = true
-      if (whole === ":" || whole.startsWith("=>")) withNames.add(openers.at(-1))
-      if (whole === "," || (whole === ")" && last !== "(")) ends.getOrInsert(openers.at(-1), []).push(endOfArgument())
+      if (whole === ":" || whole.startsWith("=>")) callsWithNames.add(openers.at(-1))
+      if (whole === "," || (whole === ")" && last !== "("))
+        argumentEnds.getOrInsert(openers.at(-1), []).push(endOfArgument())
       if (whole === "(" || whole === "[") {
         mayJoin.push(expectsTable())
         inFrom.push(expectsTable())
         openers.push(last)
       } else if (whole === ")" || whole === "]") {
-        closed = openers.pop()
+        lastOpener = openers.pop()
         isAfterJoin = mayJoin.pop() === true
         inFrom.length = openers.length + 1
       }
@@ -153,7 +158,7 @@ export const of = (text: string): Words => {
     if (open === "--" || open === "/*") return
     hasEscapes ||= /^u&['"]$/i.test(text.slice(Math.max(start - 2, 0), start + 1))
     if (open !== '"') {
-      hasTime ||= TimeWords.mayBeOne(text.slice(start + open.length, end))
+      hasTime ||= TimeWords.mayBeTime(text.slice(start + open.length, end))
       return push(open)
     }
     const name = text.slice(start + 1, end - 1)
@@ -163,11 +168,11 @@ export const of = (text: string): Words => {
     nameEnd = end
   })
   addCode(text.length)
-  for (const [call, all] of ends) {
+  for (const [call, all] of argumentEnds) {
     if (typeof call !== "object") continue
     const argumentOf = (end: Word | Argument) =>
       typeof end === "string" ? end : rows.has(end.text) ? "untyped" : "typed"
-    call.args = all.map((end) => (withNames.has(call) ? "untyped" : argumentOf(end)))
+    call.args = all.map((end) => (callsWithNames.has(call) ? "untyped" : argumentOf(end)))
   }
   const names = new Set(tables.values().map((word) => word.text))
   const isRow = (word: Word) => names.has(word.text) && !word.isCall && (word.isQuoted || !keyword.test(word.text))

@@ -19,7 +19,7 @@ export const slips = {
     /(?:limit|distinct on).*\) u on/s
   ],
   "one branch of an OR is enough": ["plan/Conditions.ts", '{ _tag: "Or", parts: any', '{ _tag: "And", parts: any'],
-  "a null is distinct from a null": ["plan/Conditions.ts", "[operand, none]", "[operand]", /is not distinct from \$/],
+  "a null is distinct from a null": ["plan/Conditions.ts", "[operand, orNull]", "[operand]", /is not distinct from \$/],
   "a list's first member is enough": [
     "derive/EqualityValues.ts",
     "slice(slot[0], slot[1] + 1)",
@@ -40,8 +40,8 @@ export const slips = {
     "&& false",
     /few.*values.*jsonb/
   ],
-  "a function gives no value of its type": ["catalog/Overloads.ts", " || isSpelled(origin.givers, seen)", "", /called/],
-  "a row has a type of its own": ["catalog/Overloads.ts", 'given[at] !== "typed" || ', "", /called/],
+  "a function gives no value of its type": ["catalog/Overloads.ts", " || isNamed(usage.givers, seen)", "", /called/],
+  "a row has a type of its own": ["catalog/Overloads.ts", 'args[at] !== "typed" || ', "", /called/],
   "an immutable function reads no setting": [
     "catalog/Reach.ts",
     "current_\\w+|session_user",
@@ -51,19 +51,19 @@ export const slips = {
   "a plan outlasts any change": ["derive/Planner.ts", "basis.hash === this.#basisOf(reach)", "reach", /some_rows/],
   "a null in a subquery has no effect": [
     "derive/EqualityValues.ts",
-    "countsNulls ? [null] : []",
+    "nullMatchesAll ? [null] : []",
     "[]",
     /not in.*tested/s
   ],
   "a null parameter has no effect on IN": [
     "derive/EqualityValues.ts",
-    "one === null && countsNulls",
+    "one === null && nullMatchesAll",
     "false",
     /::int .*sparse/
   ],
   "a looked-up null has no effect on IN": [
     "derive/KeyLookupQuery.ts",
-    "equality.countsNulls &&",
+    "equality.nullMatchesAll &&",
     "false &&",
     /t0.x \w* in.*sparse/
   ],
