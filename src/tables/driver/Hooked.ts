@@ -9,12 +9,13 @@ import type { Lender } from "./Lender.ts"
 export interface Hooked {
   readonly proxy: object
   readonly lender: Lender
+  /** The driver's identity and address, by which a write finds the outboxes that it must wait for. */
   readonly writer: Writer
-  /** Whether it has one connection, or several that its hook tells apart itself, or several that look alike. */
+  /** `known`: it has several, and its hook tracks each one's session itself. `unknown`: they cannot be told apart. */
   readonly connections: "one" | "known" | "unknown"
   /** The oid of the type with which it sends a parameter. Without this, it leaves all types to the server. */
   readonly typeOf?: (value: unknown) => number
-  /** The statement that can be lost if a layer shares this driver with the application. It is absent if none can. */
+  /** For a warning, the kind of statement whose writes can be lost if a layer shares this driver, if there is one. */
   readonly atRisk?: string
   /** A layer calls this when it starts on the driver. On pg, it then listens to the errors of idle connections. */
   readonly onLayer?: () => void

@@ -15,7 +15,7 @@ import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { InFlight } from "../connection/InFlight.ts"
 import { markerComment } from "../connection/Pool.ts"
 import * as Callers from "../observe/Callers.ts"
-import { type Line, Transaction } from "../observe/Recording.ts"
+import { Transaction, type TransactionSlot } from "../observe/Recording.ts"
 import * as Waits from "../observe/Waits.ts"
 import * as Parsed from "../text/Parsed.ts"
 import type * as Steps from "../text/Steps.ts"
@@ -35,7 +35,7 @@ import type { Standstill } from "./Standstill.ts"
 import { TransactionSteps } from "./TransactionSteps.ts"
 import { type BlockedCallers, mayWrite, TransactionWrites } from "./TransactionWrites.ts"
 
-/** What the hook knows of a connection that a caller holds while it waits. */
+/** What is needed to lend a connection to the outbox while its holder waits for a commit's invalidation. */
 export interface CheckoutContext {
   readonly lender: Lender
   /** Takes the connection for the outbox, and checks that it is in no transaction. */
@@ -48,40 +48,41 @@ export interface CheckoutContext {
 
 /** What the hook knows of the callers of a pool. */
 export interface PoolActivity {
-  /** The checkouts of connections. */
   readonly checkouts: InFlight
-  /** The open transactions. */
   readonly transactions: InFlight
   /** Whether a caller is queued for a connection. */
   readonly hasQueue: () => boolean
-  /** Detects that a transaction waits for a cache load, which waits for a connection of the full pool. */
-  readonly standstill: Standstill
+  readonly deadlockDetector: Standstill
 }
 
 /**
- * Whom a write through the pool blocks. It keeps no connection while it waits, but its caller may hold one, as in the
- * midst of a transaction. No driver tells whose a checkout or a transaction is, so each from before the write counts.
+ * Who may be blocked while a write through the pool waits. The write keeps no connection, but its caller may hold one,
+ * as in a transaction. No driver tells who owns a checkout or a transaction, so each from before the write counts.
  */
 const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): BlockedCallers => {
   const mayHold = checkouts.watchEarlier()
   return { hasQueue: () => mayHold() && hasQueue(), hasTransaction: transactions.watchEarlier() }
 }
 
-/** The single SQL commands in a statement's text. The cache's own queries count as having none. */
+/**
+ * The **steps**, or SQL commands, of a text. A step's `control` is `begin`, `commit` or the like. The cache's own
+ * queries, which end with the marker, count as having none.
+ */
 const stepsOf = ({ text }: Statement): ReadonlyArray<Steps.Step> =>
   text?.endsWith(markerComment) ? [] : Parsed.stepsOf(text)
 
-const onlyRead = (writer: Writer, steps: ReadonlyArray<Steps.Step>): boolean =>
+const areReadOnly = (writer: Writer, steps: ReadonlyArray<Steps.Step>): boolean =>
   steps.every((step) => step.control === undefined && !mayWrite(writer, step.text))
 
 export class HookedConnection implements Sender, Lendable {
   readonly #writer: Writer
   readonly #checkout: CheckoutContext | undefined
+  /** Three views of the open transaction: for cached reads in it, for recording loads, and for the commit's wait. */
   readonly #steps: TransactionSteps
-  #line: Line = { transaction: undefined }
+  #slot: TransactionSlot = { transaction: undefined }
   #transaction: TransactionWrites | undefined
   /** Takes the transaction out of the pool's count. */
-  #uncount: (() => void) | undefined
+  #endTransactionCount: (() => void) | undefined
   #order = new Order()
   /** Set while the outbox has borrowed the connection. It queues the user's statements meanwhile. */
   #queued: Array<() => void> | undefined
@@ -89,14 +90,14 @@ export class HookedConnection implements Sender, Lendable {
   #returned: Promise<void> | undefined
   /**
    * The present holder, with the number of its commits that wait for the outbox. It is undefined while the connection
-   * is in its pool, where it is in nobody's way, and where the hook must not lend it.
+   * is in its pool, where it blocks nobody, and must not be lent.
    */
   #holder: { waiting: number } | undefined
 
   constructor(writer: Writer, checkout?: CheckoutContext) {
     this.#writer = writer
     this.#checkout = checkout
-    this.#steps = new TransactionSteps(writer, checkout?.activity?.standstill)
+    this.#steps = new TransactionSteps(writer, checkout?.activity?.deadlockDetector)
   }
 
   get transaction(): TransactionWrites | undefined {
@@ -113,14 +114,14 @@ export class HookedConnection implements Sender, Lendable {
 
   observe(statement: Statement): CompletionHook | undefined {
     const steps = stepsOf(statement)
-    return Observed.follow(this.#writer, this.#line, statement, steps, this.#hookFor(statement, steps))
+    return Observed.follow(this.#writer, this.#slot, statement, steps, this.#hookFor(statement, steps))
   }
 
   #hookFor(statement: Statement, steps: ReadonlyArray<Steps.Step>): CompletionHook | undefined {
     const order = this.#order
     const onAnswer = this.#steps.follow(statement, steps)
     const completionHook = order.keep(
-      onlyRead(this.#writer, steps) ? undefined : this.follow(steps, { hasQueue: () => order.hasQueue })
+      areReadOnly(this.#writer, steps) ? undefined : this.follow(steps, { hasQueue: () => order.hasQueue })
     )
     if (onAnswer === undefined) return completionHook
     return (hasFailed) => {
@@ -152,7 +153,7 @@ export class HookedConnection implements Sender, Lendable {
       return (
         committed &&
         (this.#checkout
-          ? this.#await(this.#checkout, committed, hasFailed, { ...blockedCallers, hasTransaction }, holder)
+          ? this.#awaitInvalidation(this.#checkout, committed, hasFailed, { ...blockedCallers, hasTransaction }, holder)
           : committed.applied(hasFailed, blockedCallers))
       )
     }
@@ -165,7 +166,7 @@ export class HookedConnection implements Sender, Lendable {
     this.#queued.push(() => bound(undefined))
   }
 
-  /** Tells that a caller holds the connection from now on. A connection outside a pool is held for good. */
+  /** Records that a caller holds the connection from now on. A connection outside a pool is held for ever. */
   hold(holder?: Holder): this {
     this.#holder = { waiting: 0 }
     this.#steps.holder = holder
@@ -186,9 +187,9 @@ export class HookedConnection implements Sender, Lendable {
       this.#steps.abandon()
       this.#steps.holder?.flag?.end()
       this.#steps.holder = undefined
-      this.#checkout?.activity?.standstill.onProgress()
+      this.#checkout?.activity?.deadlockDetector.onProgress()
       this.#order = new Order()
-      this.#line = { transaction: undefined }
+      this.#slot = { transaction: undefined }
       return run()
     })
   }
@@ -231,13 +232,13 @@ export class HookedConnection implements Sender, Lendable {
   #setTransaction(writes: TransactionWrites | undefined): void {
     if (writes === this.#transaction) return
     this.#transaction = writes
-    this.#uncount?.()
-    this.#uncount = writes && this.#checkout?.activity?.transactions.begin()
+    this.#endTransactionCount?.()
+    this.#endTransactionCount = writes && this.#checkout?.activity?.transactions.begin()
   }
 
   /**
    * Updates `#transaction` for the steps of one query, and returns the writes that they commit, if any. If they commit
-   * several times, it returns the first `Writes`, whose wait also covers the later commits.
+   * several times, it returns the first transaction's, whose wait also covers the later commits.
    */
   #commitsOf(steps: ReadonlyArray<Steps.Step>): TransactionWrites | undefined {
     let committed: TransactionWrites | undefined
@@ -264,7 +265,8 @@ export class HookedConnection implements Sender, Lendable {
     return committed
   }
 
-  #await(
+  /** Waits for the invalidation of a commit, and meanwhile offers the connection to the outbox. */
+  #awaitInvalidation(
     checkout: CheckoutContext,
     writes: TransactionWrites,
     hasFailed: boolean,
@@ -295,7 +297,7 @@ export class HookedConnection implements Sender, Lendable {
 export const ofPool = (writer: Writer, activity: PoolActivity, hasWaited?: () => boolean): Sender =>
   directSender((statement) => {
     const steps = stepsOf(statement)
-    const hook = onlyRead(writer, steps)
+    const hook = areReadOnly(writer, steps)
       ? undefined
       : new HookedConnection(writer).follow(steps, blockedCallersOf(activity))
     const once: CompletionHook | undefined = hook && ((hasFailed) => (hasWaited?.() ? undefined : hook(hasFailed)))
@@ -308,16 +310,16 @@ export const ofPool = (writer: Writer, activity: PoolActivity, hasWaited?: () =>
  */
 export const inCallback = <A>(
   writer: Writer,
-  standstill: Standstill,
+  deadlockDetector: Standstill,
   begin: (sender: Sender, open: OpenTransaction) => Promise<A>,
   activity?: PoolActivity
 ): Promise<A> => {
   const [writes, blockedCallers] = [TransactionWrites.fromNow(writer), activity && blockedCallersOf(activity)]
-  const open = new OpenTransaction(writer, standstill)
+  const open = new OpenTransaction(writer, deadlockDetector)
   // A fiber may take the transaction out of its callback, and go on with it.
   if (Fiber.getCurrent() !== undefined) open.enter()
   const recordings = Callers.recordings()
-  const line = { transaction: new Transaction(recordings) }
+  const slot = { transaction: new Transaction(recordings) }
   // The driver's own BEGIN and COMMIT explain the waits before and after the body.
   let endWait = Waits.onDriver(recordings)
   open.onBody = shortLived((isRunning) => {
@@ -326,19 +328,19 @@ export const inCallback = <A>(
   })
   const sender = directSender((statement) => {
     const steps = stepsOf(statement)
-    const isRead = onlyRead(writer, steps)
+    const isRead = areReadOnly(writer, steps)
     open.onSent(statement)
     for (const step of steps) {
       if (step.control !== undefined) continue
       open.onStep(step.text)
       if (!isRead) writes.observe(step.text)
     }
-    return Observed.follow(writer, line, statement, steps, (hasFailed) => void open.onAnswer(statement, hasFailed))
+    return Observed.follow(writer, slot, statement, steps, (hasFailed) => void open.onAnswer(statement, hasFailed))
   })
   const ended = open.run(() => begin({ ...sender, transaction: writes }, open))
   return withCompletionHook(ended, (hasFailed) => {
     endWait()
-    standstill.onProgress()
+    deadlockDetector.onProgress()
     open.end(!hasFailed)
     return writes.applied(hasFailed, blockedCallers)
   })

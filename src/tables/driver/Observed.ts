@@ -5,7 +5,7 @@
  */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Callers from "../observe/Callers.ts"
-import { type Line, record } from "../observe/Recording.ts"
+import { record, type TransactionSlot } from "../observe/Recording.ts"
 import * as RowTimes from "../observe/RowTimes.ts"
 import type { Source } from "../observe/Source.ts"
 import * as Waits from "../observe/Waits.ts"
@@ -18,16 +18,16 @@ const wrapped = new WeakMap<Writer, { readonly source: Source; readonly connecti
 export const add = ({ connections, writer }: Hooked, source: Source): void =>
   void wrapped.set(writer, { source, connections })
 
-/** It is undefined unless the application has wrapped the driver. */
+/** The tracker of a driver's sessions. It is undefined unless the application has wrapped the driver. */
 export const sourceOf = (writer: Writer): Source | undefined => wrapped.get(writer)?.source
 
 /**
  * Records a query that goes to the driver right now, and gives the function to call at its answer, which also calls
- * `hook`. `line` has the open transaction of its connection.
+ * `hook`. `slot` has the open transaction of its connection, and `steps` are the query's single statements.
  */
 export const follow = (
   writer: Writer,
-  line: Line,
+  slot: TransactionSlot,
   { isStream, outputOf, parameters, rowsSeen, sentWith }: Statement,
   steps: ReadonlyArray<Step>,
   hook: CompletionHook | undefined
@@ -35,8 +35,9 @@ export const follow = (
   const known = wrapped.get(writer)
   if (known === undefined || steps.length === 0) return hook
   const [{ connections, source }, recordings] = [known, Callers.recordings()]
+  // A pool of pg tracks each connection's session itself. The `source` stands for a connection that is unknown.
   if (connections !== "known") source.follow(steps, parameters, connections === "one" ? writer : source)
-  const all = record(recordings, source, line, steps, parameters)
+  const statements = record(recordings, source, slot, steps, parameters)
   if (recordings.length === 0) return hook
   if (isStream === true) {
     for (const recording of recordings) recording.onUnseen("unseen/stream")
@@ -47,8 +48,8 @@ export const follow = (
   return (hasFailed, result) => {
     endWait()
     for (const recording of recordings) recording.onAnswer(hasFailed)
-    if (!hasFailed) RowTimes.record(recordings, all, rowsSeen ?? result, steps.length > 1)
-    const [sent] = all
+    if (!hasFailed) RowTimes.record(recordings, statements, rowsSeen ?? result, steps.length > 1)
+    const [sent] = statements
     if (sent !== undefined && steps.length === 1 && !hasFailed)
       Object.assign(sent, sentWith?.(result), { output: outputOf?.(result) })
     return hook?.(hasFailed)

@@ -42,7 +42,7 @@ export interface Holder {
  * Flags the code that asks a pool for a connection. Most libraries do so before their first `await`, so the body of
  * their transaction inherits the flag. A load gets none, and keeps the hits of its inner reads.
  */
-export const holder = (): Holder => ({
+export const flagHolder = (): Holder => ({
   isTracked: isCallerTracked(),
   flag: Callers.loads().length > 0 ? undefined : new Flags.Flag().enter()
 })
@@ -59,10 +59,10 @@ export class OpenTransaction implements DriverTransactions.Open {
   readonly #ended = Deferred.makeUnsafe<boolean>()
   readonly outcome = Deferred.await(this.#ended)
   /** The last query that was sent, until its answer. */
-  #running: Statement | undefined
-  /** The flags that lead to it. */
+  #runningQuery: Statement | undefined
+  /** The flags that mark code as inside this transaction. */
   readonly #flags: Array<Flags.Flag> = []
-  /** The one among them that it has made itself. */
+  /** The flag that this object has made itself, for code that had none. */
   #ownFlag: Flags.Flag | undefined
   readonly #writer: Writer
   /** The loads that have begun it. Their own writes in it are not another caller's. */
@@ -70,15 +70,15 @@ export class OpenTransaction implements DriverTransactions.Open {
   #hasWritten = false
   #isShared = false
   readonly #changed = new ChangedTables()
-  /** Detects that a transaction waits for a cache load, which waits for a connection of the full pool. */
-  readonly #pool: Standstill | undefined
+  readonly #deadlockDetector: Standstill | undefined
 
-  constructor(writer: Writer, pool: Standstill | undefined, holder?: Holder) {
+  constructor(writer: Writer, deadlockDetector: Standstill | undefined, holder?: Holder) {
     this.#writer = writer
-    this.#pool = pool
+    this.#deadlockDetector = deadlockDetector
+    // A function of `Transactions` sets a flag just before its library begins the transaction.
     const ofHelper = Flags.find(({ isOfHelper, transaction }) => isOfHelper && transaction === undefined)
     this.isTracked = ofHelper !== undefined || holder?.isTracked === true || isCallerTracked()
-    for (const flag of [ofHelper, holder?.flag]) if (flag !== undefined) this.#add(flag)
+    for (const flag of [ofHelper, holder?.flag]) if (flag !== undefined) this.#addFlag(flag)
   }
 
   get hasCaller(): boolean {
@@ -98,10 +98,10 @@ export class OpenTransaction implements DriverTransactions.Open {
   }
 
   get isIdle(): boolean {
-    return this.#running === undefined
+    return this.#runningQuery === undefined
   }
 
-  #add(flag: Flags.Flag): Flags.Flag {
+  #addFlag(flag: Flags.Flag): Flags.Flag {
     flag.transaction = this
     this.#flags.push(flag)
     return flag
@@ -110,7 +110,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** The flag for the calling code, if that needs one. */
   #flagOfCaller(): Flags.Flag | undefined {
     if (this.#owners.length > 0 || this.hasCaller) return undefined
-    this.#ownFlag ??= this.#add(new Flags.Flag())
+    this.#ownFlag ??= this.#addFlag(new Flags.Flag())
     return this.#ownFlag
   }
 
@@ -126,20 +126,20 @@ export class OpenTransaction implements DriverTransactions.Open {
     return flag === undefined ? f() : flag.run(f)
   }
 
-  /** Tells that it has a connection. */
+  /** Registers the transaction, once it has a connection, so that cached reads know of it. */
   open(): this {
     DriverTransactions.open.add(this)
-    this.#pool?.add(this)
+    this.#deadlockDetector?.add(this)
     return this
   }
 
-  /** Tells that the application sends no more statements in it. */
+  /** Unregisters it, once the application sends no more statements in it. */
   close(): void {
     DriverTransactions.open.delete(this)
-    this.#pool?.delete(this)
+    this.#deadlockDetector?.delete(this)
   }
 
-  /** Tells that it has ended, and whether by a commit that the database has confirmed. */
+  /** Records its end, and whether that was a commit which the database has confirmed. */
   end(isCommit: boolean): void {
     this.close()
     for (const flag of this.#flags) if (flag.transaction === this) flag.transaction = undefined
@@ -149,7 +149,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   }
 
   /**
-   * Records one statement of a query. A load that is seen to send it may get any row that was written before.
+   * Records one statement of a query. If a load sends it after a write, the load's value may have uncommitted rows.
    * `isShared` says that all callers' loads use this connection.
    */
   onStep(text: string, isShared = false): void {
@@ -171,14 +171,14 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** Records a query. A cursor leaves the transaction idle, since its caller may read a store between two rows. */
   onSent(statement: Statement): void {
     const { isStream = false, text } = statement
-    this.#running = isStream ? undefined : statement
+    this.#runningQuery = isStream ? undefined : statement
     this.mayLoseWrites ||= isStream || mayRollBack(text)
   }
 
   onAnswer(statement: Statement, hasFailed: boolean): void {
-    if (this.#running === statement) this.#running = undefined
+    if (this.#runningQuery === statement) this.#runningQuery = undefined
     this.mayLoseWrites ||= hasFailed
-    this.#pool?.onProgress()
+    this.#deadlockDetector?.onProgress()
   }
 
   /** Runs the body of a transaction that the driver itself begins and ends, and returns its result untouched. */

@@ -21,24 +21,24 @@ export class Order {
   #running: object | undefined
   /** Resolves when the outcomes of all ended statements are given. It is undefined if none is left. */
   #outcomes: Wait
-  /** The same for the errors alone. */
+  /** Resolves when the errors among those outcomes are given. */
   #errors: Wait
-  #behind = 0
+  #heldBack = 0
 
   /** Whether an outcome is held back by the wait of an earlier statement. */
   get hasQueue(): boolean {
-    return this.#behind > 0
+    return this.#heldBack > 0
   }
 
-  /** Gives the completion hook of the statement that is sent now, in place of its own. */
+  /** Wraps the completion hook, if any, of the statement that is sent now, so that its outcome waits for its turn. */
   keep(completionHook: CompletionHook | undefined): CompletionHook | undefined {
     if (completionHook === undefined && this.#running === undefined && this.#outcomes === undefined) return undefined
     if (completionHook !== undefined) this.#running = completionHook
     return (hasFailed) => {
       if (this.#running === completionHook) this.#running = undefined
       const earlier = hasFailed ? this.#outcomes : this.#errors
-      if (earlier !== undefined) this.#behind++
-      const turn = earlier?.then(() => void this.#behind--)
+      if (earlier !== undefined) this.#heldBack++
+      const turn = earlier?.then(() => void this.#heldBack--)
       const wait = both(turn, completionHook?.(hasFailed))
       if (wait === undefined) return undefined
       const outcomes = both(this.#outcomes, wait)

@@ -46,8 +46,8 @@ const holdBack = (pglite: PGlite): (() => void) => {
 
 /**
  * Whether a transaction is open, since only there does a local setting outlast its statement. Neither statement takes a
- * snapshot, after which that transaction could not choose its isolation level. `outsideTransactionOnly` would not do: it
- * compares timestamps, and a test may have stopped the clock.
+ * snapshot, after which that transaction could not choose its isolation level. `outsideTransactionOnly` compares
+ * timestamps, which fails if a test has stopped the clock.
  */
 const isInTransaction = async (exec: Queryable["exec"]): Promise<boolean> => {
   await exec("set local ghostdb.probe = 'on'")
@@ -64,7 +64,7 @@ export const of = async (pglite: PGlite): Promise<Lease> => {
   // A PGlite calls its own methods while it starts.
   await pglite.waitReady
   const [exec, transaction] = [pglite.exec.bind(pglite), pglite.transaction.bind(pglite)]
-  const goOn = holdBack(pglite)
+  const resume = holdBack(pglite)
   try {
     if (await isInTransaction(exec)) throw unseenTransaction()
     return await new Promise((resolve, reject) => {
@@ -77,6 +77,6 @@ export const of = async (pglite: PGlite): Promise<Lease> => {
       transaction(hold).catch(reject)
     })
   } finally {
-    goOn()
+    resume()
   }
 }

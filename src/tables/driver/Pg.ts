@@ -14,7 +14,7 @@ import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
 import { HookedConnection, ofPool, type PoolActivity } from "./HookedConnection.ts"
 import { Lender } from "./Lender.ts"
-import { type Holder, holder } from "./OpenTransaction.ts"
+import { flagHolder, type Holder } from "./OpenTransaction.ts"
 import { backendPidsOf } from "./PgInternals.ts"
 import * as Leases from "./PgLeases.ts"
 import * as PoolClients from "./PgPoolClient.ts"
@@ -50,10 +50,10 @@ export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off">
 
 const ignore = () => {}
 
-const ofHook = Symbol.for("effect-ghostdb/hook")
+const hookMarker = Symbol.for("effect-ghostdb/hook")
 
 /** Whether a listener of a pool's event `connect` is the hook's, and not the application's. */
-export const isListenerOfHook = (listener: object): boolean => ofHook in listener
+export const isListenerOfHook = (listener: object): boolean => hookMarker in listener
 
 const ignoreErrors = (emitter: Pick<Leases.Client, "on" | "off">): void => {
   emitter.off("error", ignore)
@@ -94,8 +94,8 @@ const listeningTo = (client: Client) => {
 }
 
 /**
- * A client as the pool's `query` gets it. That fails at the client's first `error` event, which may come during the
- * wait of a write that has committed. So its listener is left out: a statement that is still running fails by itself.
+ * Wraps a client for the pool's `query`, which fails at the client's first `error` event, even during the wait of a
+ * committed write. So that listener is replaced: a statement that is still running fails by itself.
  */
 const forQuery = (client: PoolClient): PoolClient =>
   Facade.make(client, { once: () => client.on("error", ignore), removeListener: () => client.off("error", ignore) })
@@ -107,13 +107,13 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
   const connection = new HookedConnection(writer, checkout).hold()
   lender.offer(connection)
   client.once?.("end", () => connection.onClosed())
-  const own = (value: unknown) => (value === client ? proxy : value)
+  const toProxy = (value: unknown) => (value === client ? proxy : value)
   const proxy: object = Facade.make(client, {
-    query: Query.hook(client, connection, false, () => client),
+    query: Query.hook(client, connection, "client", () => client),
     connect: (callback?: unknown) =>
       Query.isCallback(callback)
-        ? client.connect((...parts: Array<unknown>) => callback(...parts.map(own)))
-        : client.connect()?.then(own),
+        ? client.connect((...parts: Array<unknown>) => callback(...parts.map(toProxy)))
+        : client.connect()?.then(toProxy),
     // It must not overtake the statements that are queued during a loan.
     end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
   })
@@ -124,7 +124,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
 }
 
 export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
-  // Only a client knows what the connection string and the environment have led to. A `stream` may lead anywhere.
+  // Only a client knows which server the connection string and the environment name. A `stream` may lead anywhere.
   let address: string | undefined
   if (pool.options?.stream === undefined) {
     pool.once?.("acquire", (client) => {
@@ -137,11 +137,10 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   let leasing = 0
   const hasQueue = () => pool.waitingCount - leasing > pool.idleCount
   const isFull = () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0)
-  // Detects a deadlock in which a transaction waits for a cache load, which waits for a connection of the full pool.
-  const standstill = new Standstill(isFull)
+  const deadlockDetector = new Standstill(isFull)
   // The hook does not see `pool.query` return its connection, but a pool stays full only by handing that out again.
-  pool.prependListener?.("acquire", standstill.onProgress)
-  const activity: PoolActivity = { checkouts: new InFlight(), transactions: new InFlight(), hasQueue, standstill }
+  pool.prependListener?.("acquire", deadlockDetector.onProgress)
+  const activity: PoolActivity = { checkouts: new InFlight(), transactions: new InFlight(), hasQueue, deadlockDetector }
   const lender = new Lender({
     isFull,
     lease: () =>
@@ -163,11 +162,11 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     const connection = new HookedConnection(writer, { lender, lease, activity, onWait: listeningTo(client) })
     const { begin, end, isOn } = PoolClients.install(client, connection, (parts) => sessions.onQuery(client, parts))
     WrappedClients.add(client, connection)
-    let [release, own]: [PoolClient["release"], unknown] = [client.release, undefined]
-    const onCheckout = (by: Holder) => {
+    let [release, hookedRelease]: [PoolClient["release"], unknown] = [client.release, undefined]
+    const onCheckout = (checkedOutBy: Holder) => {
       // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace
       // it with one that commits, and gives a promise of that.
-      if (client.release !== own) release = client.release
+      if (client.release !== hookedRelease) release = client.release
       const [current, endCheckout] = [release, activity.checkouts.begin()]
       let releasedBy: "user" | "outbox" | undefined
       const releaseBy = (who: "user" | "outbox", parts: ReadonlyArray<unknown>) => {
@@ -175,26 +174,22 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
         endCheckout()
         return connection.release(() => end(() => Reflect.apply(current, client, parts)))
       }
-      connection.hold(by)
+      connection.hold(checkedOutBy)
       begin()
-      own = client.release = shortLived((...parts: Array<unknown>) => {
+      hookedRelease = client.release = shortLived((...parts: Array<unknown>) => {
         if (releasedBy === undefined) return releaseBy("user", parts)
         return releasedBy === "user" && !connection.isLent ? Reflect.apply(current, client, parts) : undefined
       })
-      // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
+      // pg destroys a client that is released with `true`. A full pool can then open a connection for the outbox.
       discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))
     }
     return { onCheckout, isOn }
   }
-  const hooks = new WeakMap<Client, ReturnType<typeof hook>>()
-  const hookOf = (client: PoolClient) => {
-    const found = hooks.get(client) ?? hook(client)
-    hooks.set(client, found)
-    return found
-  }
+  const hooks = new WeakMap<PoolClient, ReturnType<typeof hook>>()
+  const hookOf = (client: PoolClient) => hooks.getOrInsertComputed(client, hook)
   // The hook precedes the application's listeners, so that it is the `query` which they save and later restore.
   const onConnect = (client: PoolClient) => void (usage.isWrapped && hookOf(client))
-  pool.prependListener?.("connect", Object.assign(onConnect, { [ofHook]: true }))
+  pool.prependListener?.("connect", Object.assign(onConnect, { [hookMarker]: true }))
   let lastClient: PoolClient | undefined
   pool.prependListener?.("acquire", (client) => {
     if (!usage.isWrapped) return
@@ -205,26 +200,26 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   pool.prependListener?.("release", (error, client) => void (error || sessions.onRelease(client)))
   pool.prependListener?.("remove", (client) => sessions.onRemove(client))
   const connect = (callback?: Query.Callback) => {
-    const [by, endWait] = [holder(), Waits.onDriver(Callers.recordings())]
+    const [checkedOutBy, endWait] = [flagHolder(), Waits.onDriver(Callers.recordings())]
     const checkOut = (client: PoolClient): PoolClient => {
       endWait()
-      hookOf(client).onCheckout(by)
+      hookOf(client).onCheckout(checkedOutBy)
       return client
     }
     const fail = (error: unknown): never => {
       endWait()
-      by.flag?.end()
+      checkedOutBy.flag?.end()
       throw error
     }
     if (!Query.isCallback(callback)) return pool.connect().then(checkOut, fail)
     const bound = Query.bound(callback)
     return withClient(pool, (error, client, done) => {
       endWait()
-      if (client === undefined) by.flag?.end()
+      if (client === undefined) checkedOutBy.flag?.end()
       bound(error, client, client ? checkOut(client).release : done)
     })
   }
-  const direct = Query.hook(pool, ofPool(writer, activity), true, () => lastClient)
+  const direct = Query.hook(pool, ofPool(writer, activity), "pool", () => lastClient)
   /**
    * Runs the pool's `query` with a `connect` that the application has put on the proxy, as to set a tenant. That may
    * give any client, so the statement waits here unless its client has a hook.
@@ -238,7 +233,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       })
     const query = pool.query.bind(Object.create(proxy, { connect: { value: connectForQuery } }))
     const once = ofPool(writer, activity, () => hasWaited)
-    return Query.hook({ query }, once, true, () => lastClient)(...parts)
+    return Query.hook({ query }, once, "pool", () => lastClient)(...parts)
   }
   const members: Facade.Members = {
     connect,

@@ -64,21 +64,19 @@ const leaseOf = (
   }
 }
 
-/**
- * The names of the prepared statements, by their texts. They are few, since only a query with a fixed text is prepared.
- */
+/** The names of the prepared statements, by their texts. They are few, since only fixed texts are prepared. */
 const names = new Map<string, string>()
 
 const nameOf = (text: string) => names.getOrInsertComputed(text, () => `ghostdb_${Sha256.hex(text).slice(0, 16)}`)
 
 /**
- * Leases a client that the outbox has checked out itself, from a pool of this size. It closes the connection if that stops
- * responding, or may be left in the outbox's transaction.
+ * Leases a client that the outbox has checked out itself. It closes the connection if that stops responding, or may be
+ * left in the outbox's transaction. `isShared` says that the application uses the pool too.
  */
 export const ofOwn = (
   client: Client & { readonly release: (isBroken: boolean) => void },
   isShared: boolean,
-  size: number
+  poolSize: number
 ): Lease => {
   const { query, queryBy, release } = leaseOf(
     client,
@@ -89,7 +87,7 @@ export const ofOwn = (
   const lease: Lease = {
     query,
     prepared: isShared ? undefined : { processId: client.processID, query: prepared },
-    mayBeHeld: !isShared && size > 1,
+    mayBeHeld: !isShared && poolSize > 1,
     abandon: () => client.end(ignore),
     release
   }

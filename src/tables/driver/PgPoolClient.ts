@@ -34,8 +34,8 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
   let [isHeld, isSending] = [false, false]
   /** A caller may go on using a client that it has released. The hook serves it while the client has this `release`. */
   let lastRelease: Method | undefined
-  /** The patch that has a hook in front of it during this checkout, and the patch that the last holder has left. */
-  let [covered, left]: [Method | undefined, Method | undefined] = [undefined, undefined]
+  /** The patch that has a hook in front of it during this checkout, and the `query` that the last holder has left. */
+  let [wrappedPatch, leftBehind]: [Method | undefined, Method | undefined] = [undefined, undefined]
   const isOn = () => isHeld || (lastRelease !== undefined && client.release === lastRelease)
 
   const hookFor = (method: () => Method): Method => {
@@ -49,7 +49,7 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
       }
     }
     // The hook awaits a result only if pg gives a promise for these arguments.
-    const followed = Query.hook({ query: send as Query.Queryable["query"] }, sender, false, () => client)
+    const followed = Query.hook({ query: send as Query.Queryable["query"] }, sender, "client", () => client)
     const query = (...parts: Array<unknown>) => {
       // A patch may call this hook in a later turn, so `isSending` alone does not show that another is in front.
       const isOutermost = !isSending && (client.query === query || !hooks.has(client.query))
@@ -68,18 +68,18 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
       isHeld = true
       const patch = client.query
       // A patch from an earlier checkout already calls the hook. It stays on top, so that its library recognizes it.
-      if (hooks.has(patch) || (patch === left && patch !== ofClass() && !hookOfPatch.has(patch))) return
-      covered = patch
+      if (hooks.has(patch) || (patch === leftBehind && patch !== ofClass() && !hookOfPatch.has(patch))) return
+      wrappedPatch = patch
       const inFront = hookOfPatch.get(patch) ?? hookFor(() => patch)
       hookOfPatch.set(patch, inFront)
       // The hook gets the patch's members, by which its library may recognize it.
       client.query = Object.assign(inFront, patch)
     },
     end: (release) => {
-      if (covered !== undefined && client.query === hookOfPatch.get(covered)) client.query = covered
+      if (wrappedPatch !== undefined && client.query === hookOfPatch.get(wrappedPatch)) client.query = wrappedPatch
       const own = client.release
-      left = client.query
-      covered = lastRelease = undefined
+      leftBehind = client.query
+      wrappedPatch = lastRelease = undefined
       isHeld = false
       const result = release()
       // A `release` that gives a promise may still send statements, which keep the connection from other callers.

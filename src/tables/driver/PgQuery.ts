@@ -18,10 +18,7 @@ export interface Queryable {
 
 export const isCallback = (value: unknown): value is Callback => typeof value === "function"
 
-/**
- * Keeps a callback in the loads (computations of cached values) and the transaction of the calling code. The driver
- * calls it from a socket.
- */
+/** Binds a callback, which the driver calls from a socket, to the caller's cache loads and transaction. */
 export const bound = (callback: Callback): Callback => {
   const inLoads = Callers.bound(callback)
   if (inLoads !== callback) return inLoads
@@ -48,37 +45,37 @@ const outputOf = (result: unknown, types: unknown) => {
   return Outputs.of(rows, (at) => parserAt(at) !== undefined && Outputs.isPlain(parserAt(at)))
 }
 
-/** Makes the `query` of a pool or a client, whose statements go through `sender`. `clientOf` gives any of its clients. */
+/** Makes a `query` whose statements go through `sender`. `clientOf` gives any client, for its type parsers. */
 export const hook =
-  (self: Queryable, sender: Sender, isPool: boolean, clientOf: () => unknown) =>
+  (self: Queryable, sender: Sender, kind: "pool" | "client", clientOf: () => unknown) =>
   (...parts: Array<unknown>): unknown => {
     const [query, values] = parts
     const isText = typeof query === "string"
     if (!isText && !Predicate.isObject(query)) return self.query(...parts)
     const statement = statementOf(query, values)
     statement.outputOf = shortLived((result) => outputOf(result, Object(query).types ?? clientOf()))
-    const isClientsObject = !isText && !isPool
-    if (isClientsObject && Predicate.hasProperty(query, "submit")) {
-      const wasHeld = sender.isLent
+    const isObjectOnClient = !isText && kind === "client"
+    if (isObjectOnClient && Predicate.hasProperty(query, "submit")) {
+      const wasQueued = sender.isLent
       sender.runOrQueue(() => {
         // Nobody would close a stream that was destroyed while it was queued, so it would keep the connection.
-        if (wasHeld && Object(query).destroyed === true) return
+        if (wasQueued && Object(query).destroyed === true) return
         sender.observe({ ...statement, isStream: true })
         self.query(...parts)
       })
       return query
     }
-    const given = parts.findIndex(isCallback)
-    const callback = given > 0 || !isClientsObject ? parts[given] : query.callback
+    const callbackAt = parts.findIndex(isCallback)
+    const callback = callbackAt > 0 || !isObjectOnClient ? parts[callbackAt] : query.callback
     if (!isCallback(callback)) return send(sender, statement, () => self.query(...parts))
-    const onAnswer = isPool && DriverTransactions.open.size === 0 ? Callers.bound(callback) : bound(callback)
+    const onAnswer = kind === "pool" && DriverTransactions.open.size === 0 ? Callers.bound(callback) : bound(callback)
     return sender.runOrQueue(() => {
       const completionHook = sender.observe(statement)
       if (completionHook === undefined && onAnswer === callback) return void self.query(...parts)
       // Some versions write the callback into the config object, whose own callback the caller may use again.
       self.query(
-        isClientsObject && given < 0 ? { ...query } : query,
-        given === 1 ? undefined : values,
+        isObjectOnClient && callbackAt < 0 ? { ...query } : query,
+        callbackAt === 1 ? undefined : values,
         (...all: Array<unknown>) => {
           const wait = completionHook?.(Boolean(all[0]), all[1])
           if (wait === undefined) return onAnswer(...all)

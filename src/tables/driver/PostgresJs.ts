@@ -14,7 +14,7 @@ import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
 import { HookedConnection, inCallback, ofPool } from "./HookedConnection.ts"
 import { Lender, outsideTransactionOnly } from "./Lender.ts"
-import { type Holder, holder, type OpenTransaction } from "./OpenTransaction.ts"
+import { flagHolder, type Holder, type OpenTransaction } from "./OpenTransaction.ts"
 import * as Internals from "./PostgresJsInternals.ts"
 import * as Leases from "./PostgresJsLeases.ts"
 import * as Query from "./PostgresJsQuery.ts"
@@ -59,13 +59,13 @@ const hasFragment = (rows: unknown): boolean =>
         isObject(row) && !ArrayBuffer.isView(row) && [row, ...Object.values(row)].some((one) => one instanceof Promise)
     )
 
-/** The source of a helper such as `sql(name)`, if its text matters to the query that it is put into. */
+/** The parts of a helper such as `sql(name)`, if its text matters to the query that it is put into. */
 const sourceOfHelper = (first: unknown, values: ReadonlyArray<unknown>): Source.Source | undefined => {
-  if (hasFragment(first)) return { strings: undefined, values, isPlain: true }
+  if (hasFragment(first)) return { strings: undefined, values, isRawSql: true }
   // The values of a list are parameters, as in `in ${sql(ids)}`.
-  if (Array.isArray(first) && !first.some(isObject)) return { strings: ["(null)"], values: first, isPlain: true }
+  if (Array.isArray(first) && !first.some(isObject)) return { strings: ["(null)"], values: first, isRawSql: true }
   // The text of `sql(name)` may name a function that writes.
-  return typeof first === "string" && values.length === 0 ? { strings: [first], values, isPlain: true } : undefined
+  return typeof first === "string" && values.length === 0 ? { strings: [first], values, isRawSql: true } : undefined
 }
 
 /**
@@ -79,29 +79,29 @@ const hook = <A extends Sql>(
   guard?: (query: object) => object
 ): A => {
   const follow = (query: object, source: Source.Source) => Query.follow(guard?.(query) ?? query, source, route)
-  const plain =
+  const hookUnsafe =
     (name: "unsafe" | "file") =>
     (first: unknown, ...rest: Array<unknown>) => {
       const strings = name === "unsafe" && typeof first === "string" ? [first] : undefined
-      const source = { strings, values: Array.isArray(rest[0]) ? rest[0] : [], isPlain: true }
+      const source = { strings, values: Array.isArray(rest[0]) ? rest[0] : [], isRawSql: true }
       return follow(sql[name](first, ...rest), source)
     }
   const batch = (queries: Array<unknown>) => follow(sql.batch(queries), Source.ofBatch(queries))
   const identifier = (...names: Array<unknown>) =>
-    Source.remember(sql.identifier(...names), { strings: [names.join(".")], values: [], isPlain: true })
+    Source.remember(sql.identifier(...names), { strings: [names.join(".")], values: [], isRawSql: true })
   const trap = (_: A, __: unknown, parts: Array<unknown>) => {
     const [made, first, values] = [sql(...parts), parts[0], parts.slice(1)]
     if (isTemplate(first)) {
       Internals.recordOrigin(made, first, trap)
-      return follow(made, { strings: first, values, isPlain: false })
+      return follow(made, { strings: first, values, isRawSql: false })
     }
     const source = sourceOfHelper(first, values)
     return source === undefined ? made : Source.remember(made, source)
   }
-  return Facade.make(sql, { unsafe: plain("unsafe"), file: plain("file"), batch, identifier, ...more }, trap)
+  return Facade.make(sql, { unsafe: hookUnsafe("unsafe"), file: hookUnsafe("file"), batch, identifier, ...more }, trap)
 }
 
-/** The driver's own statements for a savepoint explain a load's waits before and after the body, which `run` calls. */
+/** Runs a savepoint, and tells the caller's loads that they wait for the driver before and after its body. */
 const aroundSavepoint = (begin: (run: (body: () => unknown) => unknown) => Promise<unknown>): Promise<unknown> => {
   const recordings = Callers.recordings()
   if (recordings.length === 0) return begin((body) => body())
@@ -184,9 +184,9 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
   const traffic = new Traffic(options.max)
   // A pool of one connection allows a plain `BEGIN`.
-  const only = options.max === 1 ? new HookedConnection(writer) : undefined
+  const singleConnection = options.max === 1 ? new HookedConnection(writer) : undefined
   /** Whether a query of the outbox would become part of the application's transaction, or abort its `COPY`. */
-  const isPaused = () => only?.isInTransaction === true || traffic.hasCopyAtRisk
+  const isPaused = () => singleConnection?.isInTransaction === true || traffic.hasCopyAtRisk
   const sharing: Leases.Sharing = {
     isPaused,
     onQuery: (query) => traffic.countOfOutbox(Object(query)),
@@ -212,7 +212,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     let original: object = {}
     const ended = inCallback(
       writer,
-      traffic.standstill,
+      traffic.deadlockDetector,
       (sender, open) => {
         const transaction = client.begin(...withHookedBody(parts, sender, open, (body) => open.during(body)))
         original = transaction
@@ -223,12 +223,13 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     return cancellable(ended, original)
   }
 
-  const watch = "transform" in options && !("batch" in client) ? Internals.reservations(options) : undefined
-  const hookReserved = (sql: Reserved, endCheckout: () => void, by: Holder) => {
-    const { guard = <A>(query: A) => query, isClosed } = watch?.() ?? {}
+  // Only postgres.js 3 needs this. Version 4 has `batch`, and Bun's client has no `transform`.
+  const watchReservation = "transform" in options && !("batch" in client) ? Internals.reservations(options) : undefined
+  const hookReserved = (sql: Reserved, endCheckout: () => void, checkedOutBy: Holder) => {
+    const { guard = <A>(query: A) => query, isClosed } = watchReservation?.() ?? {}
     const lease = async () =>
       outsideTransactionOnly(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
-    const connection = new HookedConnection(writer, { lender, lease, activity: traffic }).hold(by)
+    const connection = new HookedConnection(writer, { lender, lease, activity: traffic }).hold(checkedOutBy)
     const release = () =>
       connection.release(() => {
         endCheckout()
@@ -244,16 +245,16 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
   const reserve = (...parts: Array<unknown>) => {
     const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
-    const [by, endWait] = [holder(), Waits.onDriver(Callers.recordings())]
+    const [checkedOutBy, endWait] = [flagHolder(), Waits.onDriver(Callers.recordings())]
     const reserved = original.then(
       (sql) => {
         endWait()
-        return hookReserved(sql, endCheckout, by)
+        return hookReserved(sql, endCheckout, checkedOutBy)
       },
       (error: unknown) => {
         endWait()
         endCheckout()
-        by.flag?.end()
+        checkedOutBy.flag?.end()
         throw error
       }
     )
@@ -269,10 +270,10 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     }
   const members = { begin, reserve, notify: counted("notify"), largeObject: counted("largeObject") }
   return {
-    proxy: hook(client, { sender: only ?? ofPool(writer, traffic), traffic }, members),
+    proxy: hook(client, { sender: singleConnection ?? ofPool(writer, traffic), traffic }, members),
     lender,
     writer,
-    connections: only === undefined ? "unknown" : "one",
+    connections: singleConnection === undefined ? "unknown" : "one",
     typeOf: ParameterTypes.ofPostgresJs,
     atRisk: "a COPY, or of a transaction that sql.file begins"
   }

@@ -88,12 +88,12 @@ export interface Sharing {
  */
 export const ofPool = (client: Client, { isPaused, mayCancel, onQuery }: Sharing): Lease => {
   let reserved: Lease | undefined
-  let last: object | undefined
+  let lastQuery: object | undefined
   const pool: Sql = {
     unsafe: (text, parameters) => {
-      last = client.unsafe(text, parameters)
-      onQuery(last)
-      return last
+      lastQuery = client.unsafe(text, parameters)
+      onQuery(lastQuery)
+      return lastQuery
     }
   }
   let isAbandoned = false
@@ -127,7 +127,7 @@ export const ofPool = (client: Client, { isPaused, mayCancel, onQuery }: Sharing
     abandon: () => {
       isAbandoned = true
       if (mayCancel())
-        Object(last)
+        Object(lastQuery)
           .cancel?.()
           .catch(() => {})
     },

@@ -11,10 +11,7 @@ import * as Source from "./PostgresJsSource.ts"
 import type { Traffic } from "./PostgresJsTraffic.ts"
 import { type Sender, whenFree, withCompletionHook } from "./Sender.ts"
 
-/**
- * The way of a query to the server. Only the queries of the pool itself have `traffic`, which counts what occupies the
- * pool.
- */
+/** How a query is sent. Only a query on the pool itself has `traffic`, which counts the busy connections. */
 export interface Route {
   readonly sender: Sender
   readonly traffic?: Traffic
@@ -38,7 +35,7 @@ const key = Symbol("hook")
 
 type Query = Promise<unknown> & { [key]: State }
 
-const inherited = (query: Query, name: string, parts: ReadonlyArray<unknown>): unknown =>
+const callDriver = (query: Query, name: string, parts: ReadonlyArray<unknown>): unknown =>
   Reflect.apply(Object(query[key].base[name]), query, parts)
 
 const statementOf = (source: Source.Source) => {
@@ -56,20 +53,20 @@ const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
   const { isStream, route, rowsSeen, source } = state
   const { sender } = route
   const written = statementOf(source)
-  const sentWith = source.isPlain ? undefined : (result: unknown) => Source.sentOf(result, written.parameters)
-  const see = () => sender.observe({ ...written, sentWith, isStream, rowsSeen })
+  const sentWith = source.isRawSql ? undefined : (result: unknown) => Source.sentOf(result, written.parameters)
+  const observe = () => sender.observe({ ...written, sentWith, isStream, rowsSeen })
   const run = () => {
     byDriver?.()
-    return new Promise((resolve, reject) => inherited(query, "then", [resolve, reject]))
+    return new Promise((resolve, reject) => callDriver(query, "then", [resolve, reject]))
   }
   if (sender.isLent) {
     state.sent = whenFree(sender, () => {
-      const completionHook = see()
+      const completionHook = observe()
       return withCompletionHook(run(), completionHook)
     })
     return state.sent
   }
-  const completionHook = see()
+  const completionHook = observe()
   state.sent = null
   if (completionHook === undefined) byDriver?.()
   else state.sent = withCompletionHook(run(), completionHook)
@@ -78,13 +75,13 @@ const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
 
 /** Sends the query by a method of the driver that does not await it. */
 const start = (query: Query, name: string, parts: ReadonlyArray<unknown>): void => {
-  const sent = send(query, () => inherited(query, name, parts))
+  const sent = send(query, () => callDriver(query, name, parts))
   // Version 4 handles the errors of a reserved connection's queries itself, so a caller may await one much later.
   if (query[key].route.traffic === undefined) sent?.catch(() => {})
 }
 
 /** Leaves a cursor or a stream to the driver, since the hook cannot see its end. */
-const pass = (query: Query): State => {
+const passThrough = (query: Query): State => {
   const state = query[key]
   if (state.sent === undefined) state.route.sender.observe({ ...statementOf(state.source), isStream: true })
   state.sent ??= null
@@ -92,10 +89,10 @@ const pass = (query: Query): State => {
 }
 
 function stream(query: Query, name: "readable" | "writable", parts: ReadonlyArray<unknown>): unknown {
-  const state = pass(query)
+  const state = passThrough(query)
   state.isCounted = true
   state.route.traffic?.copy(query)
-  return inherited(query, name, parts)
+  return callDriver(query, name, parts)
 }
 
 const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => unknown>> = {
@@ -104,7 +101,7 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
     const [state, sent] = [this[key], send(this)]
     if (!state.isCounted) state.route.traffic?.count(this)
     state.isCounted = true
-    return sent === null ? inherited(this, "then", [onValue, onError]) : sent.then(onValue, onError)
+    return sent === null ? callDriver(this, "then", [onValue, onError]) : sent.then(onValue, onError)
   },
   catch(onError) {
     return this.then(undefined, onError)
@@ -118,24 +115,24 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
   },
   forEach(onRow: (...parts: Array<unknown>) => unknown) {
     const rows: Array<unknown> | undefined = Callers.recordings().length > 0 ? [] : undefined
-    const keeping = (row: object, result: unknown) => {
+    const keepRow = (row: object, result: unknown) => {
       rows?.push({ ...row })
       return onRow(row, result)
     }
     if (rows !== undefined) this[key].rowsSeen = rows
-    start(this, "forEach", [rows === undefined ? onRow : keeping])
+    start(this, "forEach", [rows === undefined ? onRow : keepRow])
     return this
   },
   cursor(...parts) {
     this[key].isStream = true
-    if (parts.some(Predicate.isFunction)) return inherited(this, "cursor", parts)
-    const { traffic } = pass(this).route
-    const rows: AsyncIterable<unknown> = Object(inherited(this, "cursor", parts))
+    if (parts.some(Predicate.isFunction)) return callDriver(this, "cursor", parts)
+    const { traffic } = passThrough(this).route
+    const rows: AsyncIterable<unknown> = Object(callDriver(this, "cursor", parts))
     return traffic?.cursor(rows) ?? rows
   },
   join(given: Iterable<unknown>) {
     const items = [...given]
-    return follow(Object(inherited(this, "join", [items])), Source.ofJoin(this, items), this[key].route)
+    return follow(Object(callDriver(this, "join", [items])), Source.ofJoin(this, items), this[key].route)
   },
   readable(...parts) {
     return stream(this, "readable", parts)
@@ -149,8 +146,6 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
 const prototypes = new WeakMap<object, object>()
 
 const prototypeOver = (base: object): object => {
-  const known = prototypes.get(base)
-  if (known !== undefined) return known
   const made = Object.create(
     base,
     Internals.originOf(base, (query) => Source.of(query)?.strings)
@@ -158,13 +153,12 @@ const prototypeOver = (base: object): object => {
   for (const [name, value] of Object.entries(methods)) {
     if (name in base) Object.defineProperty(made, name, { value, configurable: true, writable: true })
   }
-  prototypes.set(base, made)
   return made
 }
 
 export const follow = (query: object, source: Source.Source, route: Route): object => {
   const base = Object.getPrototypeOf(query)
-  Object.setPrototypeOf(query, prototypeOver(base))[key] = {
+  Object.setPrototypeOf(query, prototypes.getOrInsertComputed(base, prototypeOver))[key] = {
     route,
     source,
     base,

@@ -5,7 +5,7 @@ export interface Source {
   readonly strings: ReadonlyArray<string> | undefined
   readonly values: ReadonlyArray<unknown>
   /** Whether the text has its placeholders already, as the text of `unsafe` does. */
-  readonly isPlain: boolean
+  readonly isRawSql: boolean
 }
 
 /** The key of the `Source` of each query, and of helpers such as `sql(name)`, which may be put into another query. */
@@ -35,10 +35,10 @@ const partOf = (value: unknown, parameters: Array<unknown>): string | undefined 
  * Rebuilds a query's text, closely enough to tell whether it writes, and appends its values to `parameters`. A helper
  * such as `sql(row)` stays one placeholder. Returns undefined if the text of a fragment is unknown.
  */
-export const textOf = ({ isPlain, strings, values }: Source, parameters: Array<unknown>): string | undefined => {
+export const textOf = ({ isRawSql, strings, values }: Source, parameters: Array<unknown>): string | undefined => {
   if (strings === undefined) return undefined
   let text = strings[0]
-  if (isPlain) for (const value of values) parameters.push(value)
+  if (isRawSql) for (const value of values) parameters.push(value)
   for (let at = 1; at < strings.length; at++) {
     const part = partOf(values[at - 1], parameters)
     if (part === undefined) return undefined
@@ -51,14 +51,14 @@ export const textOf = ({ isPlain, strings, values }: Source, parameters: Array<u
 export const ofBatch = (queries: ReadonlyArray<unknown>): Source => ({
   strings: ["", ...queries.map(() => "\n;")],
   values: queries,
-  isPlain: false
+  isRawSql: false
 })
 
 /** The `Source` of `separator.join(items)`, which leaves out the items that are false, null or undefined. */
 export const ofJoin = (separator: object, items: ReadonlyArray<unknown>): Source => {
   const kept = items.filter((item) => item !== false && item !== null && item !== undefined)
   const values = kept.flatMap((item, at) => (at === 0 ? [item] : [separator, item]))
-  return { strings: ["", ...values.map(() => "")], values, isPlain: false }
+  return { strings: ["", ...values.map(() => "")], values, isRawSql: false }
 }
 
 /**

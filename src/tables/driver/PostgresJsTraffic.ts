@@ -9,28 +9,25 @@ import type { PoolActivity } from "./HookedConnection.ts"
 import { Standstill } from "./Standstill.ts"
 
 /** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */
-const after = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void =>
+const onQueryEnd = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void =>
   void Promise.prototype.then.call(query, onEnd, onEnd)
 
 export class Traffic implements PoolActivity {
   /** The calls of `begin` and `reserve` that hold a connection or are waiting for one. */
   readonly checkouts = new InFlight()
   readonly transactions = new InFlight()
-  /**
-   * Detects a deadlock in which a transaction waits for a cache load, which waits for a connection of the full pool. A
-   * query of the pool takes a connection too, perhaps to wait for the locks of a transaction.
-   */
-  readonly standstill = new Standstill(() => this.checkouts.size + this.#running >= this.#max)
+  /** A query on the pool takes a connection too, perhaps to wait for the locks of a transaction. */
+  readonly deadlockDetector = new Standstill(() => this.checkouts.size + this.#running >= this.#max)
   readonly #max: number
   /** How many queries of the pool itself run or are queued. */
   #running = 0
   /** How many of those are a `COPY`. */
   #copies = 0
   /** How many queries of the outbox run on the pool. */
-  #ofOutbox = 0
+  #outboxQueries = 0
   readonly #onEnd = () => {
     this.#running--
-    this.standstill.onProgress()
+    this.deadlockDetector.onProgress()
   }
 
   constructor(max: number) {
@@ -50,17 +47,17 @@ export class Traffic implements PoolActivity {
    * right behind the `COPY`, which the server aborts although its stream may report success.
    */
   get hasCopyAtRisk(): boolean {
-    return this.#copies > 0 && this.checkouts.size + this.#running + this.#ofOutbox >= this.#max
+    return this.#copies > 0 && this.checkouts.size + this.#running + this.#outboxQueries >= this.#max
   }
 
   countOfOutbox(query: Promise<unknown>): void {
-    this.#ofOutbox++
-    after(query, () => this.#ofOutbox--)
+    this.#outboxQueries++
+    onQueryEnd(query, () => this.#outboxQueries--)
   }
 
   count(query: Promise<unknown>): void {
     this.#running++
-    after(query, this.#onEnd)
+    onQueryEnd(query, this.#onEnd)
   }
 
   /** Counts a query whose result is a stream, until that has closed. */
@@ -71,7 +68,7 @@ export class Traffic implements PoolActivity {
       this.#copies--
       this.#running--
     }
-    after(query, (outcome) => {
+    onQueryEnd(query, (outcome) => {
       const stream = Object(outcome)
       if (stream.destroyed === false) stream.once("close", end)
       else end()

@@ -54,10 +54,7 @@ export const whenFree = <A>(sender: Sender, run: () => A): A | Promise<Awaited<A
       )
     : run()
 
-/**
- * Gives the driver's result or error after the statement's `completionHook`. Both take as many steps, which keeps their
- * order.
- */
+/** Gives the driver's result or error after `completionHook`. Both take equally many microtasks, to keep the order. */
 export const withCompletionHook = <A>(result: Promise<A>, completionHook: CompletionHook | undefined): Promise<A> =>
   completionHook === undefined
     ? result

@@ -9,7 +9,7 @@ import * as StuckPools from "../../cache/flight/StuckPools.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 
 /**
- * The milliseconds between two looks, and how many whole periods must be quiet. Looks are counted in place of time,
+ * The milliseconds between two checks, and how many whole periods must be quiet. Checks are counted in place of time,
  * because a process that was blocked has not read its answers yet.
  */
 const [period, quietPeriods] = [100, 5]
@@ -19,7 +19,7 @@ export class Standstill {
   readonly #transactions = new Set<Open>()
   /** The timer runs only while a transaction is open. */
   #timer: ReturnType<typeof setInterval> | undefined
-  #quietLooks = 0
+  #quietChecks = 0
 
   constructor(isFull: () => boolean) {
     this.#isFull = isFull
@@ -32,13 +32,13 @@ export class Standstill {
 
   /** Tells that a connection has answered, or has been returned. */
   readonly onProgress = (): undefined => {
-    this.#quietLooks = 0
+    this.#quietChecks = 0
   }
 
   add(transaction: Open): void {
     this.onProgress()
     if (this.#transactions.add(transaction).size > 1) return
-    this.#timer = AsyncContext.outside(() => setInterval(() => this.#look(), period))
+    this.#timer = AsyncContext.outside(() => setInterval(() => this.#check(), period))
     // Some runtimes give a number.
     this.#timer.unref?.()
   }
@@ -47,8 +47,8 @@ export class Standstill {
     if (this.#transactions.delete(transaction) && !this.isWatching) clearInterval(this.#timer)
   }
 
-  #look(): void {
-    if (++this.#quietLooks <= quietPeriods || !this.#isFull()) return
+  #check(): void {
+    if (++this.#quietChecks <= quietPeriods || !this.#isFull()) return
     if ([...this.#transactions].some(({ isIdle, isTracked }) => isIdle && !isTracked)) StuckPools.report()
   }
 }

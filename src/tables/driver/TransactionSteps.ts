@@ -10,26 +10,24 @@ import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 
 export class TransactionSteps {
+  /** Who has checked the connection out of its pool. */
   holder: Holder | undefined
-  /**
-   * True once a cached value has been computed on a connection outside a pool. Without a cache, any read would then run
-   * in that connection's transactions.
-   */
+  /** True once a cached value was computed on this unpooled connection. Any read may then join its transactions. */
   #servesLoads = false
   #current: OpenTransaction | undefined
   readonly #writer: Writer
-  /** Detects that a transaction waits for a cache load, which waits for a connection of the full pool. */
-  readonly #pool: Standstill | undefined
+  readonly #deadlockDetector: Standstill | undefined
 
-  constructor(writer: Writer, pool: Standstill | undefined) {
+  constructor(writer: Writer, deadlockDetector: Standstill | undefined) {
     this.#writer = writer
-    this.#pool = pool
+    this.#deadlockDetector = deadlockDetector
   }
 
   /** Records a query, and gives the function to call at its answer, unless no transaction depends on that. */
   follow(statement: Statement, steps: ReadonlyArray<Step>): ((hasFailed: boolean) => void) | undefined {
     const before = this.#current
-    if (this.#pool === undefined && before === undefined) this.#servesLoads ||= Callers.loads().length > 0
+    // Only a pool's connections have a detector.
+    if (this.#deadlockDetector === undefined && before === undefined) this.#servesLoads ||= Callers.loads().length > 0
     before?.onSent(statement)
     let committing: OpenTransaction | undefined
     for (const step of steps) {
@@ -39,11 +37,12 @@ export class TransactionSteps {
         before?.close()
         this.#current = undefined
       } else if (step.control !== "begin") this.abandon()
-      else this.#current ??= new OpenTransaction(this.#writer, this.#pool, this.holder).enter().open()
+      else this.#current ??= new OpenTransaction(this.#writer, this.#deadlockDetector, this.holder).enter().open()
     }
     const begun = this.#current === before ? undefined : this.#current
     begun?.onSent(statement)
-    if (before === undefined && begun === undefined) return this.#pool?.isWatching ? this.#pool.onProgress : undefined
+    if (before === undefined && begun === undefined)
+      return this.#deadlockDetector?.isWatching ? this.#deadlockDetector.onProgress : undefined
     return (hasFailed) => {
       before?.onAnswer(statement, hasFailed)
       begun?.onAnswer(statement, hasFailed)

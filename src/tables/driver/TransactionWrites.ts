@@ -35,16 +35,16 @@ export class TransactionWrites implements HookedTransaction {
    * The statement from which an outbox decides how to wait: the transaction's first write, or a later statement that
    * changes the catalog. It is undefined until the transaction writes.
    */
-  #sample: string | undefined
-  /** Whether a statement writes by itself. A function that may write is also called on replicas. */
-  #isCertain = false
+  #decidingStatement: string | undefined
+  /** Whether a statement surely writes. One that only calls a function which may write also runs on replicas. */
+  #surelyWrites = false
   /** The outboxes that have applied the records of the last commit. */
   #appliedBy: ReadonlyArray<Outboxes.Outbox> = []
 
-  private constructor(writer: Outboxes.Writer, outboxes: ReadonlyArray<Outboxes.Outbox>, sample?: string) {
+  private constructor(writer: Outboxes.Writer, outboxes: ReadonlyArray<Outboxes.Outbox>, statement?: string) {
     this.#writer = writer
     this.#waits = new Map(outboxes.map((outbox) => [outbox, Outboxes.waitOf(outbox)]))
-    this.#sample = sample
+    this.#decidingStatement = statement
   }
 
   /** The writes of a transaction that begins after this call. */
@@ -52,13 +52,13 @@ export class TransactionWrites implements HookedTransaction {
     return new TransactionWrites(writer, Outboxes.ofDriver(writer))
   }
 
-  /** The writes of a transaction whose beginning the hook has not seen, such as a prepared one. */
+  /** For a transaction whose start was not seen, such as a prepared one. An empty statement counts as a write. */
   static unknown(writer: Outboxes.Writer): TransactionWrites {
     return new TransactionWrites(writer, [], "")
   }
 
   get hasWritten(): boolean {
-    return this.#sample !== undefined
+    return this.#decidingStatement !== undefined
   }
 
   isAppliedBy(outbox: Outboxes.Outbox): boolean {
@@ -66,8 +66,9 @@ export class TransactionWrites implements HookedTransaction {
   }
 
   observe(text: string): void {
-    if (this.hasWritten ? WriteDetection.changesCatalog(text) : mayWrite(this.#writer, text)) this.#sample = text
-    this.#isCertain ||= this.hasWritten && Parsed.of(text).mayWrite
+    if (this.hasWritten ? WriteDetection.changesCatalog(text) : mayWrite(this.#writer, text))
+      this.#decidingStatement = text
+    this.#surelyWrites ||= this.hasWritten && Parsed.of(text).mayWrite
   }
 
   /**
@@ -75,17 +76,18 @@ export class TransactionWrites implements HookedTransaction {
    * never fails: an outbox that gives up logs the reason.
    */
   applied(hasFailed: boolean, blockedCallers?: BlockedCallers): Promise<void> | undefined {
-    const sample = this.#sample
-    if (sample === undefined) return undefined
+    const statement = this.#decidingStatement
+    if (statement === undefined) return undefined
     const appliedBy: Array<Outboxes.Outbox> = []
     this.#appliedBy = appliedBy
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
-      if (this.#isCertain) outbox.onWrite(this.#writer)
+      if (this.#surelyWrites) outbox.onWrite(this.#writer)
       const { onUnapplied, wait: forRecords } = this.#waits.get(outbox) ?? Outboxes.waitOf(outbox, true)
-      const whole = outbox.forStatements([sample], forRecords) ?? forRecords
+      const fullWait = outbox.forStatements([statement], forRecords) ?? forRecords
+      // `givingWay` ends the wait early if the cache hangs while other callers are blocked.
       const wait = blockedCallers
-        ? outbox.givingWay(whole, blockedCallers.hasQueue, blockedCallers.hasTransaction)
-        : whole
+        ? outbox.givingWay(fullWait, blockedCallers.hasQueue, blockedCallers.hasTransaction)
+        : fullWait
       return Effect.map(Outboxes.afterWrite({ wait, onUnapplied }, !hasFailed), (reason) => {
         if (reason === undefined && !hasFailed) appliedBy.push(outbox)
       })

@@ -3,8 +3,8 @@
  * user there, and the result is then not right for other callers. The hook is on `getStore` of that class, so it serves
  * every runtime, all subclasses, and the storages that were made before it. A "store" here is what `getStore` returns.
  *
- * A `getStore` that was bound before the hook goes around it. On Node.js, even that asks the async context frame, so the
- * frame's `has` gets the same hook. Other runtimes have no such place, which is why `PgCache` hooks as it is imported.
+ * A `getStore` that was bound before the hook goes around it. On Node.js, even that calls `has` of the async context
+ * frame, which gets the same hook. Other runtimes have no such method, so `PgCache` hooks as it is imported.
  */
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
@@ -14,12 +14,12 @@ import type { Recording } from "./Recording.ts"
 
 export type Storage = Pick<NodeInternals.Storage, "getStore">
 
-/** What all copies of the package share. The class has it, since a test runner gives each file new globals, but one class. */
+/** State for all copies of the package. It is on the class, since a test runner gives each file new globals. */
 interface Shared {
-  /** Those of the copies with an open load. So a program's reads cost next to nothing while nothing loads. */
+  /** One for each copy of the package that has an open load. While nothing loads, a read costs next to nothing. */
   readonly listeners: Set<(storage: Storage) => void>
   readonly hooks: WeakSet<object>
-  /** While it is true, a read is this package's own, or has been told already. */
+  /** While it is true, no listener is called: the read is this package's own, or has been reported already. */
   isQuiet: boolean
 }
 
@@ -47,35 +47,35 @@ const hookMethod = (state: Shared, owner: object, name: "getStore" | "has"): boo
 }
 
 let prototype: Storage | undefined
-let hooked: unknown
+let installedHook: unknown
 
 /** Puts the hook in place, also if another library has replaced it since, and says whether it is there. */
 export const hook = (): boolean => {
   prototype ??= NodeInternals.asyncHooks()?.AsyncLocalStorage?.prototype
   if (prototype === undefined) return false
-  if (prototype.getStore === hooked) return true
+  if (prototype.getStore === installedHook) return true
   shared = Reflect.get(prototype, sharedKey) ?? shared
   if (!Reflect.defineProperty(prototype, sharedKey, { value: shared })) return false
   if (!hookMethod(shared, prototype, "getStore")) return false
-  hooked = prototype.getStore
+  installedHook = prototype.getStore
   const ofFrames = NodeInternals.prototypeOfFrames()
   if (ofFrames !== undefined) hookMethod(shared, ofFrames, "has")
   return true
 }
 
-/** True while this package reads a store for the calling code, whoever that is. */
-let isOnBehalf = false
+/** True during {@link read}. Such a read counts as the program's, even if a tracer is on the stack. */
+let isReadingForCaller = false
 
-const tell = (storage: Storage): void => {
+const reportRead = (storage: Storage): void => {
   const recordings = Callers.recordings()
-  if (recordings.length === 0 || (!isOnBehalf && Readers.isTracersOwn(storage))) return
+  if (recordings.length === 0 || (!isReadingForCaller && Readers.isTracersOwn(storage))) return
   for (const recording of recordings) recording.onStore?.(storage)
 }
 
-let watched = 0
+let openRecordings = 0
 
 const onClose = (): void => {
-  if (--watched === 0) shared.listeners.delete(tell)
+  if (--openRecordings === 0) shared.listeners.delete(reportRead)
 }
 
 /** Tells a recording of each read by its load, apart from a tracer's own, until it closes. */
@@ -83,21 +83,21 @@ export const watch = (recording: Recording, onStore: (storage: Storage) => void)
   if (!hook()) recording.refuse("unseen/hook", "AsyncLocalStorage")
   recording.onStore = onStore
   recording.onClose = onClose
-  if (watched++ === 0) shared.listeners.add(tell)
+  if (openRecordings++ === 0) shared.listeners.add(reportRead)
 }
 
 /** The current store, as a read of the calling code. A subclass's own `getStore` may hide the store, or throw. */
 export const read = (storage: Storage): unknown => {
-  const before = isOnBehalf
-  isOnBehalf = true
+  const before = isReadingForCaller
+  isReadingForCaller = true
   try {
     return prototype?.getStore.call(storage)
   } finally {
-    isOnBehalf = before
+    isReadingForCaller = before
   }
 }
 
-/** The current store, of which no load is told. */
+/** The current store, without reporting the read to any load. */
 export const peek = (storage: Storage): unknown => {
   const { isQuiet } = shared
   shared.isQuiet = true

@@ -28,6 +28,7 @@ export const register = (load: EnclosingLoads.Load, recording: Recording): void 
 
 export const unregister = (load: EnclosingLoads.Load): void => void shared.recordings.delete(load)
 
+/** The running loads that the calling code is a part of. */
 export const loads = (): EnclosingLoads.Loads => EnclosingLoads.ofCaller(Fiber.getCurrent())
 
 /**
@@ -37,7 +38,6 @@ export const loads = (): EnclosingLoads.Loads => EnclosingLoads.ofCaller(Fiber.g
 export const isInBatch = (fiber: Watched.AnyFiber): boolean =>
   fiber.getRef(Watched.InBatch) || fiber.getRef(EnclosingLoads.IsPartOfBatch)
 
-/** The open recordings of some loads. */
 export const recordingsOf = (all: EnclosingLoads.Loads): ReadonlyArray<Recording> => {
   const found: Array<Recording> = []
   for (const load of all) {
@@ -50,8 +50,8 @@ export const recordingsOf = (all: EnclosingLoads.Loads): ReadonlyArray<Recording
 export const recordings = (): ReadonlyArray<Recording> => recordingsOf(loads())
 
 /**
- * Keeps a driver's callback in the loads of the calling code, or outside all loads. The driver calls it from a socket,
- * or from another caller's `release`. In a process that has observed no load, it gives the callback itself.
+ * Binds a driver's callback to the async context of the calling code, and so to its loads, if any. The driver calls it
+ * from a socket, or from another caller's `release`. If no load was ever observed, the callback is left as it is.
  */
 export const bound = (callback: Callback): Callback => {
   if (!EnclosingLoads.hasCarried()) return callback

@@ -17,38 +17,38 @@ export type WrittenBy = (text: string, hasWritten: boolean) => ReadonlyArray<str
 
 const catalogs = perProcess("Observe/catalogs", () => new Set<WrittenBy>())
 
-/** Lists a layer's catalog until the scope closes. */
+/** Registers a layer's catalog until the scope closes. */
 export const addCatalog = (writtenBy: WrittenBy): Effect.Effect<void, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.sync(() => void catalogs.add(writtenBy)),
     () => Effect.sync(() => catalogs.delete(writtenBy))
   )
 
-/** The room for the statements of one transaction, in characters. */
-const room = 1_000_000
+/** The most characters of unresolved statements that are kept for one transaction. */
+const maxPendingSize = 1_000_000
 
 export class ChangedTables {
   #tables: Set<string> | undefined
-  /** The statements that `#tables` lacks. It is undefined once they have outgrown their room. */
+  /** The statements that are not yet resolved to `#tables`, or undefined once they exceed `maxPendingSize`. */
   #pending: Array<string> | undefined = []
   #size = 0
 
   add(text: string): void {
     this.#size += text.length
-    if (this.#size > room) this.#pending = undefined
+    if (this.#size > maxPendingSize) this.#pending = undefined
     this.#pending?.push(text)
   }
 
-  /** It is undefined if any table may look different inside the transaction. */
+  /** The written tables, or undefined if any table may look different inside the transaction. */
   get(hasWritten: boolean): ReadonlySet<string> | undefined {
     const pending = this.#pending
     if (pending === undefined || (catalogs.size === 0 && hasWritten)) return undefined
     this.#tables ??= new Set()
     for (let text = pending.at(-1); text !== undefined; text = pending.at(-1)) {
       // A role or a setting may change any result.
-      const { changes, isAll } = SessionChanges.of(text, [])
+      const { changes, isSessionOnly } = SessionChanges.of(text, [])
       if (changes.some(({ _tag }) => _tag !== "Savepoint")) return undefined
-      for (const writtenBy of isAll ? [] : catalogs) {
+      for (const writtenBy of isSessionOnly ? [] : catalogs) {
         const tables = writtenBy(text, hasWritten)
         if (tables === undefined) return undefined
         for (const table of tables) this.#tables.add(table)

@@ -38,7 +38,7 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 type Compiled = readonly [text: string, parameters: ReadonlyArray<unknown>]
 
 const { compilers, instruments, sources } = perProcess("Observe/effect", () => ({
-  /** By the key of each client's transactions, which its proxies and its form without transforms share. */
+  /** Each client's `Source`, by its `transactionService`, which its proxies and `withoutTransforms()` share. */
   sources: new WeakMap<object, Source>(),
   /** The compilers that have a hook, each with whether it follows the state of the connections. */
   compilers: new WeakMap<object, boolean>(),
@@ -46,19 +46,19 @@ const { compilers, instruments, sources } = perProcess("Observe/effect", () => (
   instruments: new WeakMap<object, object | undefined>()
 }))
 
-/** Whether {@link observed} records the running compilation. A transformer that a load has set may have called it. */
+/** Whether {@link observed} is recording the running compilation, so that the compiler's patch must not do it again. */
 const compiling = perProcess("Observe/compiling", () => ({ isObserved: false }))
 
 const sourceOf = (sql: SqlClient.SqlClient): Source =>
   sources.getOrInsertComputed(
     sql.transactionService,
-    // `false` says that this is Effect's client, and not a wrapped driver.
+    // Only the client of `@effect/sql-pg` has `poolStats`, and sends types. `false`: this is no wrapped driver.
     () => new Source(Pool.ofClient(sql), "poolStats" in sql ? ParameterTypes.ofEffectSql : () => 0, false)
   )
 
 /**
  * Records a statement that a load sends without the transformer and tracer of its context, as by `runPromise`. Nothing
- * tells of its end or its failure, so its wait has no excuse.
+ * tells of its end or its failure, so the result is not cached.
  */
 const onUninstrumented = ([text, parameters]: Compiled, sql: SqlClient.SqlClient, source: Source): void => {
   const [fiber, recordings] = [Fiber.getCurrent(), Callers.recordings()]
@@ -69,11 +69,11 @@ const onUninstrumented = ([text, parameters]: Compiled, sql: SqlClient.SqlClient
 }
 
 /**
- * Sees all statements of a client from now on, and says whether that works. A transformer would see only the statements
- * of loads, and one for the whole program could displace the user's. So its compiler gets a hook. That also follows the
- * state of the connections, although the client does not tell which of them a statement gets.
+ * Patches a client's compiler to see all its statements, and says whether that works. A transformer would see only the
+ * statements of loads, and one for the whole program could displace the user's. With `followsState`, it also tracks
+ * session changes. The client does not tell which connection gets one, so the `source` stands for them all.
  */
-const watch = (statement: object, sql: SqlClient.SqlClient, source: Source, followsState = true): boolean => {
+const patchCompiler = (statement: object, sql: SqlClient.SqlClient, source: Source, followsState = true): boolean => {
   const compiler = EffectInternals.compilerOf(statement)
   if (compiler === undefined) return false
   const before = compilers.get(compiler)
@@ -105,10 +105,10 @@ const watch = (statement: object, sql: SqlClient.SqlClient, source: Source, foll
 export const follow = (sql: SqlClient.SqlClient): Effect.Effect<void> =>
   Effect.map(
     Pool.hasOneConnection(sql),
-    (isOnly) => void watch(sql.unsafe(""), sql, sourceOf(sql), "poolStats" in sql && !isOnly)
+    (isOnly) => void patchCompiler(sql.unsafe(""), sql, sourceOf(sql), "poolStats" in sql && !isOnly)
   )
 
-/** The transactions by their connections, each with the client's service for its outermost level, once seen. */
+/** Each connection's transaction. `level` is the client's `[connection, depth]` of its outermost level, once seen. */
 const transactions = new WeakMap<object, { level: object | undefined; readonly transaction: Transaction }>()
 
 const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: ReadonlyArray<Recording>) => {
@@ -116,9 +116,11 @@ const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: Re
   const level = levelIn(fiber.context)
   if (level === undefined) return undefined
   const [connection, depth] = level
+  // A load owns the transaction if it began outside any. Otherwise an enclosing load may own it.
   const ownersAmong = (all: ReadonlyArray<Recording>): ReadonlyArray<Recording> =>
     all.flatMap((one) => (levelIn(one.context) === undefined ? one : ownersAmong(one.outer)))
   let known = transactions.get(connection)
+  // The connection may have begun another transaction since its entry was made.
   const isKnown =
     depth === 0 && known?.level !== undefined
       ? known.level === level
@@ -133,7 +135,7 @@ const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: Re
 }
 
 /** Calls `onEnd` when a span ends. */
-const after = (span: Tracer.Span, onEnd: (exit: Exit.Exit<unknown, unknown>) => void): void => {
+const onSpanEnd = (span: Tracer.Span, onEnd: (exit: Exit.Exit<unknown, unknown>) => void): void => {
   const { end } = span
   span.end = shortLived((time, exit) => {
     onEnd(exit)
@@ -149,13 +151,13 @@ const onCompiled = (
   span: Tracer.Span,
   recordings: ReadonlyArray<Recording>
 ): void => {
-  const line = { transaction: transactionOf(sql, fiber, recordings) }
-  const all = record(recordings, source, line, Parsed.stepsOf(text), parameters)
-  // Such a span has ended already, as where tracing is off.
+  const slot = { transaction: transactionOf(sql, fiber, recordings) }
+  const all = record(recordings, source, slot, Parsed.stepsOf(text), parameters)
+  // A span that has ended already, as where tracing is off, cannot tell when the statement ends.
   if (span.status._tag !== "Started") return
   const endWait = Waits.excuse(fiber)
   for (const recording of recordings) recording.unanswered++
-  after(span, (exit) => {
+  onSpanEnd(span, (exit) => {
     endWait()
     const method = String(span.attributes.get("effect.sql.method"))
     for (const recording of recordings) {
@@ -173,7 +175,7 @@ const onCompiled = (
 
 const observed: Statement.Transformer = (statement, constructor, fiber, span) => {
   const recordings = Callers.recordingsOf(EnclosingLoads.of(fiber))
-  // A client passes itself. A statement without one is not seen.
+  // A client passes itself as the constructor. A statement without a client is not seen.
   const sql = constructor as SqlClient.SqlClient
   if (recordings.length === 0 || sql.transactionService === undefined) return Effect.succeed(statement)
   if (sql.onDialectOrElse({ pg: () => false, orElse: () => true })) {
@@ -181,8 +183,8 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
     return Effect.succeed(statement)
   }
   const source = sourceOf(sql)
-  // The user's option `reads`, which names the rows, does not make up for the unknown state of the connections.
-  if (!watch(statement, sql, source))
+  // Without the patch, session changes go unnoticed. Even the option `reads` does not make up for that.
+  if (!patchCompiler(statement, sql, source))
     for (const recording of recordings) recording.refuse("unseen/hook", "the SQL client of Effect")
   const compile = (withoutTransform?: boolean) => {
     compiling.isObserved = true
@@ -207,19 +209,19 @@ const transformerAround =
     Effect.flatMap(outer(given, ...rest), (statement) => observed(statement, ...rest))
 
 /** For the span of each transaction, the function that ends its wait for a connection. */
-const beginning = new WeakMap<object, () => void>()
+const connectionWaits = new WeakMap<object, () => void>()
 
 /** No transformer sees the wait for a transaction's connection, or its `BEGIN` and `COMMIT`. */
 const onSpan = (span: Tracer.Span, fiber: AnyFiber): void => {
   if (span.name === "sql.transaction") {
     const endWait = Waits.excuse(fiber)
-    beginning.set(span, endWait)
-    after(span, endWait)
+    connectionWaits.set(span, endWait)
+    onSpanEnd(span, endWait)
   } else if (span.kind === "client" && /^(?:BEGIN|COMMIT|ROLLBACK|SAVEPOINT|RELEASE)\b/.test(span.name)) {
-    const endEarlier = span.parent._tag === "Some" ? beginning.get(span.parent.value) : undefined
-    if (endEarlier === undefined) return
-    after(span, Waits.excuse(fiber))
-    endEarlier()
+    const endConnectionWait = span.parent._tag === "Some" ? connectionWaits.get(span.parent.value) : undefined
+    if (endConnectionWait === undefined) return
+    onSpanEnd(span, Waits.excuse(fiber))
+    endConnectionWait()
   }
 }
 
@@ -227,7 +229,7 @@ const evaluate = "~effect/Effect/evaluate"
 
 type AroundStep = NonNullable<Tracer.Tracer["context"]>
 
-/** A step of a fiber, which a tracer runs. The reads inside it are the program's again. */
+/** A fiber's step that a tracer runs. Inside it, reads of an `AsyncLocalStorage` are the program's again. */
 class TracedStep<X> {
   readonly #step: { [evaluate](fiber: AnyFiber): X }
   readonly #fiber: AnyFiber
@@ -247,7 +249,7 @@ class TracedStep<X> {
   }
 }
 
-/** A tracer may read its storage around each step of a fiber, which is too often to look at the stack. */
+/** Marks a tracer's reads of its `AsyncLocalStorage` around each step as its own. Stack checks would be too slow. */
 const contextAround =
   (context: AroundStep): AroundStep =>
   (step, fiber) => {
@@ -260,6 +262,7 @@ const contextAround =
   }
 
 const tracerAround = (outer: Tracer.Tracer): Tracer.Tracer => ({
+  // `Fibers.ts` takes a tracer with this member for one whose spans nobody receives.
   ...(outer === Tracer.nativeTracer && { isSilent: true }),
   ...(outer.context && { context: contextAround(outer.context.bind(outer)) }),
   span: (options) => {
@@ -279,7 +282,7 @@ const wrapped = <A extends object>(outer: A, wrap: (outer: A) => A): A => {
   return made
 }
 
-/** The user's own transformer, if this is one or wraps one. */
+/** The user's own transformer, without this module's wrapper. It is undefined if the user has none. */
 export const usersOf = (transformer: unknown): unknown =>
   transformer === observed ? undefined : (instruments.get(Object(transformer)) ?? transformer)
 

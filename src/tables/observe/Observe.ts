@@ -38,7 +38,7 @@ const close = (load: EnclosingLoads.Load, recording: Recording) =>
   })
 
 /**
- * Runs an effect for `load` in a fiber of its own, since only a new fiber takes on a supervisor and a store of an
+ * Runs an effect for `load` in a fiber of its own, since only a new fiber gets a supervisor and a store of an
  * `AsyncLocalStorage`. `contextOf` gives its context, and must add the observers, as {@link instrumented} does.
  */
 export const inOwnFiber = <A, E, R>(
@@ -61,7 +61,7 @@ export const inOwnFiber = <A, E, R>(
   )
 }
 
-/** Records only the statements of an effect that runs as `load`. */
+/** Runs an effect as `load`, and records only its statements: not its waits, or its reads of the clock. */
 export const statements = <A, E, R>(
   load: EnclosingLoads.Load,
   recording: Recording,

@@ -5,7 +5,7 @@
 import type { Output } from "./Recording.ts"
 
 /** A larger result is not kept. Its values would mostly be too many to name rows by. */
-const mostRows = 1000
+const maxRows = 1000
 
 /** Whether a driver's parser leaves a whole number and a text as they are. */
 export const isPlain = (parse: unknown): boolean => {
@@ -16,12 +16,12 @@ export const isPlain = (parse: unknown): boolean => {
   }
 }
 
-/** `isTrusted` says whether the column at a position has the values that the server has sent. */
+/** Copies a driver's rows. `isTrusted` says whether the column at a position has the values that the server sent. */
 export const of = (rows: unknown, isTrusted: (at: number) => boolean): Output | undefined => {
-  if (!Array.isArray(rows) || rows.length > mostRows) return undefined
+  if (!Array.isArray(rows) || rows.length > maxRows) return undefined
   const [first = []] = rows
   if (typeof first !== "object" || first === null) return undefined
-  // An object lists a name such as "1" first, and has one member for two columns of one name.
+  // Positions are unreliable if a column has a name such as "1", which an object lists first, or if two share a name.
   if (!Array.isArray(first) && /^\d+$/.test(Object.keys(first)[0] ?? "")) return undefined
   const kept = Array.from(rows, (row) => Object.values(row))
   return (at, width) =>

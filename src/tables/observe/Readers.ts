@@ -1,6 +1,6 @@
 /**
- * Tells by the call stack who reads an `AsyncLocalStorage`. A tracer, such as Sentry, dd-trace or OpenTelemetry, reads its
- * storage at each statement, and no result depends on that. But a program may ask the same storage for its user.
+ * Tells by the call stack who reads an `AsyncLocalStorage`. A tracer (Sentry, dd-trace, OpenTelemetry) reads its
+ * storage at each statement, and no cached result depends on that. But a program may get its user from there.
  *
  * **A read is the tracer's own only if no code of the program can receive the store.** The frames on top of the stack
  * are then all the tracer's, and whoever has entered them has asked for no data:
@@ -24,7 +24,7 @@ interface Frame {
 const getCallSites: ((count: number, options: { readonly sourceMap: boolean }) => ReadonlyArray<Frame>) | undefined =
   Object(NodeInternals.builtin("node:util")).getCallSites
 
-/** Each frame costs a microsecond, and the first few mostly decide. Node.js gives no more than the last of these. */
+/** How many frames to fetch, in turn. Each costs a microsecond, a few mostly decide, and Node.js gives 200 at most. */
 const depths = [12, 200]
 
 /** Matches the files of some packages, but not those of the packages below them. */
@@ -36,16 +36,16 @@ const tracers = filesOf("@sentry|@opentelemetry|@datadog|dd-trace|dc-polyfill|@p
 /** These call a tracer only to make and end the spans of Effect. */
 const bridges = filesOf("@sentry/effect|@effect/opentelemetry")
 
-/** These ask no tracer for anything, so they have called a function that it has patched. */
+/** Drivers never call a tracer on purpose, so such a call is to a function that the tracer has patched. */
 const drivers = filesOf("pg|pg-pool|postgres|@effect/sql-pg|@electric-sql/pglite")
 
 const ofEffect = filesOf("effect")
 
 /** Matches the functions of a tracer that give nothing of the store to their caller. Sentry patches `toString`. */
-const recorders =
+const writeOnlyFunctions =
   /(?:^|\.)(?:start(?:Active|Inactive)?Span(?:Manual)?|addBreadcrumb|capture(?:Exception|Message)|set(?:Tag|Extra|Attribute|Context)s?|debug|info|warn|error|toString)(?:\$\d+)?$/
 
-/** Matches those that do. A program may pass one to a promise, and so have no frame of its own. */
+/** Matches a tracer's functions that return the store. A promise may call one, without a frame of the program. */
 const getters = /^(?:get|active$)/
 
 let ownFolder: string | undefined
@@ -61,8 +61,8 @@ const isOwn = ({ scriptName }: Frame, top: Frame | undefined): boolean => {
 /** Who reads: a tracer for itself, a program through a tracer, or a program directly. */
 type Reader = "tracer" | "through" | "direct"
 
-/** It gives undefined if the frames do not reach far enough. */
-const readerIn = (frames: ReadonlyArray<Frame>, isWhole: boolean): Reader | undefined => {
+/** Gives undefined if more frames are needed. `isWholeStack` says that there are no more. */
+const readerIn = (frames: ReadonlyArray<Frame>, isWholeStack: boolean): Reader | undefined => {
   /** The outermost function of the tracer so far. */
   let entry: string | undefined
   for (const frame of frames) {
@@ -72,10 +72,10 @@ const readerIn = (frames: ReadonlyArray<Frame>, isWhole: boolean): Reader | unde
     else if (scriptName.startsWith("node:")) continue
     else if (entry !== undefined) {
       const isPatch = (drivers.test(scriptName) || isOwn(frame, frames[0])) && !getters.test(entry)
-      return isPatch || recorders.test(entry) ? "tracer" : "through"
+      return isPatch || writeOnlyFunctions.test(entry) ? "tracer" : "through"
     } else if (!isOwn(frame, frames[0])) return "direct"
   }
-  if (!isWhole) return undefined
+  if (!isWholeStack) return undefined
   return entry === undefined ? "direct" : getters.test(entry) ? "through" : "tracer"
 }
 
@@ -86,7 +86,7 @@ export const isOfTracer = (storage: object): boolean => ofTracers.get(storage) =
 
 let isTracing = false
 
-/** Says whether the reads of a tracer's storage are now known to be that tracer's own, and gives the setting before. */
+/** Sets whether a tracer is running, so that reads of its storage need no look at the stack. Gives the old value. */
 export const setTracing = (isOn: boolean): boolean => {
   const before = isTracing
   isTracing = isOn

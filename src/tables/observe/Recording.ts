@@ -23,7 +23,7 @@ export interface Sent {
   parameters: ReadonlyArray<unknown>
   /** The local settings of its transaction. */
   readonly settings: ReadonlyArray<readonly [name: string, value: string]>
-  /** The version of its pool's session state when it was sent. */
+  /** Its source's `version` when it was sent, which tells whether a session change may have affected it. */
   readonly since: number
   output: Output | undefined
   /** The recent and future times in its rows, in milliseconds since 1970. */
@@ -35,8 +35,8 @@ export class Transaction {
   /** The loads that have begun it. To any other, its rows may be uncommitted or old. */
   readonly owners: ReadonlyArray<Recording>
   settings: Sent["settings"] = []
-  /** A local setting whose value is unknown, or that the rollback of a savepoint may undo. */
-  doubt: string | undefined
+  /** The name of a local setting whose value is unknown, or that the rollback of a savepoint may undo. */
+  uncertainSetting: string | undefined
   hasSavepoint = false
 
   constructor(owners: ReadonlyArray<Recording>) {
@@ -52,15 +52,15 @@ export class Transaction {
       !this.hasSavepoint
     )
       this.settings = [...this.settings, [change.name, change.value]]
-    else this.doubt ??= change.name ?? SessionChanges.unknownName
+    else this.uncertainSetting ??= change.name ?? SessionChanges.unknownName
   }
 }
 
-/** A resolver's batch that a load has begun, with what the load's recording had by then. */
+/** A resolver's batch that a load has begun, with the counts of the load's statements and clock reads until then. */
 export interface Batch {
   readonly statements: number
   readonly clockReads: number
-  /** The sequence number at which it has first waited for something. */
+  /** When the batch first waited for something, by the counter of {@link Recording.beganAt}. */
   beganAt: number | undefined
 }
 
@@ -77,7 +77,7 @@ const copyOf = (value: unknown): unknown => {
 }
 
 export class Recording {
-  /** Those of the loads that this one is a part of. */
+  /** The recordings of the enclosing loads. */
   readonly outer: ReadonlyArray<Recording>
   readonly statements: Array<Sent> = []
   /** The value of a process-wide counter, which orders events, when its load has begun. */
@@ -88,7 +88,7 @@ export class Recording {
   waits: { count(by: 1 | -1): void } | undefined
   /** Is told of each read of an `AsyncLocalStorage`, if those are watched. */
   onStore: ((storage: { readonly getStore: () => unknown }) => void) | undefined
-  /** From when on it wants the times in its statements' rows, in milliseconds since 1970. */
+  /** The timestamps in its statements' rows are collected from this time on, in milliseconds since 1970. */
   timesSince = Infinity
   onClose: (() => void) | undefined
   refusal: Refusal.Refusal | undefined
@@ -96,9 +96,9 @@ export class Recording {
   /** How many of its statements have no answer yet. */
   unanswered = 0
   unseen: Unseen | undefined
-  /** Whether such a wait was for a promise or a callback, as that for a pool that the cache has not wrapped is. */
+  /** Whether an unseen wait was for a promise or a callback, as when a pool is not wrapped. */
   hasUnseenPromise = false
-  /** Whether such a promise has outlasted the ticks and microtasks, as one that waits for a socket does. */
+  /** Whether an unseen promise has outlasted the ticks and microtasks, as one that waits for a socket does. */
   hasAwaitedInput = false
   /** How often it has read Effect's clock, other than for a log. */
   clockReads = 0
@@ -123,8 +123,8 @@ export class Recording {
     return this.unseen !== undefined
   }
 
-  /** Whether it has seen all that its load has done so far, and that holds for any caller. */
-  get isFaultless(): boolean {
+  /** Whether it has recorded all that its load has done so far, and the outcome is valid for any caller. */
+  get isComplete(): boolean {
     return this.isOpen && this.refusal === undefined && !this.hasUnseenWait && !this.isInOuterTransaction
   }
 
@@ -133,7 +133,7 @@ export class Recording {
     return { statements: this.statements.length, clockReads: this.clockReads, beganAt: undefined }
   }
 
-  /** Takes on what another load has done since it began a batch that has served this one. */
+  /** Copies the statements and clock reads of another load since the start of its batch, which has served this load. */
   join(other: Recording, batch: Pick<Batch, "statements" | "clockReads">): void {
     if (!this.isOpen) return
     for (const sent of other.statements.slice(batch.statements))
@@ -157,8 +157,8 @@ export class Recording {
   add(sent: Sent, transaction: Transaction | undefined): void {
     this.statements.push(sent)
     if (transaction === undefined) return
-    if (!this.#isUnder(transaction.owners)) this.refuse(sent.source.isDriver ? "transaction" : "transaction/effect")
-    if (transaction.doubt !== undefined) this.refuse("session/doubt", transaction.doubt)
+    if (!this.#isWithin(transaction.owners)) this.refuse(sent.source.isDriver ? "transaction" : "transaction/effect")
+    if (transaction.uncertainSetting !== undefined) this.refuse("session/doubt", transaction.uncertainSetting)
   }
 
   onAnswer(hasFailed: boolean): void {
@@ -172,7 +172,7 @@ export class Recording {
     this.hasUnseenPromise ||= kind === "unseen/promise"
   }
 
-  /** Says that its load has its result. */
+  /** Call it when the load has its result. */
   end(): void {
     if (this.unanswered > 0) this.refuse("failed_statement/open")
   }
@@ -183,42 +183,40 @@ export class Recording {
     this.context = undefined
   }
 
-  /**
-   * Whether it is one of a transaction's owners, or inside one. It sets `isInOuterTransaction` on the loads in between.
-   */
-  #isUnder(owners: ReadonlyArray<Recording>): boolean {
+  /** Whether its load owns a transaction, or is nested in an owner. It sets `isInOuterTransaction` on nested loads. */
+  #isWithin(owners: ReadonlyArray<Recording>): boolean {
     if (owners.includes(this)) return true
-    const isInside = this.outer.some((outer) => outer.#isUnder(owners))
+    const isInside = this.outer.some((outer) => outer.#isWithin(owners))
     this.isInOuterTransaction ||= isInside
     return isInside
   }
 }
 
-/** The open transaction of the statements that are known to share one connection. */
-export interface Line {
+/** Holds the open transaction for a series of statements that are known to share one connection. */
+export interface TransactionSlot {
   transaction: Transaction | undefined
 }
 
 /**
- * Follows the single statements of a query on a connection, and records them for these loads. It gives those that read
- * or write.
+ * Records a query's `steps`, its single statements, for these loads, and gives the ones that read or write. A step with
+ * a `control` begins or ends a transaction. A session change outside a transaction is a refusal.
  */
 export const record = (
   recordings: ReadonlyArray<Recording>,
   source: Source,
-  line: Line,
+  slot: TransactionSlot,
   steps: ReadonlyArray<Step>,
-  given: ReadonlyArray<unknown>
+  parameters: ReadonlyArray<unknown>
 ): ReadonlyArray<Sent> => {
   const all: Array<Sent> = []
   for (const step of steps) {
     if (step.control !== undefined) {
-      line.transaction = step.control === "begin" ? (line.transaction ?? new Transaction(recordings)) : undefined
+      slot.transaction = step.control === "begin" ? (slot.transaction ?? new Transaction(recordings)) : undefined
       continue
     }
     if (recordings.length === 0) continue
-    const { transaction } = line
-    const { changes, isAll } = Parsed.of(step.text).effectsWith(given)
+    const { transaction } = slot
+    const { changes, isSessionOnly } = Parsed.of(step.text).effectsWith(parameters)
     for (const change of changes) {
       if (change._tag === "Temporary") for (const recording of recordings) recording.refuse("writes")
       else if (transaction !== undefined) transaction.follow(change)
@@ -226,11 +224,11 @@ export const record = (
       else if (change._tag !== "Savepoint")
         for (const recording of recordings) recording.refuse("session", change.name ?? "all settings")
     }
-    if (isAll) continue
+    if (isSessionOnly) continue
     const sent: Sent = {
       source,
       text: step.text,
-      parameters: given.map(copyOf),
+      parameters: parameters.map(copyOf),
       settings: transaction?.settings ?? [],
       since: source.version,
       output: undefined,

@@ -8,8 +8,9 @@ import { markerComment } from "../connection/Pool.ts"
 import * as Parsed from "../text/Parsed.ts"
 import type { Source } from "./Source.ts"
 
-const following = (connection: SqlConnection.Connection, source: Source): SqlConnection.Connection => {
+const watchConnection = (connection: SqlConnection.Connection, source: Source): SqlConnection.Connection => {
   const follow = ([text, parameters]: ReadonlyArray<unknown>) => {
+    // The cache's own queries end with the marker.
     if (typeof text === "string" && !text.endsWith(markerComment))
       source.follow(Parsed.stepsOf(text), Array.isArray(parameters) ? parameters : [], connection)
   }
@@ -28,11 +29,11 @@ const following = (connection: SqlConnection.Connection, source: Source): SqlCon
   })
 }
 
-/** A setting that is reset before the connection's release costs hits only until then. */
+/** Wraps `sql.reserve`. A setting that is reset before the connection's release costs hits only until that reset. */
 export const followed = (reserve: SqlConnection.Acquirer, source: Source): SqlConnection.Acquirer =>
   Effect.flatMap(reserve, (connection) =>
     Effect.as(
       Effect.addFinalizer(() => Effect.sync(() => source.onReleased(connection))),
-      following(connection, source)
+      watchConnection(connection, source)
     )
   )

@@ -12,10 +12,10 @@ const quarterHour = 900_000
 /** The longest day, on which the clocks are set back. */
 const longestDay = day + 3_600_000
 
-/** The rows may also serve a load that has begun so much earlier: one around the sender, or one in its batch. */
+/** The rows may also serve a load that began this much earlier: an enclosing load, or one in the same batch. */
 const margin = 60_000
 
-/** The times in a value from `since` on. A count of seconds and a date are spans, whose ends count too. */
+/** The times in a value from `since` on. A date or a count of seconds covers a period, whose end counts too. */
 export const of = (value: unknown, since: number): ReadonlyArray<number> => {
   const times: Array<number> = []
   const keep = (time: number) => time >= since && times.push(time)
@@ -36,7 +36,7 @@ export const of = (value: unknown, since: number): ReadonlyArray<number> => {
   return times
 }
 
-/** The rows of a driver's result, without its descriptions of columns. A text with several statements has a list of results. */
+/** The rows of a driver's result. A text with several statements has a list of results (`isList`). */
 const rowsOf = (result: unknown, isList: boolean): unknown => {
   if (!Array.isArray(result)) return Object(result).rows
   return isList ? result.map((one) => rowsOf(one, false) ?? one) : result

@@ -16,35 +16,36 @@ import * as Callers from "./Callers.ts"
 import type { Recording } from "./Recording.ts"
 
 /**
- * The recording of the load whose context this is. A fiber without a parent, and with just its starter's services, would
- * pass for a resolver's batch, so this also tells the load's own fiber apart.
+ * The recording of the load whose context this is. It also tells the load's own fiber from a resolver's batch, which
+ * likewise has no parent, and only the services of the fiber that started it.
  */
 export const Owner = Fibers.reference<Recording | undefined>("effect-ghostdb/Observe/owner", undefined)
 
+/** Runs when `fiber` gets the answer to a request. `isAnnounced` says that the resolver knows its callers. */
 const onAnswer: Watched.OnAnswer = (fiber, isAnnounced) => {
   const own = fiber.getRef(Owner)
   if (own === undefined) return
-  const [server, recordings] = [Fiber.getCurrent(), Callers.recordingsOf(EnclosingLoads.of(fiber))]
-  // Nothing shows which batch a promise works for.
-  const isOwn = server === undefined && Watched.hasBatch((batch) => batch.getRef(Owner) === own)
-  const owner = isOwn ? own : server?.getRef(Owner)
+  const [answerer, recordings] = [Fiber.getCurrent(), Callers.recordingsOf(EnclosingLoads.of(fiber))]
+  // If a promise answers, no fiber is running, and nothing shows its batch. A running batch of this load is assumed.
+  const isOwnBatch = answerer === undefined && Watched.hasBatch((batch) => batch.getRef(Owner) === own)
+  const owner = isOwnBatch ? own : answerer?.getRef(Owner)
   if (owner === own) {
     own.hasBegunBatch = true
-    // It has given the request up, so its batch may run with the context of the next caller.
-    if (server !== undefined && !Callers.isInBatch(server)) own.onUnseen()
+    // Outside a batch, the load has given its request up, so the batch may run with the next caller's context.
+    if (answerer !== undefined && !Callers.isInBatch(answerer)) own.onUnseen()
     return
   }
   // A cache store's own resolver passes the tags of each entry on to its caller, and does not run as a part of that
   // caller.
-  const servedLoads = server && EnclosingLoads.of(server)
+  const servedLoads = answerer && EnclosingLoads.of(answerer)
   if (isAnnounced && servedLoads !== undefined && !EnclosingLoads.of(fiber).some((load) => servedLoads.includes(load)))
     return
-  const isAlike =
-    server !== undefined &&
-    owner?.isFaultless === true &&
-    Services.ofContext(server.context) === Services.ofContext(fiber.context)
+  const canShare =
+    answerer !== undefined &&
+    owner?.isComplete === true &&
+    Services.ofContext(answerer.context) === Services.ofContext(fiber.context)
   for (const recording of recordings) {
-    if (isAlike) recording.join(owner, { statements: 0, clockReads: 0 })
+    if (canShare) recording.join(owner, { statements: 0, clockReads: 0 })
     else recording.refuseBatch()
   }
 }

@@ -24,7 +24,7 @@ export interface Watcher {
   readonly changesBy: (text: string) => ReadonlyArray<SessionChanges.Change>
   /** Says that a connection has changed its state. `isCustom` holds for a setting such as `app.user`. */
   readonly onChange: (source: Source, isCustom: boolean) => void
-  /** Whether its database has a lasting relation of a name. */
+  /** Whether its database has a permanent relation of this name. */
   readonly hasName: (name: string) => boolean
   /** Says that a connection has got a temporary table, which hides the other relations of its name. */
   readonly onTemporary: (source: Source, name: string) => void
@@ -32,7 +32,7 @@ export interface Watcher {
 
 export const watchers = perProcess("Observe/watchers", () => new Set<Watcher>())
 
-const ofRoutinesIn = (text: string) => {
+const changesByRoutinesIn = (text: string) => {
   const all: Array<SessionChanges.Change> = []
   if (watchers.size === 0) return all
   // The watchers remember their answers, and a query's shape is the same for each length of a list and any comment.
@@ -45,30 +45,28 @@ const ofRoutinesIn = (text: string) => {
 /** The name of the change by which a transaction is left open in the pool. */
 export const openTransaction = "an open transaction"
 
-const outlastResetAll = ["role", "session_authorization", SessionChanges.unknownName, openTransaction]
+const unaffectedByResetAll = ["role", "session_authorization", SessionChanges.unknownName, openTransaction]
 
-/** With more settings on one connection, that counts as changed for good. */
-const mostNames = 1000
+/** A connection with more changed settings than this counts as changed for ever. */
+const maxNames = 1000
 
 export class Source {
   /** The oid of the type with which the driver sends a parameter, or 0. */
   readonly typeOf: (value: unknown) => number
   /** Whether it is a wrapped driver, which a program may wrap only in its tests. */
   readonly isDriver: boolean
-  /** Counts the changes that were undone. A statement from an earlier version may have run under such a change. */
+  /** Grows when a change is undone. A statement that was sent at an earlier version may have run under that change. */
   version = 0
   /** How many calls of `run` are waiting for a connection. */
   queued = 0
   /** The prefixes of its extensions' settings, as far as its plans have shown them. */
   readonly extensions = new Set<string>()
   readonly #pool: Pool
-  /**
-   * The names of what differs on each connection. The key `this` stands for an unknown one, where nothing is undone.
-   */
+  /** The changed settings of each connection. The key `this` is for unknown connections, where no reset counts. */
   readonly #changes = new Map<object, Set<string>>()
   /** The settings that the pool has made on a connection before it first lent that. */
   readonly #initial = new WeakMap<object, Set<string>>()
-  /** The last change that was undone, of a custom setting and of any other. */
+  /** The last change that was undone, by whether its setting is custom, such as `app.user`. */
   readonly #undone = new Map<boolean, { readonly name: string; readonly version: number }>()
   readonly #temporary = new TemporaryTables(
     this,
@@ -115,7 +113,7 @@ export class Source {
         this.#changes.get(this)?.has(change) === true || !this.isDriver ? "session/begin" : "session/transaction"
       )
     if (change !== undefined) return Refusal.make("session", change)
-    const hidden = this.#temporary.among(names, since)
+    const hidden = this.#temporary.findHidden(names, since)
     return hidden === undefined ? undefined : Refusal.make("session/temporary", hidden)
   }
 
@@ -126,14 +124,14 @@ export class Source {
     return undefined
   }
 
-  /** Follows the statements of a connection. Those of the pool's own set-up are the same on each. */
+  /** Tracks a connection's statements. `isSetUp`: the pool sends them on each new connection, so they are no change. */
   follow(steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>, connection: object, isSetUp = false): void {
     for (const step of steps) {
       this.#temporary.follow(step, connection)
       if (step.control !== undefined) continue
       const parsed = Parsed.of(step.text)
       const { changes } = parsed.effectsWith(parameters)
-      for (const change of [...changes, ...Setters.ofStatement(step.text, ofRoutinesIn, parsed.firstWord)]) {
+      for (const change of [...changes, ...Setters.ofStatement(step.text, changesByRoutinesIn, parsed.firstWord)]) {
         if (isSetUp && change._tag === "Set") this.#initial.getOrInsert(connection, new Set()).add(change.name)
         if (isSetUp) continue
         if (change._tag === "Temporary") this.#temporary.add(change.name, connection)
@@ -145,7 +143,7 @@ export class Source {
 
   change(connection: object, name: string): void {
     const names = this.#changes.getOrInsert(connection, new Set())
-    names.add(names.size < mostNames ? name : SessionChanges.unknownName)
+    names.add(names.size < maxNames ? name : SessionChanges.unknownName)
     for (const { onChange } of watchers) onChange(this, this.#isCustom(name))
   }
 
@@ -172,12 +170,13 @@ export class Source {
     return SessionChanges.isCustom(name, this.extensions)
   }
 
-  /** A reset in the code of a routine or a block may not have run, and undoes nothing. */
+  /** A reset in a routine or a `DO` block may not have run (`isSure`), and then undoes nothing. */
   #reset(connection: object, name: string | undefined, isSure: boolean): void {
     if (connection === this) return
     const initial = this.#initial.get(connection)
-    const isReset = (other: string) => (name === undefined ? !outlastResetAll.includes(other) : other === name)
+    const isReset = (other: string) => (name === undefined ? !unaffectedByResetAll.includes(other) : other === name)
     for (const other of this.#changes.get(connection) ?? []) if (isSure && isReset(other)) this.undo(connection, other)
+    // Resetting what the pool has set up makes this connection differ from the others.
     for (const other of initial ?? []) if (name === undefined || other === name) this.change(connection, other)
   }
 }

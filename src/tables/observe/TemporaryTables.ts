@@ -12,54 +12,53 @@ import type { Step } from "../text/Steps.ts"
 import * as Words from "../text/Words.ts"
 import { firstWordOf } from "../text/WriteDetection.ts"
 
-/** What it needs of its pool, which also stands for each connection that cannot be told from the others. */
-interface Owner {
+/** The pool. It also stands in as the connection of a statement whose real connection is unknown. */
+interface Pool {
+  /** A counter that orders events. Each statement keeps the value at which it was sent. */
   version: number
   readonly run: (text: string, parameters: ReadonlyArray<string>) => Effect.Effect<string, unknown>
 }
 
-/** The tables of one name. */
 interface TablesOfName {
-  /** The connections that seem to have one. The owner is in it once for each table. */
+  /** The connections that seem to have such a table. The pool is listed once for each table on an unknown one. */
   readonly holders: Array<object>
-  isAsking: boolean
-  /** The owner's version from which on none has existed. */
+  isConfirming: boolean
+  /** The pool's `version` at which PostgreSQL confirmed that no such table exists, or infinity until then. */
   goneAt: number
 }
 
 /** With more names, the oldest that hides nothing is forgotten. It would matter only if a table got that name later. */
-const mostNames = 10_000
+const maxNames = 10_000
 
-const exists = `select exists (select from pg_catalog.pg_class
+const existsQuery = `select exists (select from pg_catalog.pg_class
   where relpersistence = 't' and pg_catalog.lower(relname::text) = pg_catalog.lower($1))::text as answer`
 
 export class TemporaryTables {
-  readonly #owner: Owner
-  readonly #isTaken: (name: string) => boolean
-  readonly #onMade: (name: string) => void
+  readonly #pool: Pool
+  readonly #hasPermanentTable: (name: string) => boolean
+  readonly #onCreated: (name: string) => void
   readonly #byName = new Map<string, TablesOfName>()
   /** The names that each known connection seems to have. */
   readonly #byConnection = new WeakMap<object, Set<string>>()
 
-  /** `isTaken` says whether a lasting relation has a name. */
-  constructor(owner: Owner, isTaken: (name: string) => boolean, onMade: (name: string) => void) {
-    this.#owner = owner
-    this.#isTaken = isTaken
-    this.#onMade = onMade
+  constructor(pool: Pool, hasPermanentTable: (name: string) => boolean, onCreated: (name: string) => void) {
+    this.#pool = pool
+    this.#hasPermanentTable = hasPermanentTable
+    this.#onCreated = onCreated
   }
 
   add(name: string, connection: object): void {
     const holders = this.#byName.get(name)?.holders ?? []
-    if (connection === this.#owner || !holders.includes(connection)) holders.push(connection)
-    if (connection !== this.#owner) this.#byConnection.getOrInsert(connection, new Set()).add(name)
-    // With a new record, an answer that is under way counts for nothing.
+    if (connection === this.#pool || !holders.includes(connection)) holders.push(connection)
+    if (connection !== this.#pool) this.#byConnection.getOrInsert(connection, new Set()).add(name)
+    // A new record makes a running `#confirm` harmless, since that updates the old record.
     this.#byName.delete(name)
-    this.#byName.set(name, { holders, isAsking: false, goneAt: Infinity })
-    if (this.#byName.size > mostNames) this.#forgetOne()
-    this.#onMade(name)
+    this.#byName.set(name, { holders, isConfirming: false, goneAt: Infinity })
+    if (this.#byName.size > maxNames) this.#forgetOne()
+    this.#onCreated(name)
   }
 
-  /** Follows a step that may drop or rename one. */
+  /** Follows one statement, which may drop or rename a temporary table. `control` is set for `ROLLBACK` and its kin. */
   follow(step: Step, connection: object): void {
     if (this.#byName.size === 0) return
     if (step.control !== undefined) {
@@ -81,16 +80,16 @@ export class TemporaryTables {
     }
   }
 
-  /** Says that a connection may have lost all that it had. With an `heir`, that holds them from now on. */
-  releaseAll(connection: object, heir?: object): void {
+  /** Removes a connection as the holder of all its tables. With `newHolder`, the tables pass to that. */
+  releaseAll(connection: object, newHolder?: object): void {
     for (const name of this.#byConnection.get(connection) ?? []) {
-      if (heir !== undefined) this.#byName.get(name)?.holders.push(heir)
+      if (newHolder !== undefined) this.#byName.get(name)?.holders.push(newHolder)
       this.#release(name, connection)
     }
   }
 
-  /** One of these names that may have been hidden at or after the version `since`. */
-  among(names: ReadonlyArray<string>, since: number): string | undefined {
+  /** The first of these names that a temporary table may have hidden at or after the pool's version `since`. */
+  findHidden(names: ReadonlyArray<string>, since: number): string | undefined {
     if (this.#byName.size === 0) return undefined
     const hidden = names.filter((name) => (this.#byName.get(name)?.goneAt ?? since) > since)
     for (const name of hidden) this.#confirm(name)
@@ -106,16 +105,16 @@ export class TemporaryTables {
   /** Asks in the background whether the tables of a name are gone, if they seem to be. */
   #confirm(name: string): void {
     const found = this.#byName.get(name)
-    if (found === undefined || found.holders.length > 0 || found.isAsking || found.goneAt < Infinity) return
-    found.isAsking = true
-    AsyncContext.outside(() => Effect.runFork(this.#owner.run(exists, [name]))).addObserver((exit) => {
-      found.isAsking = false
-      if (exit._tag === "Success" && exit.value === "false") found.goneAt = ++this.#owner.version
+    if (found === undefined || found.holders.length > 0 || found.isConfirming || found.goneAt < Infinity) return
+    found.isConfirming = true
+    AsyncContext.outside(() => Effect.runFork(this.#pool.run(existsQuery, [name]))).addObserver((exit) => {
+      found.isConfirming = false
+      if (exit._tag === "Success" && exit.value === "false") found.goneAt = ++this.#pool.version
     })
   }
 
   #forgetOne(): void {
-    const oldest = this.#byName.entries().find(([name]) => !this.#isTaken(name))
+    const oldest = this.#byName.entries().find(([name]) => !this.#hasPermanentTable(name))
     if (oldest === undefined) return
     const [name, { holders }] = oldest
     this.#byName.delete(name)

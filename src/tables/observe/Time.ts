@@ -1,7 +1,7 @@
 /**
  * Wraps Effect's `Clock` for a load (a computation of a cached value). It counts the load's reads of the time, since
  * such a result may change without a write, and tells `Waits.ts`, which looks for inputs that the cache cannot see,
- * that a sleep is none. Logs and spans use the `Unsafe` methods, which do not count.
+ * that a sleep is no such input. Logs and spans use the `Unsafe` methods, which do not count.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -17,7 +17,7 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 /** Each fiber's last read of the clock, until it takes on another context. */
 const lastReads = new WeakMap<AnyFiber, { time: unknown }>()
 
-/** `Effect.withLogSpan` reads the clock, and then adds a span with that time to its fiber. Such a read is taken back. */
+/** `Effect.withLogSpan` reads the clock, and then adds a span with that time to its fiber. That read is uncounted. */
 const watchLogSpans = (fiber: AnyFiber, recording: Recording) => {
   const last: { time: unknown } = { time: undefined }
   const { setContext } = fiber
@@ -44,10 +44,10 @@ const counted = <A>(read: Effect.Effect<A>): Effect.Effect<A> =>
     })
   })
 
-/** The clock of the loads, under both itself and the clock that it wraps. */
+/** The wrapper of each clock. A wrapper maps to itself, so that a nested load does not wrap it again. */
 const clocks = new WeakMap<Clock.Clock, Clock.Clock>()
 
-/** It inherits all other members, such as those of a test's clock. */
+/** Wraps a clock. The wrapper inherits all other members, such as those of a test's clock. */
 const around = (clock: Clock.Clock): Clock.Clock => {
   const members: Clock.Clock = {
     currentTimeMillis: counted(Effect.suspend(() => clock.currentTimeMillis)),

@@ -33,9 +33,9 @@ import type { Batch, Recording } from "./Recording.ts"
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 /** How often a library may go from its microtasks to a tick and back before it sends its next statement. */
-const mostTicks = 8
+const maxTicks = 8
 
-/** Where a batch runs. Effect gives it the context of its first caller, and the async context of the one who fills it. */
+/** A resolver's batch runs with the context of its first caller, and the async context of the caller who fills it. */
 export interface BatchContext {
   readonly context: Context.Context<never>
   /** Calls a function in its async context. */
@@ -46,14 +46,13 @@ export interface BatchContext {
 
 /** What records the services that a load reads. */
 export interface Reader {
-  /** Whether a context has the services of its load. */
+  /** Whether a context has the same services as the reader's load. */
   sees(context: Context.Context<never>): boolean
-  /** Takes on what a batch may have read, unless that would differ for a request with the context `own`. */
+  /** Adds the services that a batch may have read. Gives false if they differ in the requester's context `own`. */
   join(batch: BatchContext, own: Context.Context<never>): boolean
 }
 
-/** A batch that a load has begun. */
-interface Begun extends Batch, Pick<BatchContext, "within"> {
+interface StartedBatch extends Batch, Pick<BatchContext, "within"> {
   /** The load whose request has started its fiber. */
   readonly starter: Waits
 }
@@ -67,11 +66,11 @@ export class Waits {
   reader: Reader | undefined
   /** True if it has given up a request. Its batch may then run with the services of the next caller. */
   hasLeftBatch = false
-  /** How often a statement or the like has begun or ended. */
+  /** How often a statement, or other excused work, has begun or ended. */
   events = 0
-  /** Whether the last of those was in the present turn of the event loop. */
+  /** Whether the last of those events was in the present turn of the event loop. */
   isActive = false
-  #pending = 0
+  #runningStatements = 0
   #promises = 0
   #ticksLeft = 0
 
@@ -79,22 +78,22 @@ export class Waits {
     this.recording = recording
   }
 
-  /** Counts the begin (1) or the end (-1) of something that explains a promise. */
+  /** Counts the start (1) or the end (-1) of a statement, or of other work that explains a waiting promise. */
   count(by: 1 | -1): void {
-    this.#pending += by
+    this.#runningStatements += by
     this.events++
     this.isActive = true
-    if (this.#promises > 0) this.#lookAfterTicks()
+    if (this.#promises > 0) this.#checkAfterTicks()
   }
 
   onPromise(by: 1 | -1): void {
     this.#promises += by
-    if (by > 0) this.#lookAfterTicks()
+    if (by > 0) this.#checkAfterTicks()
   }
 
-  #lookAfterTicks(): void {
+  #checkAfterTicks(): void {
     if (this.#ticksLeft === 0) EventLoop.afterMicrotasks(this.#tick)
-    this.#ticksLeft = mostTicks
+    this.#ticksLeft = maxTicks
   }
 
   readonly #tick = (): void => {
@@ -104,32 +103,32 @@ export class Waits {
     }
     this.#ticksLeft = 0
     this.isActive = false
-    if (this.#promises === 0 || this.#pending > 0) return
+    if (this.#promises === 0 || this.#runningStatements > 0) return
     for (const fiber of this.fibers) {
-      const runner = runners.get(fiber)
-      if (runner?.awaitsPromise !== true || isRequesting(runner, fiber)) continue
+      const state = fiberStates.get(fiber)
+      if (state?.awaitsPromise !== true || isRequesting(state, fiber)) continue
       this.recording.hasAwaitedInput = true
       this.recording.onUnseen("unseen/promise")
     }
   }
 }
 
-/** A fiber of a load. */
-interface Runner {
+/** The state of one fiber of a load. */
+interface FiberState {
   readonly waits: Waits
-  /** How many excuses it has. One that was forked under an excuse keeps that for good. */
+  /** How many excused operations it is inside. A fiber that was forked inside one stays excused for ever. */
   excuses: number
   /** The load's `events` when it last woke. */
   events: number
   awaitsPromise: boolean
-  /** The sequence number at which that wait began, and whether it is known to be for a request. */
+  /** The sequence number at which that wait began, and whether it is known to be for a resolver's request. */
   blockedAt: number
   awaitsRequest: boolean
   /** The batch for which it works. */
-  readonly batch: Begun | undefined
+  readonly batch: StartedBatch | undefined
 }
 
-const runners = perProcess("Observe/runners", () => new WeakMap<object, Runner>())
+const fiberStates = perProcess("Observe/runners", () => new WeakMap<object, FiberState>())
 
 /** Begins to watch the waits of a load. Its fibers must have the {@link supervised} context. */
 export const watch = (recording: Recording): Waits => {
@@ -138,48 +137,49 @@ export const watch = (recording: Recording): Waits => {
   return waits
 }
 
-const areOwn = (awaited: object, waits: Waits): boolean =>
+const areOwnOrDone = (awaited: object, waits: Waits): boolean =>
   (Array.isArray(awaited) || awaited instanceof Set ? [...awaited] : [awaited]).every(
-    (fiber) => runners.get(fiber)?.waits === waits || (Fiber.isFiber(fiber) && fiber.pollUnsafe() !== undefined)
+    (fiber) => fiberStates.get(fiber)?.waits === waits || (Fiber.isFiber(fiber) && fiber.pollUnsafe() !== undefined)
   )
 
-const isRequesting = (runner: Runner, fiber: AnyFiber): boolean => {
-  runner.awaitsRequest ||= EffectInternals.showsRequests() && EffectInternals.awaitsRequest(fiber)
-  return runner.awaitsRequest
+const isRequesting = (state: FiberState, fiber: AnyFiber): boolean => {
+  state.awaitsRequest ||= EffectInternals.showsRequests() && EffectInternals.awaitsRequest(fiber)
+  return state.awaitsRequest
 }
 
-/** Whether a load has a running batch that no other caller has filled. */
+/** Whether one of a load's fibers works for a running batch that the load's own request has started. */
 const hasOwnBatch = (waits: Waits): boolean =>
-  waits.fibers.values().some((fiber) => runners.get(fiber)?.batch?.starter === waits)
+  waits.fibers.values().some((fiber) => fiberStates.get(fiber)?.batch?.starter === waits)
 
-/** What a request has ended with: something that the load has seen, something that it has not, or another caller's answer. */
+/** Whether the load has recorded the work behind an answer. A `foreign` batch may have run as another caller. */
 type Answer = "seen" | "unseen" | "foreign"
 
 /**
- * Judges the answer that the fiber `server` gives to a request. The load has seen what the batch of another has done only
- * if that began its work after the request, since a resolver may also hand on the answer to an earlier one.
+ * Judges the answer that `answerer` gives to the request of `fiber`. Another load's batch counts as seen only if it
+ * began its work after the request, since a resolver may also hand on the answer to an earlier request.
  */
-const answerOf = ({ blockedAt, waits }: Runner, fiber: AnyFiber, server: AnyFiber): Answer => {
+const answerOf = ({ blockedAt, waits }: FiberState, fiber: AnyFiber, answerer: AnyFiber): Answer => {
   const { reader, recording } = waits
-  const { batch, waits: other } = runners.get(server) ?? {}
+  const { batch, waits: other } = fiberStates.get(answerer) ?? {}
   if (batch === undefined || other === undefined) {
-    const isInterrupted = !Callers.isInBatch(server)
+    // A fiber outside any batch is taken to have ended the request by interrupting it.
+    const isInterrupted = !Callers.isInBatch(answerer)
     waits.hasLeftBatch ||= isInterrupted
     return isInterrupted && other === waits ? "unseen" : "foreign"
   }
   // A resolver may run a part of a batch with the services of that part's first caller.
-  recording.hasBegunBatch ||= reader?.sees(server.context) === true
+  recording.hasBegunBatch ||= reader?.sees(answerer.context) === true
   if (other === waits && batch.starter === waits) return "seen"
-  const batchContext = { context: server.context, within: batch.within, readers: [other.reader, batch.starter.reader] }
-  if (reader?.join(batchContext, fiber.context) !== true) return "foreign"
+  const ofBatch = { context: answerer.context, within: batch.within, readers: [other.reader, batch.starter.reader] }
+  if (reader?.join(ofBatch, fiber.context) !== true) return "foreign"
   if (other === waits) return "seen"
-  const isRecorded = other.recording.isFaultless && other.reader?.sees(server.context) === true
+  const isRecorded = other.recording.isComplete && other.reader?.sees(answerer.context) === true
   if (!isRecorded || (batch.beganAt ?? Infinity) < blockedAt) return "unseen"
   recording.join(other.recording, batch)
   return "seen"
 }
 
-const begin = ({ recording }: Waits, starter: Waits): Begun => ({
+const startBatch = ({ recording }: Waits, starter: Waits): StartedBatch => ({
   ...recording.beginBatch(),
   within: AsyncContext.bind((f: () => string) => f()),
   starter
@@ -194,55 +194,58 @@ export const onForks = (fiber: AnyFiber, hook: (fork: AnyFiber) => void): boolea
 const supervisor: Supervisor.Supervisor = {
   onStart: (fiber, parent) => {
     if (parent !== undefined) forkHooks.get(parent)?.(fiber)
-    const starter = runners.get(parent ?? Fiber.getCurrent() ?? fiber)
+    const starter = fiberStates.get(parent ?? Fiber.getCurrent() ?? fiber)
+    // A fiber without a parent, such as a load's first or a batch's, finds its load by its context.
     const [recording] = parent === undefined ? Callers.recordingsOf(EnclosingLoads.of(fiber)) : []
     const waits = recording === undefined ? starter?.waits : recording.waits
     // A batch may go on for its other callers after the load that has begun it.
     if (!(waits instanceof Waits) || (!waits.recording.isOpen && starter?.batch === undefined)) return
     const excuses = starter?.waits === waits ? starter.excuses : 0
     const beginsBatch = parent === undefined && starter?.excuses === 0 && fiber.getRef(Watched.InBatch)
-    const batch = beginsBatch ? begin(waits, starter.waits) : starter?.waits === waits ? starter.batch : undefined
+    const batch = beginsBatch ? startBatch(waits, starter.waits) : starter?.waits === waits ? starter.batch : undefined
     const { events } = waits
-    runners.set(fiber, { waits, excuses, events, awaitsPromise: false, blockedAt: 0, awaitsRequest: false, batch })
+    fiberStates.set(fiber, { waits, excuses, events, awaitsPromise: false, blockedAt: 0, awaitsRequest: false, batch })
     waits.fibers.add(fiber)
     waits.onFiber?.(fiber)
   },
   onEnd: (fiber) => {
-    runners.get(fiber)?.waits.fibers.delete(fiber)
-    runners.delete(fiber)
+    fiberStates.get(fiber)?.waits.fibers.delete(fiber)
+    fiberStates.delete(fiber)
   },
   onBlock: (fiber, awaited) => {
-    const runner = runners.get(fiber)
-    if (runner === undefined || runner.excuses > 0 || !runner.waits.recording.isOpen) return
+    const state = fiberStates.get(fiber)
+    if (state === undefined || state.excuses > 0 || !state.waits.recording.isOpen) return
+    // `awaited` has the fibers that it waits for. It is undefined for a promise, a callback or a request.
     if (awaited === undefined) {
-      runner.awaitsPromise = true
-      runner.awaitsRequest = false
-      runner.blockedAt = ReadGroups.tick()
-      if (runner.batch !== undefined) runner.batch.beganAt ??= runner.blockedAt
-      runner.waits.onPromise(1)
-    } else if (!areOwn(awaited, runner.waits)) runner.waits.recording.onUnseen()
+      state.awaitsPromise = true
+      state.awaitsRequest = false
+      state.blockedAt = ReadGroups.tick()
+      if (state.batch !== undefined) state.batch.beganAt ??= state.blockedAt
+      state.waits.onPromise(1)
+    } else if (!areOwnOrDone(awaited, state.waits)) state.waits.recording.onUnseen()
   },
   onUnblock: (fiber) => {
-    const runner = runners.get(fiber)
-    if (runner === undefined) return
-    const { awaitsPromise, events, waits } = runner
-    runner.awaitsPromise = false
-    runner.events = waits.events
+    const state = fiberStates.get(fiber)
+    if (state === undefined) return
+    const { awaitsPromise, events, waits } = state
+    state.awaitsPromise = false
+    state.events = waits.events
     if (!awaitsPromise) return
     waits.onPromise(-1)
     // No fiber is running when a promise ends.
-    const server = Fiber.getCurrent()
-    const isKnownRequest = runner.awaitsRequest
+    const answerer = Fiber.getCurrent()
+    const isKnownRequest = state.awaitsRequest
     // If Effect does not show requests, any wait that a fiber ends may be one.
-    const isRequest = EffectInternals.showsRequests() ? isRequesting(runner, fiber) : server !== undefined
-    if (isRequest && server !== undefined) {
-      const answer = answerOf(runner, fiber, server)
+    const isRequest = EffectInternals.showsRequests() ? isRequesting(state, fiber) : answerer !== undefined
+    if (isRequest && answerer !== undefined) {
+      const answer = answerOf(state, fiber, answerer)
       if (answer === "foreign") waits.recording.refuseBatch()
       else if (answer === "unseen") waits.recording.onUnseen()
     }
-    // Nothing shows which batch a promise works for.
+    // A promise has answered a request, and nothing shows which batch the promise works for.
     else if (isRequest && !hasOwnBatch(waits)) waits.recording.refuseBatch()
     else if (isKnownRequest) waits.recording.onUnseen()
+    // The promise is explained only by a statement's event since the fiber last woke, in this turn of the event loop.
     else if (events === waits.events || !waits.isActive) waits.recording.onUnseen("unseen/promise")
   }
 }
@@ -257,29 +260,29 @@ export const supervised = <R>(context: Context.Context<R>): Context.Context<R> =
 
 /** The recording of the load whose fiber this is, unless the fiber only does something excused. */
 export const recordingOf = (fiber: AnyFiber | undefined): Recording | undefined => {
-  const runner = fiber && runners.get(fiber)
-  return runner?.excuses === 0 ? runner.waits.recording : undefined
+  const state = fiber && fiberStates.get(fiber)
+  return state?.excuses === 0 ? state.waits.recording : undefined
 }
 
 /** Whether a fiber works for a batch that a load has begun. */
-export const isOfBatch = (fiber: AnyFiber): boolean => runners.get(fiber)?.batch !== undefined
+export const isOfBatch = (fiber: AnyFiber): boolean => fiberStates.get(fiber)?.batch !== undefined
 
-/** Whether the calling code is a fiber of this load that works for no batch, so that no other load depends on its reads. */
+/** Whether the caller is a fiber of this load outside any batch, so that no other load depends on its reads. */
 export const isApartFromBatches = (waits: Waits): boolean => {
   const fiber = Fiber.getCurrent()
-  return fiber !== undefined && runners.get(fiber)?.waits === waits && !Callers.isInBatch(fiber)
+  return fiber !== undefined && fiberStates.get(fiber)?.waits === waits && !Callers.isInBatch(fiber)
 }
 
-/** Excuses a fiber's waits until the result is called. A sleep `isIdle`, since it explains no promise around it. */
+/** Excuses a fiber's waits until the result is called. `isIdle` is for a sleep, which explains no promise around it. */
 export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
-  const runner = runners.get(fiber)
-  if (runner?.batch !== undefined && !isIdle) runner.batch.beganAt ??= ReadGroups.tick()
+  const state = fiberStates.get(fiber)
+  if (state?.batch !== undefined && !isIdle) state.batch.beganAt ??= ReadGroups.tick()
   let isOver = false
   const count = (by: 1 | -1) => {
-    if (runner === undefined) return
-    runner.excuses += by
-    if (!isIdle) runner.waits.count(by)
-    runner.events = runner.waits.events
+    if (state === undefined) return
+    state.excuses += by
+    if (!isIdle) state.waits.count(by)
+    state.events = state.waits.events
   }
   count(1)
   return () => {
@@ -294,7 +297,7 @@ export const excused = <A, E, R>(effect: Effect.Effect<A, E, R>, isIdle = false)
   return Effect.acquireUseRelease(begun, () => effect, Effect.sync)
 }
 
-/** Says that a wrapped driver works for these loads, until the result is called. */
+/** Marks these loads as waiting for a wrapped driver, which explains their promises, until the result is called. */
 export const onDriver = (recordings: ReadonlyArray<Recording>): (() => void) => {
   let all = recordings
   for (const { waits } of all) waits?.count(1)

@@ -54,7 +54,7 @@ class Parsed {
     return this.#hasTimes
   }
 
-  /** What it does to its connection. Whether it does anything does not depend on the parameters. */
+  /** What the statement changes in its session. Whether it changes anything does not depend on the parameters. */
   effectsWith(parameters: ReadonlyArray<unknown>): SessionChanges.Effects {
     this.#hasEffects ??= SessionChanges.of(this.#text, []) !== SessionChanges.none
     return this.#hasEffects ? SessionChanges.of(this.#text, parameters) : SessionChanges.none
@@ -65,7 +65,7 @@ class Parsed {
 export const room = 2_000_000
 
 /** A longer text, such as a bulk insert, is seldom sent twice, and would push out many others. */
-const longest = room / 10
+const maxLength = room / 10
 
 const recent = new Lru<string, Parsed>(Infinity, room, (text) => text.length + 400)
 
@@ -73,7 +73,7 @@ export const of = (text: string): Parsed => {
   const known = recent.use(text)
   if (known !== undefined) return known
   const made = new Parsed(text)
-  if (text.length <= longest) recent.set(text, made)
+  if (text.length <= maxLength) recent.set(text, made)
   return made
 }
 

@@ -8,8 +8,8 @@ import * as Tokens from "./Tokens.ts"
 export const alias = "ghostdb_subquery"
 
 /**
- * A plan's output has the columns by which the statement sorts, even if it does not select them. Around such a statement,
- * the plan of this text has one more node, whose output has just the selected ones.
+ * A plan's output also has the sort columns that the statement does not select. Wrapped in a subquery, the statement
+ * gets one more node, whose output has just the selected columns.
  */
 export const asSubquery = (text: string): string => `select * from (${text}\n) as ${alias}`
 
@@ -31,7 +31,7 @@ const bracket = new RegExp(
 
 /**
  * Turns `x in (select …)` into `x = any (array(select …))`, and adds `offset 0` to each `EXISTS`. Before PostgreSQL 17,
- * a plan does not print the comparison of an `IN`, or of an `EXISTS` that it hashes, and no setting forbids that. It
+ * a plan does not print the comparison (the test) of an `IN` or a hashed `EXISTS`, and no setting stops hashing. It
  * does print a comparison with an array, and never hashes an `EXISTS` with an offset.
  */
 export const withPrintedTests = (text: string): { readonly text: string; readonly hasIn: boolean } => {

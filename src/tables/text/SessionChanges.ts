@@ -18,11 +18,11 @@ export type Change =
 export interface Effects {
   /** Settings that cannot change a result are left out. */
   readonly changes: ReadonlyArray<Change>
-  /** Whether it does nothing else, and so reads no row. */
-  readonly isAll: boolean
+  /** Whether the statement does nothing but change its session, and so reads no row. */
+  readonly isSessionOnly: boolean
 }
 
-export const none: Effects = { changes: [], isAll: false }
+export const none: Effects = { changes: [], isSessionOnly: false }
 
 /** Stands for the name of a setting that the text does not show. */
 export const unknownName = "a setting"
@@ -48,15 +48,15 @@ const aliases: Readonly<Record<string, string>> = {
   authorization: "session_authorization"
 }
 
-/** Prisma 8 sets this on each connection. It is the default, and drivers parse no other style. */
+/** Prisma 8 sets `datestyle = iso` on each connection. It is the default, and drivers parse no other style. */
 const isIsoStyle = (change: Change): boolean =>
   change._tag === "Set" && !change.isLocal && change.name === "datestyle" && change.value?.toLowerCase() === "iso"
 
-const only = (...changes: ReadonlyArray<Change>): Effects => ({
+const sessionOnly = (...changes: ReadonlyArray<Change>): Effects => ({
   changes: changes.filter(
     (change) => change._tag === "Savepoint" || !(harmless.test(change.name ?? "") || isIsoStyle(change))
   ),
-  isAll: true
+  isSessionOnly: true
 })
 
 const withoutLeadingComments = (text: string): string => {
@@ -90,28 +90,29 @@ const ofSet = (word: string, text: string): Effects => {
   ]
   // An imported snapshot may be of any age.
   if (name === "transaction" && /^snapshot\b/i.test(rest)) return none
-  if (word === "reset") return only({ _tag: "Reset", name: name === "all" ? undefined : name })
+  if (word === "reset") return sessionOnly({ _tag: "Reset", name: name === "all" ? undefined : name })
   const isDefault = /^default\s*$/i.test(rest)
-  if (!isLocal && (isDefault || (name === "role" && /^none\s*$/i.test(rest)))) return only({ _tag: "Reset", name })
-  return only({ _tag: "Set", name, value: isDefault ? undefined : valueOf(name, rest.trim()), isLocal })
+  if (!isLocal && (isDefault || (name === "role" && /^none\s*$/i.test(rest))))
+    return sessionOnly({ _tag: "Reset", name })
+  return sessionOnly({ _tag: "Set", name, value: isDefault ? undefined : valueOf(name, rest.trim()), isLocal })
 }
 
 const argument = String.raw`\s*('[^'\\]{0,1000}'|\$\d+|\w+)(?:\s*::\s*\w+)*\s*`
 
-/** Matches a call whose arguments are constants or parameters. */
+/** Matches a call of `set_config` whose arguments are constants or parameters. */
 const plainCall = new RegExp(
   String.raw`(?:pg_catalog\.)?"?\bset_config"?\s*\(${argument},${argument},${argument}\)(?:\s+as\s+[\w"]+)?`,
   "gi"
 )
 
-/** Whether the last argument of the call whose parenthesis opens before `from` is `true`. */
+/** Whether `is_local`, the last argument of the `set_config` whose parenthesis opens before `from`, is `true`. */
 const endsWithTrue = (code: string, from: number): boolean => {
   let at = from
   for (let depth = 1; depth > 0 && at < code.length; at++) depth += code[at] === "(" ? 1 : code[at] === ")" ? -1 : 0
   return /[,>=]\s*true\s*\)$/i.test(code.slice(Math.max(from, at - 100), at))
 }
 
-const ofCalls = (text: string, parameters: ReadonlyArray<unknown>): Effects => {
+const ofSetConfig = (text: string, parameters: ReadonlyArray<unknown>): Effects => {
   if (!/\bset_config\s*\(/i.test(codeOf(text.replace(/"set_config"/g, "set_config")))) return none
   const textOf = (given = ""): string | undefined => {
     if (given.startsWith("'")) return given.slice(1, -1)
@@ -137,7 +138,7 @@ const ofCalls = (text: string, parameters: ReadonlyArray<unknown>): Effects => {
       value: undefined,
       isLocal: endsWithTrue(rest, index + opening.length)
     })
-  return { ...only(...changes), isAll: /^\s*select[\s,]*$/i.test(rest) }
+  return { ...sessionOnly(...changes), isSessionOnly: /^\s*select[\s,]*$/i.test(rest) }
 }
 
 /** Matches the keywords of a statement that makes a temporary relation, up to its name. */
@@ -158,11 +159,13 @@ const temporaryOf = (text: string): string | undefined => {
 export const of = (text: string, parameters: ReadonlyArray<unknown>): Effects => {
   const word = firstWordOf(text)
   if (word === "set" || word === "reset") return ofSet(word, text)
-  if (word === "savepoint" || word === "release") return only({ _tag: "Savepoint" })
-  if (word === "discard") return /\ball\b/i.test(text) ? only({ _tag: "Reset", name: undefined }) : only()
+  if (word === "savepoint" || word === "release") return sessionOnly({ _tag: "Savepoint" })
+  if (word === "discard") return /\ball\b/i.test(text) ? sessionOnly({ _tag: "Reset", name: undefined }) : sessionOnly()
   if (!/set_config|temp(?:orary)?\b/i.test(text)) return none
-  const isMaker = word === "create" || ((word === "select" || word === "with") && /\binto\b/i.test(text))
-  const name = isMaker ? temporaryOf(text) : undefined
-  if (name === undefined) return ofCalls(text, parameters)
-  return /\bon\s+commit\s+drop\b/i.test(codeOf(text)) ? none : { changes: [{ _tag: "Temporary", name }], isAll: false }
+  const mayCreate = word === "create" || ((word === "select" || word === "with") && /\binto\b/i.test(text))
+  const name = mayCreate ? temporaryOf(text) : undefined
+  if (name === undefined) return ofSetConfig(text, parameters)
+  return /\bon\s+commit\s+drop\b/i.test(codeOf(text))
+    ? none
+    : { changes: [{ _tag: "Temporary", name }], isSessionOnly: false }
 }

@@ -28,15 +28,15 @@ const masked = (text: string) => {
 const beforeCommand =
   /(?:^|\b(?:begin|atomic|then|else|loop)\b)\s*(?=(?:set|reset|create|alter|drop|grant|revoke|comment|do)\s)/i
 
-const definers = new Set(["create", "alter", "drop", "grant", "revoke", "comment"])
+const ddlKeywords = new Set(["create", "alter", "drop", "grant", "revoke", "comment"])
 
 /** Whether a statement names routines without running them. */
 const isDefinition = (word: string, text: string): boolean =>
-  definers.has(word) && !/^\s*create\s+(?:\w+\s+){0,3}?(?:table|temp|temporary)\s/i.test(codeOf(text))
+  ddlKeywords.has(word) && !/^\s*create\s+(?:\w+\s+){0,3}?(?:table|temp|temporary)\s/i.test(codeOf(text))
 
 const dynamic = /\bexecute\b(?!\s+(?:function|procedure|on)\b)/i
 
-/** Matches the strings that are taken for statements where code has `EXECUTE`. */
+/** In code with `EXECUTE`, a string that matches this is taken for a statement. */
 const executable = /^\s*(?:set|reset|select|call|create|do)\s/i
 
 /** The code of a `DO` block. */
@@ -45,7 +45,7 @@ const bodyOf = (block: string): string =>
     .strings.map(({ content }) => content)
     .join(";")
 
-/** The statements that some code may run. Any that is no command of SQL is given as an expression to `PERFORM`. */
+/** The statements that a routine's code may run. Any other part, such as a condition, is wrapped in a `PERFORM`. */
 const statementsOf = (source: string): ReadonlyArray<string> => {
   const isDynamic = dynamic.test(codeOf(source))
   return split(source).flatMap((part) => {
@@ -63,7 +63,7 @@ const statementsOf = (source: string): ReadonlyArray<string> => {
   })
 }
 
-/** The changes of the statements that are sure to run last, since no branch and no early end can pass them by. */
+/** The changes of the `RESET`s at the end of some code, if no branch and no early exit can skip them. */
 const lastChangesOf = (source: string): ReadonlyArray<SessionChanges.Change> => {
   if (/\b(?:return|exit|exception\s+when)\b/i.test(codeOf(source))) return []
   const parts = split(source)
@@ -82,10 +82,10 @@ export const changesOf = (source: string): ReadonlyArray<SessionChanges.Change> 
 /** What the code that a statement runs may change: its own as a `DO` block, and that of the routines which it calls. */
 export const ofStatement = (
   text: string,
-  ofRoutinesIn: (text: string) => ReadonlyArray<SessionChanges.Change>,
+  changesByRoutinesIn: (text: string) => ReadonlyArray<SessionChanges.Change>,
   word = firstWordOf(text)
 ): ReadonlyArray<SessionChanges.Change> => {
-  if (word !== "do") return isDefinition(word, text) ? [] : ofRoutinesIn(text)
+  if (word !== "do") return isDefinition(word, text) ? [] : changesByRoutinesIn(text)
   const body = bodyOf(text)
-  return [...changesOf(body), ...ofRoutinesIn(statementsOf(body).join("\n;"))]
+  return [...changesOf(body), ...changesByRoutinesIn(statementsOf(body).join("\n;"))]
 }

@@ -6,7 +6,7 @@
  */
 import * as Tokens from "./Tokens.ts"
 
-/** The positions of the first and the last parameter for which a placeholder of the shape stands, from 0. */
+/** The range of the statement's parameters, from 0, that one placeholder of the shape stands for. */
 export type Slot = readonly [first: number, last: number]
 
 export interface Shape {
@@ -21,21 +21,21 @@ interface Placeholder {
   readonly at: number
   /** The text since the last placeholder. */
   readonly before: string
-  /** Whether that text ends with the code that opens a list. */
+  /** Whether that text ends with `in (`. */
   readonly opensList: boolean
 }
 
 export const of = (statement: string): Shape => {
   const text = Tokens.withoutComments(statement)
-  const all: Array<Placeholder> = []
-  const uses = new Map<number, number>()
+  const placeholders: Array<Placeholder> = []
+  const useCounts = new Map<number, number>()
   let [from, codeFrom] = [0, 0]
   Tokens.scan(text, (open, start, end) => {
     if (/^\$\d+$/.test(open)) {
       const at = Number(open.slice(1)) - 1
       const opensList = /(?<![\w$\x80-\uffff])in\s*\(\s*$/i.test(text.slice(Math.max(codeFrom, start - 40), start))
-      all.push({ at, before: text.slice(from, start), opensList })
-      uses.set(at, (uses.get(at) ?? 0) + 1)
+      placeholders.push({ at, before: text.slice(from, start), opensList })
+      useCounts.set(at, (useCounts.get(at) ?? 0) + 1)
       from = end
     }
     codeFrom = end
@@ -44,8 +44,8 @@ export const of = (statement: string): Shape => {
 
   /** The length of the list that begins at an index, or 0. Its members are in order, and are used nowhere else. */
   const lengthOfList = (index: number, first: number) => {
-    for (let length = 1; uses.get(first + length - 1) === 1; length++) {
-      const next = all[index + length]
+    for (let length = 1; useCounts.get(first + length - 1) === 1; length++) {
+      const next = placeholders[index + length]
       if (/^\s*\)/.test(next?.before ?? rest)) return length
       if (next?.at !== first + length || next.before.trim() !== ",") break
     }
@@ -56,7 +56,7 @@ export const of = (statement: string): Shape => {
   const add = (first: number, last: number) => `$${firstPlaceholder + slots.push([first, last]) - 1}`
   const singles = new Map<number, string>()
   let [shape, listEnd] = ["", 0]
-  for (const [index, { at, before, opensList }] of all.entries()) {
+  for (const [index, { at, before, opensList }] of placeholders.entries()) {
     if (index < listEnd) continue
     const length = opensList ? lengthOfList(index, at) : 0
     listEnd = index + length

@@ -5,6 +5,7 @@ import { firstWordOf } from "./WriteDetection.ts"
 /** `prepare` ends a transaction for its connection, and leaves the commit to a later `COMMIT PREPARED`. */
 export type Control = "begin" | "commit" | "rollback" | "prepare"
 
+/** One statement of a query: either transaction `control`, or any other statement with its `text`. */
 export type Step = { readonly control: Control } | { readonly control?: undefined; readonly text: string }
 
 const stepsOf = (text: string): ReadonlyArray<Step> => {

@@ -8,7 +8,7 @@ import * as Words from "./Words.ts"
 export interface Target {
   /** Its name without a schema, as `Words.keyOf` spells it. */
   readonly name: string
-  /** Words among which are the columns that it updates. It is undefined if any column may change, or a row may go. */
+  /** Words that include the updated columns. It is undefined if any column may change, or a row may be deleted. */
   readonly assigned: ReadonlySet<string> | undefined
 }
 

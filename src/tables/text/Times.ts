@@ -12,7 +12,7 @@ export type OnTime = (time: number, local: number, isInSeconds: boolean) => void
 export const day = 86_400_000
 
 /** Matches a date, perhaps with a time and a zone, as PostgreSQL and JSON write it, or else a count since 1970. */
-const written =
+const timestampPattern =
   /(?<!\d)(\d{4})-(\d\d)-(\d\d)(?:[T ](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,3})\d*)?)?(?: ?(Z)|([+-])(\d\d):?(\d\d)?)?)?|(?<![\w.-])(?:\d{13}|\d{10})(?:\.\d+)?(?![\w-])/g
 
 /** Matches a text that is one timestamp with a zone, which the platform parses four times as fast. */
@@ -24,13 +24,13 @@ const inEnglish = /^[A-Z][a-z]{2},? [\w ]{11} \d\d:\d\d:\d\d GMT/
 /** The characters of a time with the name of its zone, or of two times. */
 const longestTime = 80
 
-/** No zone is further behind UTC. */
+/** No time zone is further behind UTC than this. */
 const westmost = day / 2
 
 /** No row is nested deeper, and the stack has room for this. */
-const mostLevels = 200
+const maxLevels = 200
 
-/** Objects below this level are visited once, since a cycle leads there. Rows and their columns are above it. */
+/** Only objects deeper than this are checked for cycles. Rows and their columns are above it, and so cost no lookup. */
 const untrackedLevels = 3
 
 const isDigit = (code: number): boolean => code >= 48 && code <= 57
@@ -46,7 +46,7 @@ export class Scanner {
   #firstDate: string | undefined
   #visited: Set<object> | undefined
 
-  /** It may leave out the times before `since`, which saves parsing them. It does not enter an instance that it `skips`. */
+  /** Times before `since` may be left out, which saves parsing. A class instance that it `skips` is not searched. */
   constructor(onTime: OnTime, since = -Infinity, skips?: (instance: object) => boolean) {
     this.#skips = skips
     this.#onTime = onTime
@@ -64,19 +64,19 @@ export class Scanner {
 
   /** Scans a text that may have times anywhere, such as a statement. */
   scanText(text: string): void {
-    written.lastIndex = 0
-    for (let found = written.exec(text); found !== null; found = written.exec(text)) {
-      if (found[1] === undefined) this.#count(Number(found[0]))
+    timestampPattern.lastIndex = 0
+    for (let found = timestampPattern.exec(text); found !== null; found = timestampPattern.exec(text)) {
+      if (found[1] === undefined) this.#epochNumber(Number(found[0]))
       else if (!this.#isEarly(found[0])) this.#date(found)
     }
   }
 
   #value(value: unknown, level: number): void {
     if (typeof value === "string") this.#string(value)
-    else if (typeof value === "number") this.#count(value)
-    else if (typeof value === "bigint") this.#count(Number(value))
-    else if (value instanceof Date) this.#exact(value.getTime(), false)
-    else if (typeof value === "object" && value !== null && level < mostLevels) this.#object(value, level + 1)
+    else if (typeof value === "number") this.#epochNumber(value)
+    else if (typeof value === "bigint") this.#epochNumber(Number(value))
+    else if (value instanceof Date) this.#report(value.getTime(), false)
+    else if (typeof value === "object" && value !== null && level < maxLevels) this.#object(value, level + 1)
   }
 
   #object(value: object, level: number): void {
@@ -87,7 +87,7 @@ export class Scanner {
     }
     if (Array.isArray(value)) for (let at = 0; at < value.length; at++) this.#value(value[at], level)
     else if (Object.getPrototypeOf(value) === Object.prototype) this.#members(value, level)
-    else if ("epochMilliseconds" in value) this.#exact(Number(value.epochMilliseconds), false)
+    else if ("epochMilliseconds" in value) this.#report(Number(value.epochMilliseconds), false)
     else if (value instanceof Map || value instanceof Set) for (const one of value.values()) this.#value(one, level)
     else if (String(Reflect.get(value, Symbol.toStringTag)).startsWith("Temporal.")) this.#string(String(value))
     else if (!ArrayBuffer.isView(value) && this.#skips?.(value) !== true) this.#members(value, level)
@@ -102,11 +102,11 @@ export class Scanner {
     if (text.length < 10) return
     const first = text.charCodeAt(0)
     if (isComposite(first)) this.scanText(text)
-    else if (!isDigit(first) && inEnglish.test(text)) this.#exact(Date.parse(text), false)
+    else if (!isDigit(first) && inEnglish.test(text)) this.#report(Date.parse(text), false)
     if (!isDigit(first) || text.length > longestTime || (text[4] === "-" && this.#isEarly(text))) return
     const time = zoned.test(text) ? Date.parse(text) : Number.NaN
     if (Number.isNaN(time)) this.scanText(text)
-    else this.#exact(time, false)
+    else this.#report(time, false)
   }
 
   #isEarly(date: string): boolean {
@@ -116,12 +116,12 @@ export class Scanner {
   }
 
   /** Ten digits count as seconds, and thirteen as milliseconds. Both cover the years from 2001 to 2286. */
-  #count(count: number): void {
-    if (count >= 1e9 && count < 1e10) this.#exact(Math.round(count * 1000), true)
-    else if (count >= 1e12 && count < 1e13) this.#exact(Math.floor(count), false)
+  #epochNumber(count: number): void {
+    if (count >= 1e9 && count < 1e10) this.#report(Math.round(count * 1000), true)
+    else if (count >= 1e12 && count < 1e13) this.#report(Math.floor(count), false)
   }
 
-  #exact(time: number, isInSeconds: boolean): void {
+  #report(time: number, isInSeconds: boolean): void {
     if (time >= this.#since) this.#onTime(time, time, isInSeconds)
   }
 

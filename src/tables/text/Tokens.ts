@@ -3,7 +3,7 @@
  * regular expression that matches one whole overflows the stack on a text of megabytes.
  */
 
-/** The place after the next match of `pattern`, which is global, or the text's end if there is none. */
+/** The index after the next match of `pattern`, which is global, or the text's end if there is none. */
 const after = (pattern: RegExp, text: string, from: number): number => {
   pattern.lastIndex = from
   return pattern.test(text) ? pattern.lastIndex : text.length
@@ -42,7 +42,7 @@ const endOf = (text: string, start: number, open: string): number => {
   return close < 0 ? text.length : close + open.length
 }
 
-/** Calls `visit` for each match of {@link opening} in the code, with the range of the whole token. */
+/** Calls `visit` with the {@link opening} of each such token, as `'`, `--` or `$1`, and the whole token's range. */
 export const scan = (text: string, visit: (open: string, start: number, end: number) => void): void => {
   for (let at = 0; ;) {
     opening.lastIndex = at
@@ -82,7 +82,7 @@ export const split = (text: string): ReadonlyArray<string> => {
 export const codeOf = (text: string): string =>
   replace(text, (open) => (/['"$]$/.test(open) ? "''" : open === "--" || open === "/*" ? " " : undefined))
 
-/** A statement without its comments. That of a line leaves its line break, across which a string may go on. */
+/** Removes comments. A `--` leaves its line break, since SQL joins two strings that a line break separates. */
 export const withoutComments = (text: string): string =>
   replace(text, (open) => (open === "--" ? "\n" : open === "/*" ? " " : undefined))
 

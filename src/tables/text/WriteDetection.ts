@@ -21,9 +21,7 @@ export const firstWordOf = (text: string): string => {
 /** The first words of statements that write only if they contain a write, as a `WITH` can. */
 const wrappers = ["with", "explain", "copy"]
 
-/**
- * The first words of statements that change no rows: they read, or concern the session, its cursors and its savepoints.
- */
+/** The first words of statements that change no rows: they read, or concern the session, cursors or savepoints. */
 const readers = [
   ...["select", "values", "table", "show", ...wrappers],
   ...["set", "reset", "discard", "deallocate", "lock", "listen", "unlisten", "notify"],

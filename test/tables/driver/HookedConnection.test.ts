@@ -32,9 +32,9 @@ const setUp = Effect.gen(function* () {
   })
   const lender = new Lender({ isFull: () => true, lease: () => new Promise(() => {}) })
   const lease = async () => (loans.error ? Promise.reject(loans.error) : { release: () => loans.returned++ })
-  const standstill = new Standstill(() => false)
-  vi.spyOn(standstill, "onProgress")
-  const activity = { transactions: new InFlight(), hasQueue: () => true, standstill }
+  const deadlockDetector = new Standstill(() => false)
+  vi.spyOn(deadlockDetector, "onProgress")
+  const activity = { transactions: new InFlight(), hasQueue: () => true, deadlockDetector }
   const connection = new HookedConnection(writer, { activity, lease, lender }).hold()
   yield* Effect.addFinalizer(() => Effect.sync(() => connection.onClosed()))
   const earlier = new Set(DriverTransactions.open)
@@ -86,14 +86,17 @@ describe("a transaction", () => {
   })
 
   test("of the driver's own lets loads keep no rows if it fails, and its end moves the pool", async (all) => {
-    const { standstill } = all.activity
+    const { deadlockDetector } = all.activity
     const opened = []
     const fail = async (_, open) => {
       opened.push(open)
       throw new Error("failed")
     }
-    await expect(inCallback(all.writer, standstill, fail)).rejects.toThrow("failed")
-    expect([await Effect.runPromise(opened[0].outcome), standstill.onProgress.mock.calls.length]).toEqual([false, 1])
+    await expect(inCallback(all.writer, deadlockDetector, fail)).rejects.toThrow("failed")
+    expect([await Effect.runPromise(opened[0].outcome), deadlockDetector.onProgress.mock.calls.length]).toEqual([
+      false,
+      1
+    ])
   })
 
   test("is not idle until its last statement is answered", async ({ open, send }) => {
@@ -207,7 +210,7 @@ describe("a connection", () => {
 
   test("shows that its pool moves when it is released", async ({ activity, connection }) => {
     connection.release(() => {})
-    expect(activity.standstill.onProgress).toHaveBeenCalledOnce()
+    expect(activity.deadlockDetector.onProgress).toHaveBeenCalledOnce()
   })
 
   test("leaves its reads to the driver again once a failed write has returned", async (all) => {
