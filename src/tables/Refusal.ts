@@ -7,8 +7,8 @@
 const lags = "give the query a ttl if its result may lag for that long"
 
 /**
- * Each sentence follows "because". Its argument is the table, function or error that the refusal is about. A reason whose
- * cases have different remedies has a sentence for each, with the case after a slash.
+ * Each sentence follows "because". Its argument is the table, function or error that the refusal is about. If a
+ * reason's cases have different remedies, each has a sentence, under the key `reason/case`.
  */
 const sentences = {
   unseen: (when: string) =>

@@ -8,14 +8,14 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import type { Connection, Leases, Pool } from "./Pool.ts"
 
-/** A reservation serves the queries that begin within so many milliseconds. Nobody else waits for a private pool. */
+/** A reservation serves the queries that begin within so many milliseconds. Nobody else uses a private pool. */
 const longestHold = { shared: 10, private: 1000 }
 
 interface Reservation {
   readonly connection: Connection
   readonly scope: Scope.Closeable
   /** True once it takes no further query. */
-  isOver: boolean
+  isExpired: boolean
   timer?: ReturnType<typeof setTimeout>
 }
 
@@ -41,23 +41,24 @@ export const make = Effect.fnUntraced(function* (
     const reserved = Effect.onError(Scope.provide(pool, scope), (cause) => Scope.close(scope, Exit.failCause(cause)))
     return Effect.map(reserved, (given) => {
       const abandon = () => {
-        reservation.isOver = true
+        reservation.isExpired = true
         return given.abandon()
       }
-      const reservation: Reservation = { connection: { ...given, abandon }, scope, isOver: given.mayBeHeld !== true }
+      const reservation: Reservation = { connection: { ...given, abandon }, scope, isExpired: given.mayBeHeld !== true }
       const end = () => {
-        reservation.isOver = true
+        reservation.isExpired = true
         if (idle !== reservation) return
         idle = undefined
         run(release(reservation))
       }
-      if (!reservation.isOver) reservation.timer = setTimeout(end, longestHold[given.isPrivate ? "private" : "shared"])
+      if (!reservation.isExpired)
+        reservation.timer = setTimeout(end, longestHold[given.isPrivate ? "private" : "shared"])
       return reservation
     })
   })
 
   const putBack = (reservation: Reservation, exit: Exit.Exit<unknown, unknown>) => {
-    if (reservation.isOver || isClosed || idle !== undefined || Exit.isFailure(exit)) return release(reservation)
+    if (reservation.isExpired || isClosed || idle !== undefined || Exit.isFailure(exit)) return release(reservation)
     idle = reservation
     return Effect.void
   }

@@ -15,7 +15,7 @@ export class InFlight {
     return () => void this.#open.delete(own)
   }
 
-  /** Makes the test of whether a use from before this call is still open. */
+  /** Gives a function that tells whether any use from before this call is still open. */
   watchEarlier(): () => boolean {
     const next = this.#next
     return () => {

@@ -48,7 +48,7 @@ export interface Connection {
    * table.
    */
   readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
-  /** Runs a statement that the connection keeps prepared. `processId` is what the server has called it at its start. */
+  /** Runs a statement that the connection keeps prepared. `processId` is the backend id that the server announced. */
   readonly prepared?: { readonly processId: unknown; readonly run: Connection["run"] } | undefined
   /** Whether the pool has other connections, so that this one may stay reserved for a moment between two queries. */
   readonly mayBeHeld?: boolean | undefined
@@ -65,10 +65,7 @@ export interface Connection {
     | undefined
   /** Whether the application holds this connection, and goes on with it after the outbox's query. */
   readonly isBorrowed?: boolean | undefined
-  /**
-   * Gives up a connection that has stopped responding, and says whether the caller must interrupt its query or let it
-   * end.
-   */
+  /** Gives up an unresponsive connection. It tells the caller to interrupt its query, or to leave that running. */
   readonly abandon: () => "leave" | "interrupt"
 }
 

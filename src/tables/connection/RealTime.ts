@@ -21,8 +21,8 @@ export const sleep = (millis: number): Effect.Effect<void> =>
   Effect.provideService(Effect.sleep(millis), Clock.Clock, clock)
 
 /**
- * Sets a timer for an answer that is overdue. It first lets the process read what has arrived while that was busy, so
- * it may fire just after it was cleared.
+ * Sets a timer for an answer that is overdue. Before `onTime` runs, the process reads the input that has arrived while
+ * it was busy. So `onTime` may run just after the timer was cleared.
  */
 export const after = (millis: number, onTime: () => void): ReturnType<typeof setTimeout> =>
   setTimeout(EventLoop.afterInput, millis, onTime)

@@ -9,9 +9,7 @@
 export const timeLimits = {
   /** How long a query may wait for its connection and its answer. `QueryQueue.ts` says which time counts. */
   query: 5000,
-  /**
-   * The server's timeout for a query. It comes first, so that no backend is left waiting for a client that has gone.
-   */
+  /** The server's timeout for a query. It is below `query`, so that no backend waits for a client that has gone. */
   statement: 4500,
   /** The server's timeout between two statements of a query's transaction. */
   idleTransaction: 5000,

@@ -35,7 +35,7 @@ export interface Values {
  */
 export type Kind = keyof Values
 
-/** The kinds that a type tells by itself. */
+/** The kinds that follow from a column's type alone. Only the user can declare a `secret`. */
 export type Plain = Exclude<Kind, "secret">
 
 /** For each kind, a condition on a row of `pg_type`. */
@@ -48,9 +48,7 @@ const types: { readonly [Name in Kind]: string } = {
 
 export const isKind = (kind: unknown): kind is Kind => typeof kind === "string" && Object.hasOwn(types, kind)
 
-/**
- * Names a column with its kind, since a reader's declaration may differ from the one that the triggers were made for.
- */
+/** Names a column with its kind, since a reader may declare another kind than the triggers were made for. */
 export const nameOf = (column: string, kind: Kind | undefined): string => `${column} ${kind}`
 
 /**
@@ -107,7 +105,7 @@ export const ofType = (oid: string): string =>
   `(select case ${(["integer", "uuid", "text"] as const).map((kind) => `when ${types[kind]} then '${kind}'`).join(" ")} end
     from pg_type as kind_of where kind_of.oid = ${oid})`
 
-/** The same for a row of `pg_attribute`. It looks through domains, and is null if different texts may be equal. */
+/** That kind for a row of `pg_attribute`. It looks through domains, and is null if different texts may be equal. */
 export const ofAttribute = `(with recursive base (type) as (
       select atttypid where (select collisdeterministic from pg_collation where oid = attcollation) is not false
       union select (select typbasetype from pg_type where oid = type) from base

@@ -16,7 +16,7 @@ export const make = (name: string): DeclaredTable.Table => {
   const dot = name.indexOf(".")
   const [schema, table] = [dot < 0 ? undefined : name.slice(0, dot), name.slice(dot + 1)]
   const declared = DeclaredTable.make(table, {}, { schema })
-  // No other declaration has an empty text in the first place.
+  // The first `""` is for no `cache` option. The second keeps the name apart from that of any declared table.
   const own = RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], ["", declared.all.table])
   return { ...declared, name: own, isNamed: true, all: { ...declared.all, declaration: own } }
 }

@@ -45,13 +45,13 @@ export const ofUnknownRows = (table: string): string => `${table}/`
 const ofColumn = (table: string, column: string) => `${table}/${encodeURIComponent(column)}`
 
 /** What a tag has in place of a value that is null. */
-export const ofNull = "\\N"
+const ofNull = "\\N"
 
 const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, maxValueLength) ?? ofNull}`
 
 /**
- * Makes the function that gives the tags of a reader of the rows that have one of some values in a column. Its readers
- * share the first two strings, so those are hashed only once.
+ * Gives `values => tags`, for a reader of the rows that have one of those values in a column. All such readers share
+ * the strings of the first two tags, so those are hashed only once.
  */
 export const recorder = (table: string, name: string) => {
   const [ofRows, column] = [ofUnknownRows(table), ofColumn(table, name)]

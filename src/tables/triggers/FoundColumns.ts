@@ -28,7 +28,7 @@ export const of = (root: string) => `array(select attname::text from (
         and attname !~ ${literal(`["'\\\\]`)} and ${ColumnKinds.ofAttribute} is not null
       order by is_primary desc, attnum limit ${maxColumns})`
 
-/** The comment begins with this, and goes on with the names as JSON. */
+/** The start of the comment in the trigger function. The names of the recorded columns follow as JSON. */
 export const comment = "-- The noted columns are "
 
 /** An expression for the columns that a function's source lists. It is empty if the user has declared the columns. */

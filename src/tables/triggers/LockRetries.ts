@@ -29,7 +29,7 @@ export interface Plan {
   readonly steps: string
 }
 
-/** The member `steps` for a list of steps. */
+/** Makes {@link Plan.steps} of a fixed list. */
 export const listed = (steps: ReadonlyArray<Step>): string =>
   steps.map(({ locks, work }, at) => `\n  locks[${at + 1}] := ${locks};\n  works[${at + 1}] := ${work};\n`).join("")
 
@@ -127,7 +127,9 @@ const lockTables = `
 
 /**
  * The statement that runs all steps. Outside a transaction, each step commits by itself, so that no attempt needs the
- * tables of several steps at once. The statement fails when a step has not got its locks for a minute.
+ * tables of several steps at once. The statement fails when a step has not got its locks for a minute. An attempt runs
+ * the steps after `done` up to `last`. `contested` has the tables that earlier attempts did not get, and `blockers` the
+ * transactions that held the latest of those.
  */
 export const statement = ({ isAtomic, product, schema, steps }: Plan): string =>
   `do ${dollarQuoted(`declare

@@ -14,13 +14,11 @@ export interface Subject {
   readonly table: string
 }
 
-/**
- * An expression for a name in lower case and without underscores, so that the error can suggest `org_id` for `orgId`.
- */
+/** A name in lower case and without underscores, as SQL, so that the error can suggest `org_id` for `orgId`. */
 const normalized = (name: string) => `lower(replace(${name}, '_', ''))`
 
 /** The advice for a name that PostgreSQL does not find. */
-const exactly = "Name it as PostgreSQL does, without quotes and in its exact case"
+const spellingAdvice = "Name it as PostgreSQL does, without quotes and in its exact case"
 
 /** The `name` of each column that the table lacks, and the column that may be `meant`. */
 const missingColumns = (names: string): string => `select name, (select min(attname::text) from pg_attribute
@@ -47,7 +45,7 @@ const computedFrom = (ignored: string): string => `select computed.attname from 
     where ${mayBeVirtual(ignored)} and computed.attrelid = root and computed.attgenerated = 'v'
       and source.attname = any (${ignored}) and computed.attname <> all (${ignored})`
 
-const missingTable = `Create it before this migration. ${exactly}, and give the option schema if the search_path does not find it`
+const missingTable = `Create it before this migration. ${spellingAdvice}, and give the option schema if the search_path does not find it`
 
 export const checkTable = ({ table, who }: Subject, remedy = missingTable): string => `
   if root is null then
@@ -63,7 +61,7 @@ export const checkColumns = ({ table, who }: Subject, columns: string, ignored: 
   for step in ${missingColumns(`${columns} || ${ignored}`)}
   loop
     raise undefined_column using message = ${literal(`${who} names the column "`)} || step.name || '", which the table '
-      || ${table} || ' lacks. ${exactly}' || coalesce(': "' || step.meant || '"', '');
+      || ${table} || ' lacks. ${spellingAdvice}' || coalesce(': "' || step.meant || '"', '');
   end loop;
   for step in ${virtualColumns(columns)} loop
     raise exception using message = ${literal(`${who} names the virtual column "`)} || step.attname || '" of ' || ${table}

@@ -28,9 +28,7 @@ export const arePossible = needed.map((name) => `has_function_privilege('public'
 
 const now = "extract(epoch from statement_timestamp())::text"
 
-/**
- * The condition that the client's statement is one `UPDATE` of the table, whose transition tables have all its rows.
- */
+/** The condition that the client's statement is one `UPDATE` of the table, whose transition tables miss no row. */
 const isPlainUpdate = (table: string | undefined) =>
   table !== undefined
     ? `pg_trigger_depth() = 0 and current_query() ~* ${literal(`^\\s*update\\s+("?\\w+"?\\.)?"?${table}"?\\s[^;]*;?\\s*$`)}`
