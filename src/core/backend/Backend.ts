@@ -23,8 +23,8 @@ import type { Reply } from "../model/Wire.ts"
 import type { ClientContext } from "./ClientContext.ts"
 
 /**
- * The name under which all copies of the package in a process find a service's back end. A change of the interface takes
- * the next number, so that another release treats the service as one that a user has written.
+ * The name under which all copies of the package in a process find a service's back end. A change of the interface
+ * takes the next number, so that another release treats the service as one that a user has written.
  */
 export const version = "Backend/3"
 
@@ -75,9 +75,7 @@ export interface Fenced {
 }
 
 export interface Backend extends Commands {
-  /**
-   * The state of the client, such as its scope and listeners. All its back ends share it, whatever their middleware.
-   */
+  /** The state of the client, such as its scope and listeners, which all its middleware shares. */
   readonly context: ClientContext
   readonly admin: Admin
   /** True if an outage is answered with a miss or a dropped write, unless a command is `strict`. */
@@ -89,9 +87,9 @@ export interface Backend extends Commands {
   /** Whether a user's wrapper has been seen to replace a value, as by encrypting it. Such values are not shared. */
   readonly rewritesValues?: (() => boolean) | undefined
   /**
-   * This is set if the commands go through a service that a user has written. If the service was made as
-   * `{ ...client, get }`, `spreads` is the back end of that client. A near cache above the wrapper has it as
-   * `beneath`, since its commands must not go there.
+   * Set if the commands go through a wrapper. `spreads` is the back end of the client that the wrapper has copied, as
+   * in `{ ...client, get }`. A near cache above the wrapper moves that back end to `beneath`, so that nobody takes it
+   * for a back end with the same answers.
    */
   readonly wrapper?: { readonly spreads: Backend | undefined; readonly beneath?: Backend | undefined } | undefined
   /**
@@ -116,14 +114,9 @@ export interface Backend extends Commands {
    * from the key record. Redis and this package's nodes remove that themselves.
    */
   readonly leavesVersion?: ((key: string) => boolean) | undefined
-  /**
-   * If a store has added middleware of its own, such as a read timeout, this is the back end without that middleware.
-   */
+  /** The back end without the middleware that a store has added, such as a read timeout. */
   readonly base?: Backend | undefined
-  /**
-   * Returns the entry that the near cache holds for a key, or undefined. It is synchronous, which saves the reader a
-   * step of its fiber.
-   */
+  /** The entry that the near cache holds for a key. It is synchronous, which saves the reader a step of its fiber. */
   readonly peek?: ((key: string, caller?: Fiber.Fiber<unknown, unknown>) => Read | undefined) | undefined
   /** The memory of the outermost near cache. */
   readonly memory?: Memory | undefined
@@ -144,7 +137,7 @@ export interface Memory {
   /** Whether memory may answer the running fiber now, only after {@link confirm}, or not at all, as inside a load. */
   readonly accessOf: (caller: Fiber.Fiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
   /**
-   * Waits for the servers to confirm that they have reported all earlier writes, and says whether it has come.
+   * Waits for the servers to confirm that they have reported all earlier writes, and says whether they have.
    * `readTimeout` is in milliseconds.
    */
   readonly confirm: (readTimeout: number | undefined) => Effect.Effect<boolean>
@@ -154,18 +147,18 @@ export interface Memory {
   readonly find: (key: string, now: number) => HeldRead | undefined
   /** Watches keys that {@link find} has just found. */
   readonly watch: (keys: ReadonlyArray<string>) => Watch
-  /** Sets the member `kept` of a held entry, if there is room for so many bytes. */
+  /** Attaches a store's own data to a held entry, as its member `kept`, if there is room for so many bytes. */
   readonly keep: (key: string, kept: object, bytes: number) => void
   /** Counts keys as hits, which {@link find} does not do. */
   readonly served: (keys: number) => void
 }
 
-/** Says whether memory still has the very answers that it had for some keys. That counts as a use of them. */
+/** Whether memory still has the same answer objects for the watched keys. The call counts as a use of the keys. */
 export type Watch = (now: number) => boolean
 
 /**
- * An answer in a near cache's memory. `kept` is what a store has found out about the entry or tag version, and `isHeld`
- * tells it from an answer that has just come from a server.
+ * An answer that may come from a near cache's memory. It then has `isHeld`, unlike one that a server has just sent.
+ * `kept` caches what a store has derived from the entry, such as a parsed tag version.
  */
 export type HeldRead = ((Hit & { kept?: object | undefined }) | Miss) & { readonly isHeld?: true | undefined }
 
@@ -186,8 +179,9 @@ export interface Options {
 
 export interface FenceOptions extends Options {
   /**
-   * Asks for a watch: a fence on an empty key that only a `put` or an `add` without a fence voids. It leaves nothing
-   * under the key.
+   * Asks for a **watch**: a fence on an empty key that survives the loads of the key. Only a `put` or an `add` without
+   * a fence voids it, so a later removal with it ends a loaded value, but not a written one. It leaves nothing under
+   * the key.
    */
   readonly isWatch?: boolean | undefined
 }
@@ -199,18 +193,14 @@ export interface ReadOptions extends Options {
   readonly skipsMemory?: boolean | undefined
   /** A near cache holds the value for at most this many milliseconds. A store passes its TTL here. */
   readonly holdFor?: number | undefined
-  /**
-   * If values carry their own expiry, this function gives a near cache a value's expiry, in milliseconds since 1970.
-   */
+  /** For values that carry their own expiry: gives it to a near cache, in milliseconds since 1970. */
   readonly expiryOf?: ((value: Json) => number) | undefined
   /** If this is true, a hit says how long its entry has left, provided that the server can tell. */
   readonly withTimeLeft?: boolean | undefined
 }
 
 export interface ReadManyOptions extends ReadOptions {
-  /**
-   * A back end may call this with results that arrive before the others, so that a slow node holds up only its keys.
-   */
+  /** A back end may call this with results that arrive early, so that a slow node holds up only its own keys. */
   readonly onResult?: ((index: number, result: KeyResult<Read>) => void) | undefined
   /**
    * Says whether a key is a guess: a key that the caller prefetches and can do without. A back end may leave such keys
@@ -232,15 +222,13 @@ export interface WriteOptions extends Options {
    * loads in flight as other writes do.
    */
   readonly fill?: FillKind | undefined
-  /** The write leaves the versions of its keys, which its caller goes on to change. */
+  /** The write does not remove its keys' versions (see `leavesVersion`), since its caller changes those itself. */
   readonly keepsVersions?: boolean | undefined
   /** What a fill of the kind `replace` does, for nodes. Default: it stores a loaded value. */
   readonly purpose?: Purpose | undefined
   /** The time of the monotonic clock from which the deadline counts. It is set if the caller has already waited. */
   readonly startedAt?: number | undefined
-  /**
-   * Called if a back end that fails open hides an outage, and so returns a result for a write that no server confirmed.
-   */
+  /** Called if a back end that fails open hides an outage, and so answers a write that no server has confirmed. */
   readonly onDropped?: (() => void) | undefined
   /** Called if a back end that `keepsOrder` may have stored an entry of a `put` after a later one, as with a retry. */
   readonly onReordered?: (() => void) | undefined
@@ -249,8 +237,10 @@ export interface WriteOptions extends Options {
    * Its time is by this process's clock.
    */
   readonly idempotencyKey?: IdempotencyKey | undefined
-  /** Gives the value to send in the place of an entry's own, once an earlier attempt may have stored that.
-   * A server that recognizes the repeat keeps the earlier value. */
+  /**
+   * Gives the value for a retry, in the place of the entry's own, which an earlier attempt may have stored. A server
+   * that recognizes the retry keeps the earlier value.
+   */
   readonly valueForRetry?: ((value: unknown) => unknown) | undefined
   /**
    * Tells a back end that `derivesVersions` that the values of a `put` are the tag versions of an expiry. The server
@@ -290,6 +280,7 @@ export interface Origin {
    * The name is empty for a direct read, whose key and client were not changed.
    */
   readonly name: string
+  /** Each client that the read has asked, with the key that it has asked for. */
   readonly places: ReadonlyArray<{ readonly backend: Backend; readonly key: string }>
   /** Set if it is uncertain which entry the key stands for. Two origins with the same `name` may then still differ. */
   readonly doubt?: Doubt | undefined

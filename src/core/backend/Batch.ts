@@ -20,15 +20,15 @@ export const iterable = <A>(what: string, items: Iterable<A>): Iterable<A> => {
  */
 export const repeatable = <A>(items: Iterable<A>): Iterable<A> => {
   if (Array.isArray(items) || typeof items === "string" || !Predicate.isIterable(items)) return items
-  let kept: ReadonlyArray<A> = []
+  let savedItems: ReadonlyArray<A> = []
   let failure: { readonly thrown: unknown } | undefined
   return {
     [Symbol.iterator]: () => {
       if (failure !== undefined) throw failure.thrown
       try {
         const read = [...items]
-        if (read.length === 0) return kept.values()
-        kept = isUsedUp(items) ? read : []
+        if (read.length === 0) return savedItems.values()
+        savedItems = isUsedUp(items) ? read : []
         return read.values()
       } catch (thrown) {
         failure = { thrown }

@@ -1,7 +1,7 @@
 /**
  * The messages by which near caches (caches in a process's own memory) learn of other processes' writes, and the
  * channel that carries them. A consistent near cache also asks the channel for a **confirmation** before it answers:
- * proof that it has heard of every write that has returned so far.
+ * proof that it has heard of every write that has completed so far.
  */
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
@@ -38,9 +38,7 @@ export interface Invalidations {
   readonly isImmediate?: boolean | undefined
   /** @internal It is missing if the channel cannot confirm. A consistent near cache then listens to its client's. */
   readonly confirm?: Confirm | undefined
-  /**
-   * @internal Whether a confirmation may miss the first write of a key, so that a remembered miss cannot be trusted.
-   */
+  /** @internal Whether a confirmation may miss a key's first write, so that a remembered miss cannot be trusted. */
   readonly missesNewKeys?: boolean | undefined
   /** @internal */
   readonly direct?: Direct | undefined
@@ -65,7 +63,7 @@ export type Receive = (message: Timed) => void
  * @internal
  */
 export interface Direct {
-  /** That stream. A program may have copied the channel with another one, which must then be used. */
+  /** The stream that `listen` stands for. If a program has copied the channel with another stream, that one counts. */
   readonly replaces: Stream.Stream<Invalidation>
   readonly listen: (receive: Receive) => Effect.Effect<never>
 }
@@ -82,6 +80,6 @@ export type Timed = Invalidation & {
    * covers.
    */
   readonly confirms?: number | undefined
-  /** With `All`: until the next one, the channel does not listen to some server, which other processes may write to. */
+  /** Set on an `All` if the channel does not listen to some server until the next `All`, and so may miss writes. */
   readonly isPartial?: boolean | undefined
 }

@@ -1,6 +1,7 @@
 /**
  * The state that belongs to one client, whichever middleware wraps its back end: the scope of its background work, the
- * listeners for its writes and events, and a few facts about its servers.
+ * listeners for its writes and events, and a few facts about its servers. These are either Redis or GhostDB's own
+ * servers, the **nodes**.
  */
 
 import * as Effect from "effect/Effect"
@@ -44,32 +45,26 @@ export interface ClientContext {
   readonly address?: (() => string) | undefined
   /** True if the client keeps no entries, so that stores neither ask it nor share their loads. */
   readonly isOff?: boolean | undefined
-  /**
-   * Opens the channel on which the client's servers report writes, for a near cache. A client of nodes has none, since
-   * near caches poll those through the back end's `connect`.
-   */
+  /** Opens the channel on which Redis reports writes to a near cache. Nodes are polled by `Backend.connect` instead. */
   readonly channel?: Effect.Effect<Invalidations, never, Scope.Scope> | undefined
-  /** Only a client of Redis has this. A node knows by itself which keys of its snapshot are old. */
+  /** The restarts of Redis from a snapshot, which may bring old entries back. Nodes deal with that by themselves. */
   readonly snapshotRestarts?: SnapshotRestarts | undefined
-  /** Only a client of nodes has this. Redis moves its keys with their values. */
+  /** The changes of the list of nodes, which may route keys to old values. Redis moves values with their keys. */
   readonly ringChanges?: RingChanges | undefined
   /**
-   * Knows which loaded entries may be old, since their server may have missed a removal. A client of nodes gets it from
-   * its first store.
+   * Knows which loaded entries may be old, since their server may have missed a removal. For nodes, the client's first
+   * store sets it.
    */
   faultEpochs?: FaultEpochs | undefined
-  /** Only a client of nodes has this. */
+  /** Access to each single node, bypassing the hash ring. It is absent for Redis. */
   readonly nodes?: Nodes | undefined
-  /** For a service that a user has written from scratch: the client of nodes that it has called last. */
+  /** For a user's service that copies no client: the context of the client of nodes that it has called last. */
   behind?: ClientContext | undefined
   /** True if the log may show the text of keys and tags. */
   readonly keysInLogs?: boolean | undefined
   readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean
   readonly registry: Registry.Registry
-  /**
-   * The listeners that are told of each write before it is sent. Each copy of the package that loads values through
-   * this client adds one.
-   */
+  /** Each copy of the package that loads values through this client adds one. */
   readonly writeListeners: Array<WriteListener>
   /** The listeners for the stores' events. Each consumer of `GhostDB.cacheEvents` adds one. */
   readonly eventListeners: Set<(event: CacheEvent) => void>
@@ -80,8 +75,8 @@ export interface WriteListener {
   /** Returns an effect if the write has to wait, because an older value of one of its keys is being stored. */
   beforeWrite(keys: ReadonlyArray<string>, spares?: Spares): Effect.Effect<void> | undefined
   /**
-   * Hears of each `put` and `delete` but a load's, with the keys as the servers get them. It `isConditional` if the
-   * server refuses it after another write of the key, as for a `refresh`.
+   * Called before each `put` and `delete`, except for the storing of a loaded value, with the keys as the servers get
+   * them. With `isConditional`, the server refuses the write if the key was written meanwhile, as for a `refresh`.
    */
   beforeReplace?(targets: ReadonlyArray<Target>, isConditional: boolean): void
   beforeFlush(): void
@@ -113,7 +108,7 @@ export const open = Effect.fnUntraced(function* <A, E, R>(
 ): Effect.fn.Return<A, E, Exclude<R, Scope.Scope> | Scope.Scope> {
   yield* InternalsCheck.start
   const connections = yield* childScope
-  const tasks = new Tasks(true)
+  const tasks = new Tasks({ isOfClient: true })
   yield* Effect.addFinalizer(() => Effect.sync(() => Object.assign(tasks, { isClosed: true })))
   const forkWrite = yield* BackgroundWrites.make((write) => fork({ scope: connections, tasks }, write))
   return yield* Scope.provide(start({ scope: yield* childScope, forkWrite, tasks }), connections)
@@ -128,10 +123,10 @@ export const make = (settings: Omit<ClientContext, "writeListeners" | "eventList
 
 /** Makes the context for a service that a user has written. It has no scope, and a client's default deadline. */
 export const standalone = (): ClientContext => {
-  const place = { scope: undefined, tasks: new Tasks() }
+  const owner = { scope: undefined, tasks: new Tasks({ isOfClient: false }) }
   return make({
-    ...place,
-    forkWrite: (write) => Effect.asVoid(fork(place, write)),
+    ...owner,
+    forkWrite: (write) => Effect.asVoid(fork(owner, write)),
     deadline: 5000,
     isTraced: Fibers.isTraced,
     isolatesCallers: false,
@@ -152,26 +147,26 @@ export const slot = <A>(make: (context: ClientContext) => A): ((context: ClientC
   }
 }
 
-type Place = Pick<ClientContext, "scope" | "tasks">
+type TaskOwner = Pick<ClientContext, "scope" | "tasks">
 
 /**
  * Whether something will end the background work at shutdown: the client's own scope or, for a user's service around
  * clients, the closing of a client that it wraps.
  */
-export const willClose = ({ scope, tasks }: Place): boolean => scope !== undefined || tasks.hasOpenClient()
+export const willClose = ({ scope, tasks }: TaskOwner): boolean => scope !== undefined || tasks.hasOpenClient()
 
 /**
  * Runs the effect in the background until the client's scope closes, as a task that can be waited for. If the scope has
  * already closed, the effect never starts: its own finalizers do not run, but `onEnd` is called.
  */
 export const fork = <A, E, R>(
-  context: Place,
+  context: TaskOwner,
   effect: Effect.Effect<A, E, R>,
   onEnd: (exit: Exit.Exit<A, E>) => void = () => {}
 ): Effect.Effect<Fiber.Fiber<A, E>, never, R> => {
   const { scope } = context
-  const own = Effect.interruptible(effect)
-  return Effect.tap(scope === undefined ? Effect.forkDetach(own) : Effect.forkIn(own, scope), (fiber) =>
+  const task = Effect.interruptible(effect)
+  return Effect.tap(scope === undefined ? Effect.forkDetach(task) : Effect.forkIn(task, scope), (fiber) =>
     Effect.sync(() => {
       context.tasks.add(fiber)
       fiber.addObserver(onEnd)

@@ -8,10 +8,7 @@ import type { Origin } from "./Backend.ts"
 
 const id = Symbol.for("effect-ghostdb/Origin")
 
-/**
- * Gives an error the origin of its read. It makes a copy, because reads of several keys may have failed with the same
- * error.
- */
+/** Copies an error and adds its read's origin. Reads of several keys may have failed with the same error object. */
 export const withOrigin = (error: NoMoreServers, origin: Origin): NoMoreServers =>
   Object.create(Object.getPrototypeOf(error), { ...Object.getOwnPropertyDescriptors(error), [id]: { value: origin } })
 

@@ -17,23 +17,27 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Ledger from "../model/Ledger.ts"
 
-/** A back end's part. It keeps a copy of the ledger on each server. */
+/** The part that differs between nodes and Redis. It notices faults, and keeps a copy of the ledger on each server. */
 export interface Keeper {
+  /** Whether a key belongs to a scope. */
   readonly covers: (scope: string, key: string) => boolean
   /** For how many milliseconds a client may go by its own copy while no fault is recent. */
   readonly maxAge: () => number
-  /** Once there has been a fault, a client in use syncs each so many milliseconds, for servers that evict unused keys. */
+  /** After any fault, a client in use syncs this often, in ms, so that servers do not evict their copies as unused. */
   readonly keepAlive?: number | undefined
   /**
-   * Merges the servers' copies into the client's, calls {@link FaultEpochs.settle}, and stores the result. It calls `onRead`
-   * once, when reads may go on.
+   * Merges the servers' copies into the client's, calls {@link FaultEpochs.settle}, and stores the result. It calls
+   * `onRead` once, when reads may go on.
    */
   readonly sync: (onRead: () => void) => void
   /** Gives each caller a sync of its own, since work may end with its request, as on Cloudflare Workers. */
   readonly isolatesCallers?: boolean | undefined
 }
 
-/** One fault often brings another, as when processes take a new list of nodes one by one. Times are milliseconds. */
+/**
+ * For `lasts` ms after a fault, a copy is only good for `maxAge` ms. One fault often brings another, as when processes
+ * take a new list of nodes one by one.
+ */
 const alert = { lasts: 120_000, maxAge: 1000 }
 
 export class FaultEpochs {
@@ -44,7 +48,7 @@ export class FaultEpochs {
   latest = 0
   /** False until a store uses the client, so that a program with only plain commands sends and stores nothing. */
   isUsed = false
-  /** The scopes whose epoch has yet to begin. */
+  /** The scopes with a reported fault, whose epoch has yet to begin. */
   readonly #reported = new Set<string>()
   readonly #hidden = new Set<{ readonly scope: string }>()
   /** Entries from this epoch on are trusted, whatever their keys. */
@@ -92,19 +96,19 @@ export class FaultEpochs {
     if (this.#running === undefined || (now >= this.#readAt && now < this.#readAt + this.#maxAge(now))) return undefined
     return Effect.callback((resume) => {
       if (this.#running === undefined) return resume(Effect.void)
-      const go = () => resume(Effect.void)
-      this.#waiting.add(go)
-      return Effect.sync(() => void this.#waiting.delete(go))
+      const wake = () => resume(Effect.void)
+      this.#waiting.add(wake)
+      return Effect.sync(() => void this.#waiting.delete(wake))
     })
   }
 
   /** Whether an entry that relies on these keys may have missed a removal. Without keys, any fault counts. */
   mayHaveMissedRemoval(epoch: number, keys?: () => ReadonlyArray<string>): boolean {
     if (epoch >= this.#trustedFrom) return false
-    const own = keys?.()
+    const entryKeys = keys?.()
     const covers = (scope: string) =>
-      scope === Ledger.everything || own === undefined || own.some((key) => this.#keeper.covers(scope, key))
-    for (const [scope, begun] of this.ledger) if (epoch < begun && covers(scope)) return true
+      scope === Ledger.everything || entryKeys === undefined || entryKeys.some((key) => this.#keeper.covers(scope, key))
+    for (const [scope, scopeEpoch] of this.ledger) if (epoch < scopeEpoch && covers(scope)) return true
     for (const { scope } of this.#hidden) if (covers(scope)) return true
     return [...this.#reported].some(covers)
   }
@@ -116,7 +120,7 @@ export class FaultEpochs {
   reportFault(scope: string): void {
     this.isUsed = true
     this.#reported.add(scope)
-    this.#update()
+    this.#updateTrustedFrom()
     this.expire()
   }
 
@@ -124,10 +128,10 @@ export class FaultEpochs {
   hideLocally(scope: string): () => void {
     const hidden = { scope }
     this.#hidden.add(hidden)
-    this.#update()
+    this.#updateTrustedFrom()
     return () => {
       this.#hidden.delete(hidden)
-      this.#update()
+      this.#updateTrustedFrom()
     }
   }
 
@@ -150,7 +154,7 @@ export class FaultEpochs {
     this.#start(() => {
       const waiting = [...this.#waiting]
       this.#waiting.clear()
-      for (const go of waiting) go()
+      for (const wake of waiting) wake()
     })
   }
 
@@ -168,7 +172,7 @@ export class FaultEpochs {
     this.latest = Ledger.latest(merged)
     this.#alertUntil = Math.min(this.latest * 1000, this.#clock.currentTimeMillisUnsafe()) + alert.lasts
     this.#dueAt = Math.min(this.#dueAt, this.#readAt + this.#interval(this.#readAt))
-    this.#update()
+    this.#updateTrustedFrom()
   }
 
   /** Begins an epoch for the reported scopes and for further scopes. */
@@ -200,7 +204,7 @@ export class FaultEpochs {
     return Math.min(this.#maxAge(now) / 2, this.latest > 0 ? (this.#keeper.keepAlive ?? Infinity) : Infinity)
   }
 
-  #update(): void {
+  #updateTrustedFrom(): void {
     this.#trustedFrom = this.#reported.size + this.#hidden.size > 0 ? Infinity : this.latest
   }
 }

@@ -2,11 +2,16 @@
  * The back end of a service that a user has written, or has wrapped around a client. It calls the commands of that
  * service, the **wrapper**, one key at a time.
  *
- * A slow load must not overwrite a newer write. So this adapter records which clients and keys each read reaches (its
- * places, which together are its origin), takes fences there (tokens by which a server refuses a value if its key was
- * written since), and adds them to the puts that arrive at the same places. A wrapper may therefore rename keys, or
- * forward to any client. If a loaded value is stored in any other way, the adapter warns once. If a read shows no such
- * place, its callers share no result.
+ * A slow load must not overwrite a newer write. That takes a **fence**, a token by which a server refuses a value if
+ * its key was written since, but a wrapper passes on only keys, values and TTLs. So this adapter intercepts the
+ * commands that the wrapper sends to clients. For a wrapper that puts a tenant before each key:
+ *
+ * 1. `get("a")` reaches the client `db` with the key `t1:a`. That **location** is recorded in the read's `Origin`.
+ * 2. A fence is taken at that location, and the value is loaded.
+ * 3. `put("a")` arrives at the same location, where the adapter adds the fence.
+ *
+ * If a loaded value is stored in any other way, the adapter warns once. If a read shows no location for its key, its
+ * callers share no result.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -38,15 +43,11 @@ import { isOutage } from "./Outage.ts"
 import * as ReadGroups from "./ReadGroups.ts"
 import * as WarningLog from "./WarningLog.ts"
 
-/** A place is a back end and a key in it, which a wrapper's read has reached. */
-type Place = Origin["places"][number]
+type KeyLocation = Origin["places"][number]
 
-/**
- * A fence that combines the fences of all places that one key stands for. Its `text` is the text of the first place's
- * fence.
- */
-interface Fences extends Fence.Fence {
-  readonly places?: ReadonlyArray<Place & { readonly fence: Fence.Fence | undefined }>
+/** Combines the fences of all locations that one key stands for. Its `text` is that of the first of them. */
+interface CombinedFence extends Fence.Fence {
+  readonly places?: ReadonlyArray<KeyLocation & { readonly fence: Fence.Fence | undefined }>
 }
 
 /** A user's service, and what the adapter has learned about it from its commands. */
@@ -56,11 +57,11 @@ interface Adapted {
   readonly spreads: Backend | undefined
   /** True if the service keeps its values in a client of this package, and false if it keeps them by itself. */
   hasClient: boolean
-  /** True once the service has passed on another value than it has got. */
+  /** True once the service has changed a value on its way to or from a client. */
   rewritesValues: boolean
   /**
-   * True once a write has reached no client under a name that ends with its key. No server has then removed the key's
-   * version, the small entry beside it whose removal ends the values that were computed from the key.
+   * True once a write has not arrived at any client under a name that ends with its key. No server has then removed the
+   * key's version, the small entry beside it whose removal ends the values that were computed from the key.
    */
   leavesVersions: boolean
   /** True once a write has reached no client, or a server that may lack fences. */
@@ -72,10 +73,7 @@ const concurrency = 128
 const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect<A, CommandError>): Results<A> =>
   Effect.forEach(items, (item) => Effect.result(command(item)), { concurrency: items.length > 1 ? concurrency : 1 })
 
-/**
- * Makes the back end of a user's service. `spreads` is the back end of the client that the service has spread, as in `{
- * ...db, get }`.
- */
+/** `spreads` is the back end of the client that the service has copied, as in `{ ...db, get }`. */
 export const make = (service: GhostDBService, spreads: Backend | undefined): Backend => {
   const context = spreads?.context ?? ClientContext.standalone()
   const adapted: Adapted = {
@@ -106,7 +104,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
     add: (entries, options) => each(entries, (entry) => store(adapted, "add", entry, options)),
     delete: (keys, options) =>
       each(keys, (key) =>
-        writing(
+        runWrite(
           adapted,
           key,
           options,
@@ -130,15 +128,15 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
         { concurrency }
       ),
     holds: (fenced, options) => Effect.forEach(fenced, ({ fence }) => holdsEverywhere(fence, options), { concurrency }),
-    release: (unused) => releaseAt(unused.flatMap((one) => placesOf(one, spreads))),
+    release: (unused) => releaseAt(unused.flatMap((one) => fencedLocationsOf(one, spreads))),
     count: undefined
   }
   // Until the wrapper has run, it is unknown which entry a write will reach. So lookups and loads whose reads the
-  // wrapper has sent to another key or client are not told of the write here. `writing` tells them later.
+  // wrapper has sent to another key or client are not told of the write here. `runWrite` tells them later.
   return announcingWrites(backend, ({ origin }) => isElsewhere(origin))
 }
 
-const beneath = (options: Options | undefined, backend: Backend): Backend =>
+const backendFor = (options: Options | undefined, backend: Backend): Backend =>
   options?.beneathWrapper?.(backend) ?? backend
 
 /** Sends a write that a wrapper has passed on to a client. */
@@ -150,7 +148,7 @@ type Send = <A>(backend: Backend, to: string, write: (via: Backend) => Results<A
  * key and client, so that one tenant's write leaves another tenant's load alone. If the write reaches no client, all
  * flights of the key are told.
  */
-const writing = <A, E>(
+const runWrite = <A, E>(
   adapted: Adapted,
   key: string,
   options: WriteOptions | undefined,
@@ -160,33 +158,32 @@ const writing = <A, E>(
   Effect.suspend(() => {
     const { context } = adapted
     let isAnnounced = options?.fill !== undefined
-    let hasKeptName = false
+    let hasKeptKey = false
     let lacksFences: boolean | undefined
     const send: Send = (backend, to, write) => {
-      hasKeptName ||= String(to).endsWith(key)
+      hasKeptKey ||= String(to).endsWith(key)
       lacksFences ||= backend.mayLackFences?.(String(to)) === true
       hooksOf(backend.context).afterWrite ??= hooksOf(context).afterWrite
-      const sent = () => write(beneath(options, backend))
+      const sent = () => write(backendFor(options, backend))
       if (options?.fill !== undefined) return sent()
       isAnnounced = true
-      // The write goes on to an inner wrapper, which announces it to the same flights, and knows better where it ends
-      // up.
+      // An inner wrapper announces the write to the same flights, and knows better where it ends up.
       if (to === key && backend.wrapper !== undefined && backend.context === context) return sent()
-      const place = JSON.stringify(nameOf({ backend, key: to }))
-      return announce(context, [key], options, sent, ({ origin }) => !isElsewhere(origin) || !origin.includes(place))
+      const location = JSON.stringify(nameOf({ backend, key: to }))
+      return announce(context, [key], options, sent, ({ origin }) => !isElsewhere(origin) || !origin.includes(location))
     }
-    const toAll = Effect.suspend(() =>
+    const announceToAll = Effect.suspend(() =>
       isAnnounced ? Effect.void : announce(context, [key], options, () => Effect.void)
     )
-    const written = Effect.map(call(context, interceptor(send), command), (answer) => {
-      adapted.leavesVersions ||= !hasKeptName
+    const written = Effect.map(callWrapper(context, interceptor(send), command), (answer) => {
+      adapted.leavesVersions ||= !hasKeptKey
       adapted.mayLackFences ||= lacksFences ?? true
       return answer
     })
-    return Effect.ensuring(written, toAll)
+    return Effect.ensuring(written, announceToAll)
   })
 
-const releaseAt = (places: NonNullable<Fences["places"]>): Effect.Effect<void> =>
+const releaseAt = (places: NonNullable<CombinedFence["places"]>): Effect.Effect<void> =>
   Effect.forEach(
     places,
     ({ backend, fence, key }) => (fence === undefined ? Effect.void : backend.release([{ key, fence }])),
@@ -195,11 +192,13 @@ const releaseAt = (places: NonNullable<Fences["places"]>): Effect.Effect<void> =
 
 /**
  * The back ends and keys at which a fence was taken. A gateway sends only a fence's text to its client, so a fence that
- * comes back from there has no places. It is then released under the same key on `spreads`, the client from which the
+ * comes back from there has no `places`. It is then released under the same key on `spreads`, the client from which the
  * wrapper was made, as in `{ ...db, get }`.
  */
-const placesOf = ({ fence, key }: { readonly key: string; readonly fence: Fences }, spreads: Backend | undefined) =>
-  fence.places ?? (spreads === undefined ? [] : [{ backend: spreads, key, fence }])
+const fencedLocationsOf = (
+  { fence, key }: { readonly key: string; readonly fence: CombinedFence },
+  spreads: Backend | undefined
+) => fence.places ?? (spreads === undefined ? [] : [{ backend: spreads, key, fence }])
 
 /**
  * The members of a service that take no key. A service may be an instance of a class, whose members a spread would
@@ -223,7 +222,7 @@ export const ringOf = ({ ring }: GhostDBService): Effect.Effect<Ring.Ring> => ri
  * Runs a command of the user's service, and intercepts the commands that it sends to clients with the handlers in
  * `changes`. A fiber that outlives the command is not intercepted afterwards.
  */
-const call = <A, E>(
+const callWrapper = <A, E>(
   context: ClientContext.ClientContext,
   changes: Partial<Interception.Interceptor>,
   command: () => Effect.Effect<A, E>
@@ -254,19 +253,19 @@ const read = Effect.fnUntraced(function* (adapted: Adapted, key: string, options
   const get: Interception.Interceptor["get"] = (backend, to) => {
     const step: Step = { backend, key: to }
     steps.push(step)
-    return Effect.mapBoth(beneath(options, backend).get(to, options), {
+    return Effect.mapBoth(backendFor(options, backend).get(to, options), {
       onFailure: (error) => {
-        if (isOutage(error)) step.further = originOf(error)
+        if (isOutage(error)) step.innerOrigin = originOf(error)
         return error
       },
       onSuccess: (read) => {
-        step.further = read.origin
+        step.innerOrigin = read.origin
         answer = read
         return read
       }
     })
   }
-  const result = yield* Effect.result(call(context, { get }, () => service.get(key)))
+  const result = yield* Effect.result(callWrapper(context, { get }, () => service.get(key)))
   if (steps.length > 0) adapted.hasClient = true
   else if (Result.isSuccess(result) && Option.isSome(result.success)) adapted.hasClient = false
   const origin = originFrom(adapted, key, steps)
@@ -288,21 +287,21 @@ const read = Effect.fnUntraced(function* (adapted: Adapted, key: string, options
 
 /**
  * A back end and key that the wrapper has asked during a read. If that back end leads to another wrapper, as it may
- * beneath `failOpen`, `further` says where the read went from there.
+ * beneath `failOpen`, `innerOrigin` says where the read went from there.
  */
-interface Step extends Place {
-  further?: Origin | undefined
+interface Step extends KeyLocation {
+  innerOrigin?: Origin | undefined
 }
 
 const originFrom = ({ hasClient, spreads }: Adapted, key: string, steps: ReadonlyArray<Step>): Origin => {
-  const places: Array<Place> = steps.map(({ backend, key }) => ({ backend, key }))
+  const places: Array<KeyLocation> = steps.map(({ backend, key }) => ({ backend, key }))
   // A wrapper made as `{ ...db, get }` may still write to `db` even if it reads elsewhere, so `db` is added.
   if (spreads !== undefined && !places.some(({ backend }) => backend.context === spreads.context)) {
     places.push({ backend: spreads, key })
   }
-  const further = steps.map(({ further }) => further?.name ?? "").join("")
-  const isDirect = places.every((place) => place.key === key && place.backend.context === spreads?.context)
-  const name = isDirect && further === "" ? "" : JSON.stringify(places.map(nameOf)) + further
+  const innerNames = steps.map(({ innerOrigin }) => innerOrigin?.name ?? "").join("")
+  const isDirect = places.every((location) => location.key === key && location.backend.context === spreads?.context)
+  const name = isDirect && innerNames === "" ? "" : JSON.stringify(places.map(nameOf)) + innerNames
   return { name, places, doubt: steps.length === 0 && hasClient ? "bypassed" : doubtOf(key, steps) }
 }
 
@@ -312,37 +311,37 @@ const originFrom = ({ hasClient, spreads }: Adapted, key: string, steps: Readonl
  * tenants read alike. An inner wrapper must have identified its own entry too, which it has not if it was interrupted.
  */
 const doubtOf = (key: string, steps: ReadonlyArray<Step>): Doubt | undefined => {
-  for (const { backend, further } of steps) {
-    if (further?.doubt !== undefined) return further.doubt
-    if (further === undefined && backend.wrapper !== undefined) return "unknown"
+  for (const { backend, innerOrigin } of steps) {
+    if (innerOrigin?.doubt !== undefined) return innerOrigin.doubt
+    if (innerOrigin === undefined && backend.wrapper !== undefined) return "unknown"
   }
   return steps.some((step) => String(step.key).includes(key)) ? undefined : "unknown"
 }
 
-/**
- * The id of a client. All copies of the package share it, since one copy's write is announced to another copy's loads
- * in flight.
- */
+/** A client's id. All copies of the package share it, since one copy's write is announced to another's loads. */
 const clientId = perOwner("clientId", () => crypto.randomUUID())
 
-const nameOf = ({ backend, key }: Place) => [clientId(backend.context), key]
+const nameOf = ({ backend, key }: KeyLocation) => [clientId(backend.context), key]
 
-const combine = (places: ReadonlyArray<Place>, fences: ReadonlyArray<Fence.Fence | undefined>): Fences => ({
+const combine = (
+  places: ReadonlyArray<KeyLocation>,
+  fences: ReadonlyArray<Fence.Fence | undefined>
+): CombinedFence => ({
   text: fences[0]?.text ?? "",
-  places: places.map((place, at) => ({ ...place, fence: fences[at] }))
+  places: places.map((location, at) => ({ ...location, fence: fences[at] }))
 })
 
 const fencesAt = (
   origin: Origin | undefined,
   isExact: boolean,
   options: Options | undefined
-): Effect.Effect<Fences> => {
+): Effect.Effect<CombinedFence> => {
   const places = origin?.places ?? []
   const asked = Effect.forEach(places, ({ backend, key }) => backend.fences([{ key }], isExact, options))
   return Effect.map(asked, (fences) => combine(places, fences.flat()))
 }
 
-const holdsEverywhere = ({ places }: Fences, options: Options | undefined): Effect.Effect<boolean> => {
+const holdsEverywhere = ({ places }: CombinedFence, options: Options | undefined): Effect.Effect<boolean> => {
   if (places === undefined) return Effect.succeed(false)
   const answers = Effect.forEach(places, ({ backend, fence, key }) =>
     backend.holds(fence ? [{ key, fence }] : [], options)
@@ -353,7 +352,7 @@ const holdsEverywhere = ({ places }: Fences, options: Options | undefined): Effe
 const store = Effect.fnUntraced(function* (
   adapted: Adapted,
   command: "put" | "add",
-  { fence, key, ttl, value }: Entry & { readonly fence?: Fences | undefined },
+  { fence, key, ttl, value }: Entry & { readonly fence?: CombinedFence | undefined },
   options: WriteOptions | undefined
 ) {
   const { context, service } = adapted
@@ -363,20 +362,22 @@ const store = Effect.fnUntraced(function* (
   const intercept =
     (send: Send): Interception.Interceptor["store"] =>
     (backend, command, entry) => {
-      // A fence without `places` comes from an outage or from a gateway's client. It goes with every put of the
-      // wrapper.
-      const place =
+      // A fence without `places` comes from an outage or a gateway's client, and goes with every put of the wrapper.
+      const location =
         fence !== undefined && fence.places === undefined
           ? { fence }
-          : fence?.places?.find((place) => place.key === entry.key && place.backend.context === backend.context)
-      if (place !== undefined) reached.add(place)
-      const isSameEntry = place !== undefined || entry.key === key
+          : fence?.places?.find(
+              (location) => location.key === entry.key && location.backend.context === backend.context
+            )
+      if (location !== undefined) reached.add(location)
+      const isSameEntry = location !== undefined || entry.key === key
       adapted.rewritesValues ||= isSameEntry && entry.value !== value
-      const own = isSameEntry ? options : { ...options, fill: undefined }
+      const passedOptions = isSameEntry ? options : { ...options, fill: undefined }
+      // A TTL of 0 asks for a conditional removal. No service takes that, so the wrapper got 1, and 0 is restored here.
       const isRemoval =
-        ttl === 0 && (isSameEntry || entry.value === value) && (command === "add" || place?.fence !== undefined)
-      const passed = { ...entry, ttl: isRemoval ? 0 : entry.ttl, fence: place?.fence }
-      const sent = send(backend, entry.key, (via) => via[command]([passed], own))
+        ttl === 0 && (isSameEntry || entry.value === value) && (command === "add" || location?.fence !== undefined)
+      const passed = { ...entry, ttl: isRemoval ? 0 : entry.ttl, fence: location?.fence }
+      const sent = send(backend, entry.key, (via) => via[command]([passed], passedOptions))
       return Effect.map(sent, (results) => {
         const written = results[0] && Result.getOrUndefined(results[0])
         isRefused ||= isSameEntry && written === "REFUSED"
@@ -385,8 +386,8 @@ const store = Effect.fnUntraced(function* (
         return results
       })
     }
-  // The caller has checked that the value is JSON. No service takes a TTL of 0, so the interceptor restores that.
-  const answer = yield* writing(
+  // The cast is safe, because the caller has checked that the value is JSON.
+  const answer = yield* runWrite(
     adapted,
     key,
     options,
@@ -395,7 +396,8 @@ const store = Effect.fnUntraced(function* (
   )
   // After `REFUSED` or `STORED`, the caller regards its fence as used and does not release it. So the fences of the
   // keys that the wrapper has read but not written are released here.
-  if (isRefused || answer === "STORED") yield* releaseAt(fence?.places?.filter((place) => !reached.has(place)) ?? [])
+  if (isRefused || answer === "STORED")
+    yield* releaseAt(fence?.places?.filter((location) => !reached.has(location)) ?? [])
   if (isRefused) return "REFUSED"
   if (answer === "STORED" && fence !== undefined && reached.size === 0) yield* WarningLog.warnOnce(context, unfenced)
   return answer !== "STORED" && isTooLarge ? "TOO_LARGE" : answer

@@ -14,10 +14,7 @@ const grace = 50
 /** The result for a guess that a read has not waited for. */
 export const unread: KeyResult<Read> = Result.succeed(Object.assign(new Miss(), { isUnread: true }))
 
-/**
- * The guesses (optional keys) of one read: `has` recognizes them, and `unread` is the result for one that is not
- * awaited. The read's results have the type `A`.
- */
+/** The guesses of one read: `has` recognizes them, and `unread` is the result for one that is not awaited. */
 export interface Guesses<A> {
   readonly has: (key: string) => boolean
   readonly unread: KeyResult<A>
@@ -26,10 +23,7 @@ export interface Guesses<A> {
 export const of = (options: ReadManyOptions | undefined): Guesses<Read> | undefined =>
   options?.isGuess && { has: options.isGuess, unread }
 
-/**
- * A timer for a read from several servers. It starts when the first result arrives. If only guesses (optional keys) are
- * still missing when it fires, the read ends without them.
- */
+/** A timer that starts at a read's first result. If only guesses are missing when it fires, the read ends. */
 export class Grace<A> {
   private readonly deadlines: Deadlines
   private readonly guesses: Guesses<A>

@@ -13,7 +13,7 @@ type Identity = Numbered & Pick<IdempotencyKey, "lane">
 export class WriteSequence {
   readonly clock: Clock.Clock
   /** By how many milliseconds the clocks of servers are ahead of the client's, for those where that has shown. */
-  readonly leads = new Map<string, number>()
+  readonly clockOffsets = new Map<string, number>()
   readonly #freeLanes: Array<number> = []
   #lanes = 0
   #serial = 0
@@ -24,8 +24,7 @@ export class WriteSequence {
     this.clock = clock
   }
 
-  /** The number of writes in flight. */
-  get open(): number {
+  get inFlight(): number {
     return this.#lanes - this.#freeLanes.length
   }
 
@@ -47,7 +46,7 @@ export class WriteSequence {
 /** One write, from its first attempt until its call ends. It is numbered when it is first sent. */
 export class IdempotentWrite {
   readonly #writeSequence: WriteSequence
-  /** The idempotency key of another client's write that a gateway passes on. Its time is that of this client's clock. */
+  /** The idempotency key of another client's write that a gateway passes on. Its time is by this client's clock. */
   readonly #relayed: IdempotencyKey | undefined
   #identity: Identity | undefined
   #attemptedAt = 0
@@ -64,27 +63,27 @@ export class IdempotentWrite {
   /** The idempotency key of an attempt that is sent now, and usually arrives `within` so many milliseconds. */
   attempt(server: string, within: number): IdempotencyKey {
     const now = this.#writeSequence.clock.currentTimeMillisUnsafe()
-    const lead = this.#writeSequence.leads.get(server) ?? 0
+    const offset = this.#writeSequence.clockOffsets.get(server) ?? 0
     this.#attemptedAt = now
-    if (this.#relayed !== undefined) return { ...this.#relayed, sentAt: this.#relayed.sentAt + lead }
+    if (this.#relayed !== undefined) return { ...this.#relayed, sentAt: this.#relayed.sentAt + offset }
     if (this.#identity === undefined) {
       this.#identity = this.#writeSequence.next(now)
       if (this.#hasEnded) this.#writeSequence.free(this.#identity.lane)
     }
     this.#within = Math.max(this.#within, within)
     const { lane, sender, serial } = this.#identity
-    return { sender, lane, serial, sentAt: now + lead, within: this.#within }
+    return { sender, lane, serial, sentAt: now + offset, within: this.#within }
   }
 
-  /** Learns from a server that has got the latest attempt at its own `time`. */
+  /** Corrects the clock offset of a server that has got the latest attempt at its own `time`. */
   arrived(server: string, time: number): void {
-    const { clock, leads } = this.#writeSequence
+    const { clock, clockOffsets } = this.#writeSequence
     const now = clock.currentTimeMillisUnsafe()
-    // The server has read its clock between the attempt and now, so a lead within these bounds may be right.
-    leads.set(server, Math.min(Math.max(leads.get(server) ?? 0, time - now), time - this.#attemptedAt))
+    // The server has read its clock between the attempt and now, so any offset within these bounds may be right.
+    clockOffsets.set(server, Math.min(Math.max(clockOffsets.get(server) ?? 0, time - now), time - this.#attemptedAt))
   }
 
-  /** Learns from a server that has refused the latest attempt at its own `time`. Returns whether to send another. */
+  /** Handles a server's refusal of the latest attempt as late, at its own `time`. Returns whether to send another. */
   refused(server: string, time: number): boolean {
     this.arrived(server, time)
     const now = this.#writeSequence.clock.currentTimeMillisUnsafe()

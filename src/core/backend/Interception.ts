@@ -24,8 +24,7 @@ export const direct: Interceptor = {
   delete: (backend, key) => backend.delete([key])
 }
 
-// The fiber's current interceptor. Forked fibers inherit the interceptor, since a wrapper may run commands concurrently
-// or with a timeout.
+// Forked fibers inherit the interceptor, since a wrapper may run commands concurrently or with a timeout.
 const local = Fibers.inherited<Interceptor | undefined>(`effect-ghostdb/${version}/Interceptor`, undefined)
 
 export const current: Effect.Effect<Interceptor | undefined> = local.get

@@ -10,8 +10,8 @@ import { Lru } from "../runtime/Lru.ts"
 import type { Backend, Results } from "./Backend.ts"
 import type { ClientContext } from "./ClientContext.ts"
 
-/** The most keys that a client watches. A key cannot be kept until its repeat, since none follows a rollback. */
-const mostKeys = 10_000
+/** The watched keys are an LRU of this size, since after a rollback no repeat comes that could drop its key. */
+const maxKeys = 10_000
 
 interface Watched {
   keys?: Lru<string, { isPut: boolean }>
@@ -22,7 +22,7 @@ const watchedBy = perOwner<ClientContext, Watched>("LaterPuts", () => ({}))
 /** Begins to watch keys that have just been removed. */
 export const watch = ({ context }: Backend, keys: ReadonlyArray<string>): void => {
   const watched = watchedBy(context)
-  watched.keys ??= new Lru(mostKeys)
+  watched.keys ??= new Lru(maxKeys)
   for (const key of keys) watched.keys.set(key, { isPut: false })
 }
 
@@ -33,7 +33,7 @@ export const watch = ({ context }: Backend, keys: ReadonlyArray<string>): void =
 export const has = ({ context, wrapper }: Backend, key: string): boolean =>
   wrapper === undefined && watchedBy(context).keys?.use(key)?.isPut === true
 
-/** Runs a write, and records its answers. With `isFill`, its values were loaded. */
+/** Runs a write, and records which watched keys it has put. With `isFill`, its values were loaded, and not put. */
 export const recording = <A extends string>(
   context: ClientContext,
   targets: ReadonlyArray<{ readonly key: string; readonly ttl?: unknown }>,

@@ -13,9 +13,7 @@ import type { ClientContext, Spares, Target } from "./ClientContext.ts"
 import * as LaterPuts from "./LaterPuts.ts"
 import * as ReadGroups from "./ReadGroups.ts"
 
-/**
- * The members of a back end that a middleware replaces. It must list every command, even one that it only passes on.
- */
+/** The members of a back end that a middleware replaces. It must list every command, even those it passes on. */
 export type Middleware = Commands & Partial<Omit<Backend, keyof Commands>>
 
 /**
@@ -81,18 +79,20 @@ export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
     getMany: backend.getMany,
     ...aroundWrites(backend, (targets, options, send, command) => {
       const { afterWrite } = hooksOf(backend.context)
-      const recorded: typeof send = (own) => {
-        if (command !== "add" && own?.fill !== "load" && backend.wrapper === undefined)
+      const recorded: typeof send = (sentOptions) => {
+        // A wrapper may still rename the keys, so its writes are reported by the client that they reach.
+        if (command !== "add" && sentOptions?.fill !== "load" && backend.wrapper === undefined)
           for (const listener of backend.context.writeListeners)
-            listener.beforeReplace?.(targets, own?.fill === "replace")
-        return LaterPuts.recording(backend.context, targets, own?.fill !== undefined, send(own))
+            listener.beforeReplace?.(targets, sentOptions?.fill === "replace")
+        return LaterPuts.recording(backend.context, targets, sentOptions?.fill !== undefined, send(sentOptions))
       }
       if (options?.fill === "load") return recorded(options)
       const keys = targets.map(({ key }) => key)
       const write: typeof send =
         afterWrite === undefined || options?.keepsVersions === true
           ? recorded
-          : (own) => Effect.flatMap(recorded(own), (results) => afterWrite(backend, keys, own, results))
+          : (sentOptions) =>
+              Effect.flatMap(recorded(sentOptions), (results) => afterWrite(backend, keys, sentOptions, results))
       if (options?.fill === "replace") return Effect.withFiber((fiber) => ReadGroups.writing(fiber, write(options)))
       return announce(backend.context, keys, options, write, spares)
     }),

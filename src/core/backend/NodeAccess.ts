@@ -27,19 +27,19 @@ export interface Nodes {
    */
   readonly deliver: (node: string, owner: string) => Effect.Effect<number | undefined>
   /**
-   * Has a node drop what it holds of these keys for other owners, unless that was written after the given time of the
-   * monotonic clock. It says whether the node stands in for any owner.
+   * Has a node drop the values of these keys that it holds in the place of their owners, unless it got them after the
+   * given time of the monotonic clock. It says whether the node serves the keys of any other owner.
    */
   readonly overtake: (node: string, writes: ReadonlyMap<string, number>) => Effect.Effect<boolean, Fault>
   /** Pings the dead nodes, and waits for that until a time of the monotonic clock. */
   readonly probeDead: (deadline: number) => Effect.Effect<void>
 }
 
-/** The nodes whose host names have led to other servers. */
+/** The nodes whose host names are unreliable, because they lead or have led to other servers. */
 export interface NameFaults {
-  /** The name of each of these leads to several nodes. */
+  /** The nodes whose host name leads to several nodes, as behind a load balancer. */
   readonly shared: ReadonlySet<string>
-  /** They are told whenever a name is found to mislead, and when that has ended. */
+  /** Called with a node when its name is found to be unreliable, and when that has ended. */
   readonly listeners: Set<(node: string) => void>
 }
 
@@ -55,6 +55,6 @@ export interface NodeView {
   readonly death: NodeFailure | undefined
   /** False for a server that neither refuses outdated loads nor records what is written in an owner's place. */
   readonly fences?: boolean | undefined
-  /** True for a gateway. */
+  /** True for a gateway: a process that speaks the nodes' protocol, and passes commands on to another back end. */
   readonly fencesByKey?: boolean | undefined
 }

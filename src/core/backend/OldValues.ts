@@ -15,17 +15,17 @@ import * as Batch from "./Batch.ts"
 export const isLeft = ({ failsOpen }: Backend, answer: KeyResult<Written>): boolean =>
   Result.isSuccess(answer) && (answer.success === "TOO_LARGE" || (answer.success === "NOT_STORED" && !failsOpen))
 
-/** Removes the keys at the indexes `left`. The failure of a removal takes the place of its key's result. */
+/** Removes the keys at these indexes. The failure of a removal takes the place of its key's result. */
 export const remove = <A, E>(
   backend: Backend,
   keys: ReadonlyArray<string>,
-  left: ReadonlyArray<number>,
+  indexes: ReadonlyArray<number>,
   results: ReadonlyArray<Result.Result<A, E>>
 ): Effect.Effect<ReadonlyArray<Result.Result<A, E | CommandError>>> =>
-  left.length === 0
+  indexes.length === 0
     ? Effect.succeed(results)
-    : Effect.map(backend.delete(left.map((at) => keys[at] ?? "")), (removed) => {
-        const byIndex = Batch.zip(left, removed)
+    : Effect.map(backend.delete(indexes.map((at) => keys[at] ?? "")), (removed) => {
+        const byIndex = Batch.zip(indexes, removed)
         return results.map((result, at) => {
           const removal = byIndex.get(at)
           return removal?._tag === "Failure" ? Result.fail(removal.failure) : result

@@ -1,4 +1,4 @@
-/** Commands that continued without the cache: each is counted, and a warning is logged at most once a minute for a node. */
+/** Counts the commands that went on without the cache, and logs a warning at most once a minute for a node. */
 
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"

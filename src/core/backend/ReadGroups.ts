@@ -46,17 +46,21 @@ const thisTurn = (): object => {
 
 export class Group {
   readonly outer: Group | undefined
+  /** The tick at which the group last began. */
   since = 0
   /** The turn in which the group began or last read, or in which its near cache has last answered it. */
   turn = thisTurn()
-  /** The fiber's running forks at its last read. Joining one that has ended meanwhile takes no wait, but brings news. */
+  /**
+   * The fiber's running forks at its last read. If one has ended, the fiber may have joined it without a wait, and so
+   * learned of a write.
+   */
   forks: ReadonlyArray<object> | undefined
   /** The time of the monotonic clock at which the group last began. */
   beganAt = 0
-  /** True from a write of the group until {@link takeUrgency} is asked. */
+  /** Whether the group has written since the last {@link takeUrgency}. Its next confirmation is then sent at once. */
   isUrgent = false
   readonly clock: Clock.Clock
-  /** Middleware also surrounds a streamed response and a WebSocket, whose reads answer later events. */
+  /** Whether the HTTP response has begun. The group then ends, since the reads of a stream answer later events. */
   readonly hasResponded: (() => boolean) | undefined
 
   constructor(fiber: AnyFiber, outer?: Group, hasResponded?: () => boolean) {
@@ -71,7 +75,7 @@ export class Group {
     this.beganAt = Fibers.now(this.clock)
   }
 
-  /** Says that its fiber has just waited for a confirmation or a cache's server, which tells of no write. */
+  /** Keeps the group going after a wait for a confirmation or a cache's server, from which it learns of no write. */
   excuseWait(): void {
     this.turn = thisTurn()
   }
@@ -122,7 +126,7 @@ export const sinceOf = (fiber: AnyFiber): number | undefined => {
   return group && sinceIn(group, fiber)
 }
 
-/** The same for a group that its owner keeps, and that no other reads of the fiber use. */
+/** Like {@link sinceOf}, for a group that the caller keeps by itself, and that no other reads of the fiber use. */
 export const sinceIn = (group: Group, fiber: AnyFiber): number => {
   const forks = EffectInternals.childrenOf(fiber)
   const mayHaveJoined =
@@ -143,7 +147,7 @@ export const reading = <A, E>(fiber: AnyFiber, read: Effect.Effect<A, E>): Effec
   })
 }
 
-/** Runs a read that the package spreads over forks. They confirm for themselves, and the caller's group goes on. */
+/** Runs a read that is spread over forks. Each fork gets its own confirmation, and the caller's group goes on. */
 export const readingInForks = <A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.withFiber((fiber) => (sinceOf(fiber) === undefined ? read : reading(fiber, read)))
 

@@ -10,5 +10,5 @@ export interface RingChanges {
   readonly listeners: Set<(change: RingChange) => void>
 }
 
-/** The client has got its `"first"` nodes, or keys have `"moved"`: it has other nodes, or another number of replicas. */
+/** `"first"`: the client has got its first nodes. `"moved"`: other nodes or another `replicas` have moved keys. */
 export type RingChange = "first" | "moved"

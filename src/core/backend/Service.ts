@@ -30,7 +30,7 @@ const id = Symbol.for(`effect-ghostdb/${version}`)
  * The hidden member in which a service from {@link make} keeps its back end and its original members. A wrapper that is
  * made as `{ ...db, get }` copies it.
  */
-interface Derived {
+interface WithBackend {
   readonly [id]?: { readonly backend: Backend; readonly members: GhostDBService }
 }
 
@@ -61,7 +61,7 @@ export const make = (backend: Backend): GhostDBService => {
     add: (key, value, ttl = Ttl.forever) => store("add", key, value, ttl),
     delete: (key) => Batch.only(intercepted((via) => via.delete(backend, key)))
   }
-  const service: GhostDBService & Derived = { ...members, [id]: { backend, members } }
+  const service: GhostDBService & WithBackend = { ...members, [id]: { backend, members } }
   return service
 }
 
@@ -79,13 +79,13 @@ const read = (backend: Backend, key: string, fiber: Fiber.Fiber<unknown, unknown
 
 /** This is `service.get` for a caller that has its fiber at hand, which saves the hot path a step. */
 export const get = (
-  service: GhostDBService & Derived,
+  service: GhostDBService & WithBackend,
   key: string,
   fiber: Fiber.Fiber<unknown, unknown>
 ): ReturnType<GhostDBService["get"]> => {
-  const derived = service[id]
-  return derived?.members !== undefined && service.get === derived.members.get
-    ? read(derived.backend, key, fiber)
+  const original = service[id]
+  return original?.members !== undefined && service.get === original.members.get
+    ? read(original.backend, key, fiber)
     : service.get(key)
 }
 
@@ -101,8 +101,8 @@ const intercepted = <A, E>(command: (via: Interception.Interceptor) => Effect.Ef
 /** Makes a `put` of these keys remove each old value that it has failed to replace. */
 const replacing = (backend: Backend, keys: ReadonlyArray<string>, put: Results<Written>): Results<Written> =>
   Effect.flatMap(put, (results) => {
-    const left = results.flatMap((result, at) => (OldValues.isLeft(backend, result) ? at : []))
-    return OldValues.remove(backend, keys, left, results)
+    const oldValueIndexes = results.flatMap((result, at) => (OldValues.isLeft(backend, result) ? at : []))
+    return OldValues.remove(backend, keys, oldValueIndexes, results)
   })
 
 const adapters = perProcess("Service/adapters", () => new WeakMap<GhostDBService, Backend>())
@@ -111,11 +111,11 @@ const adapters = perProcess("Service/adapters", () => new WeakMap<GhostDBService
  * Finds the back end of a service. If a user has written or replaced any member, the original back end would bypass
  * that member, so the service gets an adapter that calls it.
  */
-export const backendOf = (service: GhostDBService & Derived): Backend => {
-  const derived = service[id]
+export const backendOf = (service: GhostDBService & WithBackend): Backend => {
+  const original = service[id]
   // A mock, such as that of `Layer.mock`, may answer for every member with a stub.
-  if (derived?.members !== undefined && isUnchanged(service, derived.members)) return derived.backend
-  const adapter = adapters.get(service) ?? FromService.make(service, derived?.backend)
+  if (original?.members !== undefined && isUnchanged(service, original.members)) return original.backend
+  const adapter = adapters.get(service) ?? FromService.make(service, original?.backend)
   adapters.set(service, adapter)
   return adapter
 }
@@ -153,8 +153,7 @@ export const failOpen = (service: GhostDBService): GhostDBService => {
   return open
 }
 
-// The commands on many keys are not members of the service, so that a wrapper which replaces `get` affects `getMany`
-// too.
+// The commands on many keys are no members of the service, so that a wrapper's `get` affects `getMany` too.
 
 type ByKey<A> = Effect.Effect<ReadonlyMap<string, KeyResult<A>>>
 

@@ -8,13 +8,13 @@ export class SnapshotRestarts {
   readonly listeners = new Set<() => void>()
   readonly #idsByServer = new Map<string, string>()
 
-  /** The id of each server's latest restart. All clients have the same id for a restart, and no other restart has it. */
+  /** The id of each server's latest restart. It is unique to that restart, and the same for all clients. */
   get ids(): ReadonlyArray<string> {
     return [...this.#idsByServer.values()]
   }
 
   add(server: string, id: string): void {
     this.#idsByServer.set(server, id)
-    for (const tell of this.listeners) tell()
+    for (const listener of this.listeners) listener()
   }
 }

@@ -1,17 +1,14 @@
-/**
- * The key prefixes of all stores in this process, in the order in which they were first seen. They are used to detect
- * prefixes that overlap.
- */
+/** The key prefixes of all stores in this process, in the order of their first use, to detect overlaps. */
 import { perProcess } from "../model/perProcess.ts"
 
 /** The limit is for programs that make a store for each user. Stores that modules define come first, and so fit. */
-const mostPrefixes = 10_000
+const maxPrefixes = 10_000
 
 export const all = perProcess("Stores/prefixes", () => new Set<string>())
 const lengths = perProcess("Stores/prefix lengths", () => new Set<number>())
 
 export const add = (prefix: string): void => {
-  if (prefix === "" || all.size >= mostPrefixes) return
+  if (prefix === "" || all.size >= maxPrefixes) return
   all.add(prefix)
   lengths.add(prefix.length)
 }

@@ -10,19 +10,19 @@ import * as EventLoop from "../runtime/EventLoop.ts"
 import type { Invalidation, Invalidations, Receive, Timed } from "./Channel.ts"
 
 export class Subscribers {
-  private readonly first: () => Timed
+  private readonly firstMessage: () => Timed
   private readonly onStream: (() => void) | undefined
-  readonly #all = new Set<Receive>()
+  readonly #receivers = new Set<Receive>()
   #streams = 0
 
-  /** `first` gives the message with which a subscription begins. `onStream` is called when a stream has subscribed. */
-  constructor(first: () => Timed, onStream?: () => void) {
-    this.first = first
+  /** Each subscription begins with `firstMessage`. `onStream` is called when a stream has subscribed. */
+  constructor(firstMessage: () => Timed, onStream?: () => void) {
+    this.firstMessage = firstMessage
     this.onStream = onStream
   }
 
   get isEmpty(): boolean {
-    return this.#all.size === 0
+    return this.#receivers.size === 0
   }
 
   /** Whether only consistent near caches listen, which need no message before their next confirmation. */
@@ -31,7 +31,7 @@ export class Subscribers {
   }
 
   tell(message: Timed): void {
-    for (const receive of this.#all) receive(message)
+    for (const receive of this.#receivers) receive(message)
   }
 
   /** Each run of this stream gets the messages from its start on. */
@@ -46,7 +46,7 @@ export class Subscribers {
       })
       const end = Effect.sync(() => {
         this.#streams--
-        this.#all.delete(offer)
+        this.#receivers.delete(offer)
       })
       return Effect.acquireRelease(begin, () => end)
     }
@@ -62,9 +62,9 @@ export class Subscribers {
       const pending: Array<Timed> = []
       const deliver = () => {
         try {
-          for (const message of pending.splice(0)) if (this.#all.has(offer)) receive(message)
+          for (const message of pending.splice(0)) if (this.#receivers.has(offer)) receive(message)
         } catch (defect) {
-          this.#all.delete(offer)
+          this.#receivers.delete(offer)
           resume(Effect.die(defect))
         }
       }
@@ -72,13 +72,13 @@ export class Subscribers {
         if (pending.push(message) === 1) EventLoop.inMicrotask(deliver)
       }
       this.#add(offer)
-      return Effect.sync(() => void this.#all.delete(offer))
+      return Effect.sync(() => void this.#receivers.delete(offer))
     })
   }
 
   #add(receive: Receive): void {
-    this.#all.add(receive)
-    receive(this.first())
+    this.#receivers.add(receive)
+    receive(this.firstMessage())
   }
 }
 

@@ -1,22 +1,16 @@
-/**
- * Middleware for a store with the option `readTimeout`: it adds that timeout to each command that the store's reads
- * send.
- */
+/** Middleware that adds a store's `readTimeout` to each command that the store's reads send. */
 import type { Backend, Options } from "./Backend.ts"
 import { aroundWrites, withMiddleware } from "./Middleware.ts"
 
-const made = new WeakMap<Backend, Map<number, Backend>>()
+const timedBackends = new WeakMap<Backend, Map<number, Backend>>()
 
-/**
- * The back end with this read timeout. The result is kept, because only callers of the same back end share lookups and
- * loads.
- */
+/** The back end with this read timeout. It is cached, because only callers of the same back end share loads. */
 export const within = (backend: Backend, readTimeout: number): Backend => {
   if (readTimeout === Infinity) return backend
-  const known = made.get(backend)?.get(readTimeout)
+  const known = timedBackends.get(backend)?.get(readTimeout)
   if (known !== undefined) return known
   const timed = make(backend, readTimeout)
-  made.set(backend, (made.get(backend) ?? new Map()).set(readTimeout, timed))
+  timedBackends.set(backend, (timedBackends.get(backend) ?? new Map()).set(readTimeout, timed))
   return timed
 }
 

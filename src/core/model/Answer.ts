@@ -9,7 +9,7 @@ import type { Json } from "./Json.ts"
 
 export class Hit {
   readonly value: Json
-  readonly timeLeft: (number | undefined) | undefined
+  readonly timeLeft: number | undefined
   readonly _tag = "Hit"
 
   /** If the read asked for it and the server says it, the entry expires in `timeLeft` milliseconds. */
@@ -20,7 +20,7 @@ export class Hit {
 }
 
 export class Miss {
-  readonly fence: (Fence | undefined) | undefined
+  readonly fence: Fence | undefined
   readonly _tag = "Miss"
 
   /** A node of this package sends a fence with each miss, so the load that follows need not request a fence. */

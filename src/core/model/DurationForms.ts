@@ -24,6 +24,6 @@ const isAmount = (amount: unknown) => typeof amount === "number" && !Number.isNa
 export const isOtherForm = (input: unknown): input is OtherForm => {
   if (Array.isArray(input)) return input.length === 2 && input.every(isAmount)
   if (!Predicate.isObject(input)) return typeof input === "bigint"
-  const given = Object.entries(input).filter(([, amount]) => amount !== undefined)
-  return given.length > 0 && given.every(([unit, amount]) => units.has(unit) && isAmount(amount))
+  const amounts = Object.entries(input).filter(([, amount]) => amount !== undefined)
+  return amounts.length > 0 && amounts.every(([unit, amount]) => units.has(unit) && isAmount(amount))
 }

@@ -48,10 +48,7 @@ export const decodeAbsent = (text: string): ReadonlyArray<Absent> =>
     return { owner: one.slice(0, at).slice(0, maxAddressLength), term: Number(one.slice(at + 1)) }
   })
 
-/**
- * Encodes what the client has seen of absent owners as a request's member `Seen`, in the order of the owners in
- * `Absent`.
- */
+/** Encodes sightings as a request's member `Seen`, in the order of the owners in `Absent`. */
 export const encodeSeen = (sightings: ReadonlyArray<Sighting>): string =>
   sightings
     .map(({ isDown, sinceHeard, sinceLost }) => `${Math.ceil(sinceHeard)} ${Math.ceil(sinceLost)} ${Number(isDown)}`)

@@ -2,7 +2,9 @@
  * A fence is what a server hands out before a program loads a value, like a lease in memcached. The program sends it
  * back with the loaded value. If the key was written in between, the value may be old, and the server refuses it.
  *
- * A fence is a text. The functions here add and read the one-letter flags that say what kind of write carries it.
+ * A fence is a text. The functions here add and read the one-letter prefixes that say what kind of write carries it:
+ * `w` for an explicit write, `k` for one that keeps its key's version, and `l` for a watch. A **gateway** is a server
+ * that passes commands on to another back end, such as Redis.
  */
 export interface Fence {
   /** Only the server that made the fence reads this text. */
@@ -22,10 +24,10 @@ export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 
 export const isForWrite = (text: string): boolean => text.startsWith("w")
 
-/** Flags a fence as belonging to a write that leaves alone the entries made from its key, as `keepStale` does. */
+/** Flags a write that keeps its key's version, so that the entries computed from the key stay, as for `keepStale`. */
 export const keepingVersion = ({ text }: Fence): Fence => ({ text: `k${text}` })
 
-/** Stands in the place of a fence in a write that has none, and leaves alone the entries made from its key. */
+/** The flag of {@link keepingVersion} alone, for a write that has no fence. */
 export const onlyKeepingVersion: Fence = { text: "k" }
 
 export const keepsVersion = (text: string): boolean => /^w*k/.test(text)

@@ -262,7 +262,7 @@ type Rule = readonly [
   names: ReadonlyArray<keyof Settings & keyof GhostDBOptions>
 ]
 
-const whole =
+const isIntegerIn =
   (min: number, max = Number.MAX_SAFE_INTEGER) =>
   (value: unknown) =>
     typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max
@@ -289,11 +289,11 @@ const oneOf = (name: keyof Settings & keyof GhostDBOptions, ...known: ReadonlyAr
 ]
 
 const rules: ReadonlyArray<Rule> = [
-  ["a whole number between 1 and 65535", whole(1, 65535), ["port"]],
-  [`a whole number between 1 and ${maxReplicas}`, whole(1, maxReplicas), ["replicas"]],
+  ["a whole number between 1 and 65535", isIntegerIn(1, 65535), ["port"]],
+  [`a whole number between 1 and ${maxReplicas}`, isIntegerIn(1, maxReplicas), ["replicas"]],
   [
     "a whole number, 1 or more",
-    whole(1),
+    isIntegerIn(1),
     ["failureThreshold", "connections", "pipelining", "maxRequestBytes", "maxReplyBytes"]
   ],
   [
@@ -334,13 +334,13 @@ const millis = (input: DurationLike | ShortText): number => Option.getOrElse(par
  */
 export const resolve = (options: GhostDBOptions): Result.Result<Settings, string> => {
   if (!isObject(options)) return Result.fail(`the options must be an object, not ${kindOf(options)}`)
-  const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
+  const definedOptions = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
   const inMillis = durations.flatMap((name) => {
     const value = options[name]
     return value === undefined ? [] : [[name, millis(value)]]
   })
   // The cast is safe because each option is checked below.
-  const settings = { ...defaults, ...given, ...Object.fromEntries(inMillis) } as Settings
+  const settings = { ...defaults, ...definedOptions, ...Object.fromEntries(inMillis) } as Settings
   const problem = tlsProblem(settings.tls)
   if (problem !== undefined) return Result.fail(problem)
   if (options.protocol === undefined && isTlsSet(settings.tls)) return resolve({ ...options, protocol: "https" })

@@ -1,8 +1,15 @@
 /**
  * The messages of the route `/handover` and their replies, which clients and nodes share. They serve the hinted
  * handoff: while a key's owner is away, other nodes serve its keys. These fallback nodes record which keys are written
- * (the hints), and a client passes these on when the owner returns. The messages are alike in all dialects. Times are
- * sent as ages in milliseconds, so that no two clocks need agree. `server/handoff/README.md` explains the handoff.
+ * (the **hints**). Nodes do not talk to each other, so a client passes the hints on when the owner returns:
+ *
+ * 1. `Status` shows that the owner is behind.
+ * 2. For each other node, `Collect` gets its hints, `Invalidate` drops those keys on the owner, and `Confirm` lets the
+ *    node forget them.
+ * 3. `Settle` lets the owner serve again.
+ *
+ * The messages are alike in all dialects. Times are sent as ages in milliseconds, so that no two clocks need agree.
+ * `server/handoff/README.md` explains the handoff.
  */
 import * as Schema from "effect/Schema"
 import { isRecord } from "./JsonCodec.ts"
@@ -80,7 +87,7 @@ export interface Malformed {
   readonly problem: string
 }
 
-const Texts = Schema.Array(Schema.String)
+const Strings = Schema.Array(Schema.String)
 const Times = Schema.Array(Schema.Finite)
 const Ages = Schema.Record(Schema.String, Schema.Finite)
 
@@ -92,7 +99,7 @@ const members = {
   Away: Schema.optional(Schema.Finite),
   Owner: Schema.optional(Schema.String),
   IsBack: Schema.optional(Schema.Boolean),
-  Written: Schema.optional(Schema.NullOr(Texts)),
+  Written: Schema.optional(Schema.NullOr(Strings)),
   Times: Schema.optional(Times),
   Renews: Schema.optional(Schema.Boolean),
   Filter: Schema.optional(Schema.String),
@@ -103,7 +110,7 @@ const members = {
   Incarnation: Schema.optional(Schema.String),
   Kept: Schema.optional(Ages),
   Unreached: Schema.optional(Ages),
-  Keys: Schema.optional(Texts),
+  Keys: Schema.optional(Strings),
   IsExact: Schema.optional(Schema.Boolean),
   IsWatch: Schema.optional(Schema.Boolean),
   Unused: Schema.optional(Schema.Array(Schema.Tuple([Schema.String, Schema.String])))
@@ -156,14 +163,14 @@ export const encode = (message: Message): Document => {
 
 const malformed = (problem: string): Malformed => ({ _tag: "Malformed", problem })
 
-const misfitOf = (document: unknown): Malformed => {
+const whyMalformed = (document: unknown): Malformed => {
   if (!isRecord(document)) return malformed("the request body is not a JSON object")
   const name = Object.keys(members).find((name) => !isDocument({ [name]: document[name] }))
   return malformed(`"${name}" has the wrong type`)
 }
 
 export const decode = (document: unknown): Message | Malformed => {
-  if (!isRecord(document) || !isDocument(document)) return misfitOf(document)
+  if (!isRecord(document) || !isDocument(document)) return whyMalformed(document)
   const { Away: away, Filter, Id, IsBack, IsExact, Kept, Keys, Known, Owner, Told, Unused, Written } = document
   if (Owner !== undefined) return { _tag: "Collect", owner: Owner, isBack: IsBack === true }
   if (Told !== undefined) {
@@ -205,7 +212,7 @@ export interface Status {
 
 const StatusDocument = Schema.Struct({
   IsBehind: Schema.Boolean,
-  Awaits: Schema.optional(Texts),
+  Awaits: Schema.optional(Strings),
   Incarnation: Schema.optional(Schema.String),
   Clock: Schema.optional(Schema.Finite)
 })
@@ -249,13 +256,13 @@ const HintsDocument = Schema.Union([
     Term: Schema.optional(Schema.Finite),
     Id: Schema.Finite,
     Known: Schema.Finite,
-    Written: Schema.NullOr(Texts),
-    Listed: Schema.optional(Schema.NullOr(Texts)),
+    Written: Schema.NullOr(Strings),
+    Listed: Schema.optional(Schema.NullOr(Strings)),
     Filter: Schema.optional(Schema.String),
     Times: Schema.optional(Times),
     Clock: Schema.optional(Schema.Finite),
     Incarnation: Schema.optional(Schema.String),
-    Awaits: Schema.optional(Texts)
+    Awaits: Schema.optional(Strings)
   })
 ])
 const isHints = Schema.is(HintsDocument)

@@ -43,9 +43,7 @@ export const isSender = (text: string): boolean => /^[\w-]{1,40}$/.test(text)
 /** For how many milliseconds a server keeps the receipt of a write. */
 export const keptFor = 60_000
 
-/**
- * Sent in place of an idempotency key with the `delete` before a `put`. A node that understands it skips that delete.
- */
+/** Sent in place of an idempotency key with the `delete` before a `put`. A node that knows it skips that delete. */
 export const beforePut = "before put"
 
 export const encode = ({ lane, sender, sentAt, serial, within }: IdempotencyKey): string =>

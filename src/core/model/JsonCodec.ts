@@ -42,6 +42,7 @@ export const oversizeBytes = (body: JsonText, limit: number): number | undefined
   return size > limit ? size : undefined
 }
 
+/** Puts texts around a JSON text, in whichever of the two forms that has. */
 export const wrapped = (before: string, json: JsonText, after: string): JsonText => {
   if (typeof json === "string") return `${before}${json}${after}`
   const [first, last] = [encoder.encode(before), encoder.encode(after)]

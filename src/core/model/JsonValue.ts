@@ -6,11 +6,11 @@ import type { Json } from "./Json.ts"
  * the JSON may be deeply nested.
  */
 export const freeze = (value: unknown, isData?: (part: object) => boolean): void => {
-  const open = [value]
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+  const stack = [value]
+  for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     if (typeof next !== "object" || next === null || Object.isFrozen(next) || isData?.(next) === false) continue
     Object.freeze(next)
-    for (const member of Object.values(next)) if (typeof member === "object") open.push(member)
+    for (const member of Object.values(next)) if (typeof member === "object") stack.push(member)
   }
 }
 

@@ -11,7 +11,7 @@ import { isRecord } from "./JsonCodec.ts"
 
 export type Ledger = ReadonlyMap<string, number>
 
-/** The key of a server's copy. On Redis, a number follows that puts it on its master. */
+/** The key of a server's copy. On Redis, a number follows that makes the key hash to that server. */
 export const key = "\u0001ledger:"
 
 export const empty: Ledger = new Map()
@@ -34,8 +34,8 @@ export const merge = (self: Ledger, other: Ledger): Ledger => {
 }
 
 /**
- * The number of a new epoch. It is at least the time `now` in seconds, so that it exceeds the epochs in a copy that a server
- * has lost, and so that processes which meet one fault together agree.
+ * The number of a new epoch. It is at least the time `now` in seconds, so that it exceeds the epochs in a copy that a
+ * server has lost, and so that processes which meet one fault together agree.
  */
 export const epochAfter = (epoch: number, now: number): number => Math.max(epoch + 1, Math.floor(now / 1000))
 
@@ -46,7 +46,7 @@ export const advance = (self: Ledger, scopes: Iterable<string>, now: number): Le
 export const isSame = (self: Ledger, other: Ledger): boolean =>
   self.size === other.size && [...self].every(([scope, epoch]) => other.get(scope) === epoch)
 
-/** A ledger as a server holds it. `holder` says for whom it is up to date, in the terms of the back end. */
+/** A ledger as a server holds it. `holder` names what the copy is up to date for, such as one run of Redis. */
 export interface Copy {
   readonly ledger: Ledger
   readonly holder: string

@@ -66,7 +66,7 @@ export const isRedisUrl = (text: string): boolean => /^["'\s]*(?:redis|valkey)s?
 export const ofRedis =
   "this is the URL of Redis, not of a node: a program needs Redis.layer({ url }), and the command --store redis://…"
 
-const afterPort = "an address ends with its port, and takes no weight"
+const textAfterPort = "an address ends with its port, and takes no weight"
 
 /** A short description of the problem of an address; undefined if it is valid. */
 export const addressProblem = (address: string): string | undefined => {
@@ -81,14 +81,14 @@ export const addressProblem = (address: string): string | undefined => {
   if (inBrackets !== null) {
     const [, host = "", port] = inBrackets
     if (!isIPv6(host)) return "not an IPv6 address"
-    return /^\d+:/.test(port ?? "") ? afterPort : portProblem(port)
+    return /^\d+:/.test(port ?? "") ? textAfterPort : portProblem(port)
   }
   if (/[[\]]/.test(address)) return "an IPv6 address is written [address] or [address]:port"
   const [host = "", port, more] = address.split(":")
   if (more === undefined) return hostProblem(host) ?? portProblem(port)
   // An IPv6 address with so few colons has two in a row.
   return /^[^:]+(?::[^:]+){2,3}$/.test(address)
-    ? afterPort
+    ? textAfterPort
     : "an IPv6 address goes in brackets, as in [::1] or [::1]:7991"
 }
 

@@ -9,7 +9,7 @@ export type Type = "counter" | "gauge"
 /** One time series. Its value is undefined if it is not known. */
 export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number | undefined]
 
-const ofNodes = {
+const nodeMetrics = {
   up: ["gauge", "Whether the node answers."],
   entries: ["gauge", "Entries that the node holds."],
   row_timestamp_seconds: ["gauge", "When the node recorded the row that these values come from."],
@@ -60,7 +60,7 @@ const ofNodes = {
 } as const satisfies Record<string, readonly [type: Type, help: string]>
 
 /** The name of a node's metric, without the prefix `ghostdb_`. */
-export type NodeMetric = keyof typeof ofNodes
+export type NodeMetric = keyof typeof nodeMetrics
 
 const escaped = (text: string) => text.replace(/[\\"\n]/g, (one) => (one === "\n" ? "\\n" : `\\${one}`))
 
@@ -86,6 +86,6 @@ export const lines = (
 
 /** The lines of the metrics of nodes. `samplesOf` gives no samples for a metric that its caller lacks. */
 export const linesOfNodes = (samplesOf: (metric: NodeMetric) => ReadonlyArray<Sample>): ReadonlyArray<string> =>
-  Record.toEntries(ofNodes).flatMap(([metric, [type, help]]) =>
+  Record.toEntries(nodeMetrics).flatMap(([metric, [type, help]]) =>
     lines(`ghostdb_${metric}`, type, help, samplesOf(metric))
   )

@@ -118,7 +118,7 @@ const isNumber = (u: unknown): u is number => typeof u === "number" && Math.abs(
  * Whether a value is a `Count`. Any further members must be numbers too, since a count is written back as it is, which
  * fails if it is nested too deeply.
  */
-export const isCount = (u: unknown): u is Count =>
+const isCount = (u: unknown): u is Count =>
   isRecord(u) && [u.tokens, u.at, u.until, ...Object.values(u)].every((member) => Number.isFinite(member))
 
 export const isVersion = (u: unknown): u is Version =>

@@ -44,9 +44,7 @@ export type Counter = (
   request: CountRequest
 ) => Effect.Effect<CountReply | undefined, NoMoreServers | KeyError>
 
-/**
- * The value of `Version.first` in every count that a server writes, and so in the counts that clients derive from it.
- */
+/** The `Version.first` of every count that a server writes, and so of the counts that clients derive from it. */
 export const onServer = "server"
 
 /** The most calls in one request. */

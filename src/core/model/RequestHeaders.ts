@@ -10,7 +10,7 @@ export type RequestHeaders = Readonly<Record<string, Redacted.Redacted<string>>>
 
 const validName = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
 const validValue = /^[\t\x20-\x7e]*$/
-const ofTransport = new Set([
+const transportHeaders = new Set([
   "content-length",
   "content-type",
   "transfer-encoding",
@@ -31,10 +31,7 @@ const pairsOf = (headers: unknown): ReadonlyArray<readonly [name: string, value:
   return items.every(isPair) ? items : undefined
 }
 
-/**
- * Validates the headers, and wraps their values in `Redacted`. A failure is one line that names what is wrong, and shows
- * no value.
- */
+/** Validates the headers, and wraps their values in `Redacted`. A failure is one line that shows no value. */
 export const resolve = (headers: unknown): Result.Result<RequestHeaders, string> => {
   const pairs = pairsOf(headers)
   if (pairs === undefined) return Result.fail(`headers must be an object, not ${kindOf(headers)}`)
@@ -48,7 +45,7 @@ export const resolve = (headers: unknown): Result.Result<RequestHeaders, string>
     if (typeof text !== "string") {
       return Result.fail(`headers: the value of ${shown(name)} must be a string, or one that is Redacted`)
     }
-    if (ofTransport.has(name.toLowerCase())) return Result.fail(`headers: ${name} is set by the transport`)
+    if (transportHeaders.has(name.toLowerCase())) return Result.fail(`headers: ${name} is set by the transport`)
     // A secret that was read from a file often ends in a line break.
     const line = text.replace(/\r?\n$/, "")
     if (!validValue.test(line)) {

@@ -14,7 +14,7 @@ export interface RequestLimit {
   readonly annotations?: Readonly<Record<string, number>> | undefined
 }
 
-/** The limit of a client of nodes. Whoever raises the option alone gains nothing. */
+/** For a client of nodes, messages also name the nodes' limit, since raising the option alone gains nothing. */
 export const ofNodes: RequestLimit = { name: "maxRequestBytes (nodes take 4 MiB at most)" }
 
 /** The name of a client's limit. */

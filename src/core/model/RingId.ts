@@ -6,18 +6,11 @@ import type * as Effect from "effect/Effect"
 
 /** How a client takes part when clients and nodes compare their rings. */
 export interface Role {
-  /**
-   * Whether nodes may record this client's ring as the one in use. Otherwise the client only asks which ring that is.
-   */
+  /** Whether nodes may record this client's ring as the one in use. Otherwise the client only asks which that is. */
   readonly announces: boolean
-  /**
-   * Called when a node reports that other clients use a different ring, with the ids of this client's ring and theirs.
-   */
+  /** Called when a node reports that other clients use a different ring, with the ids of both rings. */
   readonly onDifference: (node: string, own: string, others: string) => Effect.Effect<void>
-  /**
-   * Is called when a host name leads to several nodes, which a ring's id does not show. Without this function, no name
-   * is checked.
-   */
+  /** Called when a host name leads to several nodes, which a ring's id does not show. If absent, no name is checked. */
   readonly onSharedName?: (node: string, mistake: string) => Effect.Effect<void>
 }
 
@@ -29,10 +22,7 @@ export interface Announcement {
   readonly Was?: string | undefined
 }
 
-/**
- * Makes the id of a ring. All rings of a single node have the same id, because that node has all keys whatever it is
- * called.
- */
+/** All rings of a single node have the same id, because that node has all keys whatever it is called. */
 export const make = (replicas: number, nodes: number, hashOfAddresses: number): string =>
   nodes === 1 ? "1 1 0" : `${replicas} ${nodes} ${(hashOfAddresses >>> 0).toString(16)}`
 

@@ -11,9 +11,7 @@ const firstPrimes = (count: number): ReadonlyArray<number> => {
   return primes
 }
 
-/**
- * The first 32 bits of the fraction of a root. Only integers are used, because platforms round `Math.cbrt` differently.
- */
+/** The first 32 bits of a root's fraction. Only integers are used, since platforms round `Math.cbrt` differently. */
 const fractionOfRoot = (prime: number, degree: bigint): number => {
   let root = 0n
   for (let bit = 1n << 35n; bit > 0n; bit >>= 1n) {
@@ -22,13 +20,13 @@ const fractionOfRoot = (prime: number, degree: bigint): number => {
   return Number(BigInt.asIntN(32, root))
 }
 
-/** The constants, and room for the work, which each digest uses anew. */
+/** The constants, and the scratch buffers that all digests share. */
 const makeConstants = () => ({
   initial: Int32Array.from(firstPrimes(8), (prime) => fractionOfRoot(prime, 2n)),
   rounds: Int32Array.from(firstPrimes(64), (prime) => fractionOfRoot(prime, 3n)),
-  ofBytes: Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0")),
+  hexOfByte: Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0")),
   encoder: new TextEncoder(),
-  room: new Uint8Array(1024),
+  buffer: new Uint8Array(1024),
   state: new Int32Array(8),
   schedule: new Int32Array(64)
 })
@@ -37,7 +35,7 @@ let constants: ReturnType<typeof makeConstants> | undefined
 
 const rotate = (word: number, bits: number): number => (word >>> bits) | (word << (32 - bits))
 
-/** Pads a message of this length to whole blocks of 64 bytes: a 1 bit, zeros, and its length in bits. It gives their end. */
+/** Pads a message to whole blocks of 64 bytes, by a 1 bit, zeros, and its length in bits. Returns the new length. */
 const pad = (bytes: Uint8Array, length: number): number => {
   const end = Math.ceil((length + 9) / 64) * 64
   bytes.fill(0, length, end)
@@ -49,9 +47,9 @@ const pad = (bytes: Uint8Array, length: number): number => {
 /** The digest of a text's UTF-8 bytes, in hexadecimal digits. */
 export const hex = (text: string): string => {
   constants ??= makeConstants()
-  const { encoder, initial, ofBytes, room, rounds, schedule, state } = constants
-  const most = 3 * text.length + 72
-  const bytes = most <= room.length ? room : new Uint8Array(most)
+  const { encoder, initial, hexOfByte, buffer, rounds, schedule, state } = constants
+  const maxLength = 3 * text.length + 72
+  const bytes = maxLength <= buffer.length ? buffer : new Uint8Array(maxLength)
   const end = pad(bytes, encoder.encodeInto(text, bytes).written)
   const [byte, word] = [(at: number) => bytes[at] ?? 0, (at: number) => schedule[at] ?? 0]
   const part = (at: number) => state[at] ?? 0
@@ -85,6 +83,6 @@ export const hex = (text: string): string => {
     for (let at = 0; at < 8; at++) state[at] = part(at) + (added[at] ?? 0)
   }
   let digits = ""
-  for (let at = 0; at < 32; at++) digits += ofBytes[(part(at >> 2) >>> (24 - 8 * (at % 4))) & 255]
+  for (let at = 0; at < 32; at++) digits += hexOfByte[(part(at >> 2) >>> (24 - 8 * (at % 4))) & 255]
   return digits
 }

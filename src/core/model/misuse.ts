@@ -24,7 +24,7 @@ const stack = (): string => {
  * outside the package, whose code is either in separate modules or in the one file that Node.js loads.
  * The result is empty if the place is unknown, as in a program's own bundle.
  */
-const place = (): string => {
+const callSite = (): string => {
   const [, own = "", ...frames] = stack()
     .split("\n")
     .filter((line) => /^\s+at /.test(line))
@@ -34,12 +34,10 @@ const place = (): string => {
   return file === undefined || file.startsWith("node:") || file.includes("node_modules") ? "" : ` at ${file}`
 }
 
-/**
- * Returns a value that should be an effect. Throws if it is something else, such as the promise of an `async` function.
- */
-export const effect = <A, E, R>(expected: string, given: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
-  if (Effect.isEffect(given)) return given
-  const found = Predicate.isPromiseLike(given) ? "a promise: see Effect.promise" : kindOf(given)
+/** Returns a value that should be an effect. Throws on anything else, such as an `async` function's promise. */
+export const effect = <A, E, R>(expected: string, value: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
+  if (Effect.isEffect(value)) return value
+  const found = Predicate.isPromiseLike(value) ? "a promise: see Effect.promise" : kindOf(value)
   throw illegal(`${expected}, not ${found}`)
 }
 
@@ -50,7 +48,7 @@ const explained = <A>(call: string, subject: unknown, show: (subject: string) =>
   } catch (error) {
     if (!Cause.isIllegalArgumentError(error)) throw error
     const of = typeof subject === "string" ? `${call} of ${show(subject)}` : call
-    throw illegal(`${of}${place()}: ${error.message}`)
+    throw illegal(`${of}${callSite()}: ${error.message}`)
   }
 }
 

@@ -2,7 +2,7 @@ import { release } from "./release.ts"
 
 /**
  * Returns a value that all copies of this release in a process share, and makes it at first use. A bundler may load two
- * copies, as Next.js does, and a hot reload loads another. Other releases have their own values, whose shapes may differ.
+ * copies, as Next.js does, and a hot reload loads another. Other releases have their own, whose shapes may differ.
  */
 export const perProcess = <A>(name: string, make: () => A): A => {
   const id = Symbol.for(`effect-ghostdb/${release}/${name}`)

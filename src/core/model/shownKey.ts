@@ -3,10 +3,10 @@ import * as Sha256 from "./Sha256.ts"
 import { kindOf, quoted } from "./shown.ts"
 
 /**
- * Shows a key or a tag by the start of its SHA-256 digest, which tells it from others and can be checked against a known
- * key. `isPlain` shows its text instead.
+ * Shows a key or a tag by the start of its SHA-256 digest, which tells it from others and can be checked against a
+ * known key. With `showsText`, it shows the text instead.
  */
-export const shownKey = (key: unknown, isPlain = false): string => {
+export const shownKey = (key: unknown, showsText = false): string => {
   if (typeof key !== "string") return kindOf(key)
-  return isPlain ? quoted(key) : `sha256:${Sha256.hex(key).slice(0, 12)}`
+  return showsText ? quoted(key) : `sha256:${Sha256.hex(key).slice(0, 12)}`
 }

@@ -14,7 +14,7 @@ const Resource = asyncHooks()?.AsyncResource
  * An empty async context, which belongs to no request. An ordinary `AsyncResource` would keep the context of the
  * request, if any, during which this module is loaded.
  */
-const nowhere = Resource && emptyResource(Resource)
+const emptyContext = Resource && emptyResource(Resource)
 
 /** Returns a function that always calls `f` in the async context that is current when `bind` is called. */
 export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
@@ -24,7 +24,7 @@ export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
 }
 
 /** Identifies the storages of this package, in all its copies. */
-const own = Symbol.for("effect-ghostdb/ownStorage")
+const ownStorageMark = Symbol.for("effect-ghostdb/ownStorage")
 
 /**
  * Makes an `AsyncLocalStorage` for this package's own state; undefined where that class is missing. Unlike a program's
@@ -32,15 +32,15 @@ const own = Symbol.for("effect-ghostdb/ownStorage")
  */
 export const ownStorage = <Store>(): Storage<Store> | undefined => {
   const hooks = asyncHooks()
-  return hooks && Object.assign(new hooks.AsyncLocalStorage<Store>(), { [own]: true })
+  return hooks && Object.assign(new hooks.AsyncLocalStorage<Store>(), { [ownStorageMark]: true })
 }
 
 /** Whether {@link ownStorage} has made a storage. */
-export const isOwn = (storage: unknown): boolean => own in Object(storage)
+export const isOwn = (storage: unknown): boolean => ownStorageMark in Object(storage)
 
 /**
  * Calls `f` in an empty async context, which belongs to no request. This is for connections, timers and fibers, which
  * outlive the request that first needs them.
  */
 export const outside = <A>(f: () => A): A =>
-  nowhere === undefined ? f() : nowhere.runInAsyncScope(f, undefined, undefined)
+  emptyContext === undefined ? f() : emptyContext.runInAsyncScope(f, undefined, undefined)

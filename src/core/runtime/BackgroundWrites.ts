@@ -1,6 +1,4 @@
-/**
- * Writes that no caller waits for, such as the release of a lock. A program that ends must not drop the last of them.
- */
+/** Writes that no caller waits for, such as the release of a lock. A program must not drop them when it ends. */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"

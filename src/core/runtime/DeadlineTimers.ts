@@ -15,10 +15,10 @@ import * as Later from "./Later.ts"
 /** Callbacks at given times. */
 export interface Deadlines {
   /**
-   * Calls `late` at `deadline` (milliseconds of the monotonic clock), or up to one millisecond later if it shares a
+   * Calls `callback` at `deadline` (milliseconds of the monotonic clock), or up to one millisecond later if it shares a
    * timer; immediately if that has passed. Returns a function that cancels it.
    */
-  readonly add: (deadline: number, late: () => void) => () => void
+  readonly add: (deadline: number, callback: () => void) => () => void
 }
 
 interface Timer {
@@ -28,9 +28,9 @@ interface Timer {
 
 /**
  * Makes an empty `Deadlines`. After the scope closes, no callback runs. Callbacks of the same millisecond share a
- * timer, unless `isolated` is true.
+ * timer. With `isolated`, each has its own, as where a timer ends with the request that has started it.
  */
-export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.Return<Deadlines, never, Scope.Scope> {
+export const make = Effect.fnUntraced(function* (isolated = false): Effect.fn.Return<Deadlines, never, Scope.Scope> {
   const clock = yield* Clock.Clock
   const runFork = Effect.runForkWith(yield* Effect.context())
   const timers = new Map<unknown, Timer>()
@@ -44,7 +44,7 @@ export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.R
     timer.fiber = AsyncContext.outside(() => runFork(sleep))
     timer.fiber.addObserver((exit) => {
       if (timers.get(key) === timer) timers.delete(key)
-      if (Exit.isSuccess(exit)) for (const late of timer.callbacks) late()
+      if (Exit.isSuccess(exit)) for (const callback of timer.callbacks) callback()
     })
     return timer
   }
@@ -60,15 +60,15 @@ export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.R
   )
 
   return {
-    add: (deadline, late) => {
+    add: (deadline, callback) => {
       if (closed) return () => {}
       const at = isolated ? deadline : Math.ceil(deadline)
       const key = isolated ? {} : at
       const known = timers.get(key)
-      const timer = known ?? start(key, at, late)
-      if (known !== undefined) known.callbacks.add(late)
+      const timer = known ?? start(key, at, callback)
+      if (known !== undefined) known.callbacks.add(callback)
       return () => {
-        timer.callbacks.delete(late)
+        timer.callbacks.delete(callback)
         if (timer.callbacks.size > 0 || timers.get(key) !== timer) return
         timers.delete(key)
         stop(timer)

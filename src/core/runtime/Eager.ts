@@ -20,8 +20,8 @@ export const values = <A, R>(
   effects: ReadonlyArray<Effect.Effect<A, never, R>>
 ): Effect.Effect<ReadonlyArray<A>, never, R> => {
   if (effects.every(isSuccess)) return Effect.succeed(effects.map(({ value }) => value))
-  const open = effects.filter((effect) => !isSuccess(effect))
-  return Effect.map(Effect.all(open, { concurrency }), (later) => {
+  const pending = effects.filter((effect) => !isSuccess(effect))
+  return Effect.map(Effect.all(pending, { concurrency }), (later) => {
     let next = 0
     // There is a later value for each effect that had none.
     return effects.map((effect) => (isSuccess(effect) ? effect.value : (later[next++] as A)))

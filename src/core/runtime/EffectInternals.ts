@@ -1,6 +1,6 @@
 /**
- * Every undocumented behaviour of Effect that this package relies on. Each has a safe fallback for when it is missing,
- * and most have a feature test that checks them at run time.
+ * Every undocumented behaviour of Effect that this package relies on. Each has a safe fallback for when it is missing.
+ * Most have a feature test, named `shows…` or `names…`, that checks them at run time.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -32,7 +32,7 @@ export const isRunning = (fiber: object): boolean => Reflect.get(fiber, "_runnin
 const argumentOf = (effect: unknown): unknown =>
   Predicate.hasProperty(effect, "~effect/Effect/args") ? effect["~effect/Effect/args"] : undefined
 
-/** The source of the function that an interruption of a waiting fiber would call, which tells what it waits for. */
+/** The source text of the function that would cancel a fiber's wait, which tells what the fiber waits for. */
 const cancellerOf = (fiber: object): string | undefined => {
   const stack: unknown = Reflect.get(fiber, "_stack")
   const cancel = argumentOf(argumentOf(Array.isArray(stack) ? stack.at(-1) : undefined))
@@ -40,7 +40,7 @@ const cancellerOf = (fiber: object): string | undefined => {
 }
 
 /** What {@link cancellerOf} gives for a request, provided that {@link setSupervisor} works too. */
-let ofRequests: string | undefined
+let requestCancellerSource: string | undefined
 
 /** Whether a supervisor that is set hears of a request, and {@link awaitsRequest} works. */
 export const showsRequests: () => boolean = FeatureTests.once(() => {
@@ -58,13 +58,13 @@ export const showsRequests: () => boolean = FeatureTests.once(() => {
       return Effect.request(Request.of<Request.Request<void>>()(), resolver)
     })
   )
-  ofRequests = cancellerOf(fiber)
+  requestCancellerSource = cancellerOf(fiber)
   fiber.interruptUnsafe()
-  return isHeard && ofRequests !== undefined
+  return isHeard && requestCancellerSource !== undefined
 })
 
 /** Whether a fiber waits in `Effect.request`. {@link showsRequests} must hold. */
-export const awaitsRequest = (fiber: object): boolean => cancellerOf(fiber) === ofRequests
+export const awaitsRequest = (fiber: object): boolean => cancellerOf(fiber) === requestCancellerSource
 
 /** The outermost continuation of a waiting fiber, if that is the function of a `flatMap`. */
 const lastStepOf = (fiber: object): { payload: (value: unknown) => unknown } | undefined => {
@@ -72,8 +72,8 @@ const lastStepOf = (fiber: object): { payload: (value: unknown) => unknown } | u
   return Array.isArray(stack) && typeof stack[0]?.payload === "function" ? stack[0] : undefined
 }
 
-/** The source of the function that runs a batch after its delay. */
-let ofDelays: string | undefined
+/** The source text of Effect's function that runs a batch after its delay. */
+let batchRunnerSource: string | undefined
 
 const hookedDelays = new WeakSet<object>()
 
@@ -86,7 +86,7 @@ export const afterDelayOfBatch = <F extends object>(fiber: F, f: (fiber: F) => v
   if (step === undefined) return false
   if (hookedDelays.has(step)) return true
   const run = step.payload
-  if (String(run) !== ofDelays) return false
+  if (String(run) !== batchRunnerSource) return false
   hookedDelays.add(step)
   step.payload = (value) => {
     f(fiber)
@@ -99,7 +99,7 @@ export const afterDelayOfBatch = <F extends object>(fiber: F, f: (fiber: F) => v
 export const showsBatches: () => boolean = FeatureTests.once(() => {
   const events: Array<string> = []
   const delay = Effect.withFiber((fiber) => {
-    ofDelays = String(lastStepOf(fiber)?.payload)
+    batchRunnerSource = String(lastStepOf(fiber)?.payload)
     afterDelayOfBatch(fiber, () => events.push("delayed"))
     return Effect.void
   })
@@ -157,7 +157,7 @@ const showsOverlays = FeatureTests.once(() => {
   return own === base && overlay.key === "b" && overlay.value === 2 && overlay.parent === undefined
 })
 
-/** Shows the services of a context without copying them into one map. Without the private members, it gives undefined. */
+/** A context's services without a copy into one map. Without the private members, it gives undefined. */
 export const layered = (context: Context.Context<never>): Layered | undefined =>
   showsOverlays() ? Object(context) : undefined
 
@@ -237,13 +237,13 @@ const takeByMembers = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.E
  */
 const takeByWaiting = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.Effect<A, E>) => {
   const resumes: Array<Resume<A, E>> = []
-  let isPast = false
+  let isCompleted = false
   const waitAgain = Effect.callback<A, E>((resume) => void resumes.push(resume))
   Deferred.doneUnsafe(
     deferred,
-    Effect.suspend(() => (isPast ? result : waitAgain))
+    Effect.suspend(() => (isCompleted ? result : waitAgain))
   )
-  isPast = true
+  isCompleted = true
   return resumes
 }
 
@@ -263,7 +263,7 @@ export const takeWaiters = <A, E>(
 
 // HTTP
 
-/** The members of a request that are read. Only the server for Node.js has a `socket` and a `response`, which is private. */
+/** The members of a request that are read. Only Node.js' server has a `socket` and the private `response`. */
 interface HttpRequest {
   readonly headers?: { readonly upgrade?: string }
   readonly source?: { readonly socket?: { readonly bytesWritten?: number } }
@@ -291,11 +291,11 @@ export const watchResponse = (context: Context.Context<never>): (() => boolean) 
 
 // SQL
 
-const innermost = Context.Service<never, Context.Key<never, object>>("effect/sql/CurrentTransactionService")
+const currentTransactionKey = Context.Service<never, Context.Key<never, object>>("effect/sql/CurrentTransactionService")
 
 /** The key of the service of the innermost transaction. See {@link namesTransactions}. */
 export const transactionKey = (context: Context.Context<never>): Context.Key<never, object> | undefined =>
-  Context.getOrUndefined(context, innermost)
+  Context.getOrUndefined(context, currentTransactionKey)
 
 /** The compiler of a statement, which all statements of its client pass. It is undefined without the private member. */
 export const compilerOf = (statement: object): { compile: (...parts: never) => unknown } | undefined => {
@@ -331,7 +331,7 @@ export const afterCommit = (key: string, effect: Effect.Effect<void>): Effect.Ef
     Effect.catchDefect(() => effect)
   )
 
-/** Whether the transaction or savepoint of a context's service has not ended. It is false before any {@link afterCommit}. */
+/** Whether a transaction or savepoint has not ended. It is false until {@link afterCommit} has loaded Effect's SQL. */
 export const isOpen = (transaction: object): boolean => {
   // The cast is safe, because the function only looks the object up, and reads its first member.
   const connection = sqlModules?.[0].activeTransactionConnection?.(transaction as readonly [unknown, number])

@@ -27,7 +27,7 @@ export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
  * the package's own code lists the services without being recorded.
  */
 export interface Lister {
-  /** The context that it stands in for. */
+  /** The real context, which the recording one wraps. */
   readonly behind: Context.Context<never>
   readonly list: (context: Context.Context<never>) => ReadonlyMap<string, unknown>
 }
@@ -38,7 +38,7 @@ export const Lister = Context.Service<never, Lister>("effect-ghostdb/Lister")
 export const mapOf = (context: Context.Context<never>): ReadonlyMap<string, unknown> =>
   Context.getOrUndefined(context, Lister)?.list(context) ?? context.mapUnsafe
 
-/** The same services in a context that does not record reads, for those that cannot affect a load's result. */
+/** The same services in a context that records no reads, for services that cannot affect a load's result. */
 export const unnoticed = (context: Context.Context<never>): Context.Context<never> => {
   const lister = Context.getOrUndefined(context, Lister)
   return lister === undefined ? context : Context.makeUnsafe(lister.list(context))
@@ -75,10 +75,7 @@ export const callerServices = (context: Context.Context<never>): Iterable<readon
   return [...mapOf(context)].filter(([key]) => !incidental.includes(key) && !ownNames.has(key.replace(/#\d+$/, "")))
 }
 
-/**
- * Milliseconds of the monotonic clock, by which every duration is measured: the wall clock may be set while a command
- * runs.
- */
+/** Milliseconds of the monotonic clock, which measures every duration, since the wall clock may be set. */
 export const now = (clock: Clock.Clock): number => Number(clock.monotonicTimeNanosUnsafe()) / 1e6
 
 /** Sleeps until a time of the monotonic clock. */
@@ -103,12 +100,12 @@ export const errorsOf = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
 
 type Entry = readonly [key: string, service: unknown]
 
-/** Makes the function that finds the services whose keys have a prefix. Each load asks that, so no context is copied. */
-const finder = (prefix: string) => {
-  // It has only keys. A service may lead back to its map, and both would then last until a full collection.
-  const ofBases = new WeakMap<object, ReadonlyArray<string>>()
+/** Makes a function that finds the services whose keys have a prefix. Each load calls it, so it copies no context. */
+const servicesWithPrefix = (prefix: string) => {
+  // Only keys are cached: a service may refer back to its map, and both would then last until a full GC.
+  const keysByMap = new WeakMap<object, ReadonlyArray<string>>()
   const inMap = (services: ReadonlyMap<string, unknown>): ReadonlyArray<Entry> =>
-    ofBases
+    keysByMap
       .getOrInsertComputed(services, () => [...services.keys()].filter((key) => key.startsWith(prefix)))
       .map((key) => [key, services.get(key)])
   const find = (context: Context.Context<never>): ReadonlyArray<Entry> => {
@@ -146,8 +143,10 @@ export const inherited = <A>(
 ): Local<A> => {
   const ref = reference(name, initial)
   let count = 0
-  const entriesIn = finder(`${name}#`)
-  /** Only the contexts with several values are keys. A value may lead back to its key, which then lasts until a full GC. */
+  const entriesIn = servicesWithPrefix(`${name}#`)
+  /**
+   * Only contexts with several values are cached: a value may refer back to its context, and keep it until a full GC.
+   */
   const merged = new WeakMap<object, A>()
   const valueIn = (context: Context.Context<never>): A => {
     const latest = Context.get(context, ref)

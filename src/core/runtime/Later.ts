@@ -1,6 +1,6 @@
 /**
- * Resumes or interrupts other fibers after the current code, in a microtask. Effect's own `openUnsafe`, `doneUnsafe` and
- * `interruptUnsafe` run those fibers before the next line, when the caller's state may be half changed.
+ * Resumes or interrupts other fibers after the current code, in a microtask. Effect's own `openUnsafe`, `doneUnsafe`
+ * and `interruptUnsafe` run those fibers before the next line, when the caller's state may be half changed.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"

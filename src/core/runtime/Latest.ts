@@ -18,10 +18,10 @@ export interface Latest<S extends object> {
   readonly get: Effect.Effect<S>
   /** The current state, then each new state until the scope closes. A slow consumer gets only the latest. */
   readonly changes: Stream.Stream<S>
-  /** Calls `look` with each new state and the state before it, synchronously in the update, until the scope closes. */
-  readonly onChange: (look: (state: S, before: S) => void) => void
+  /** Calls `listener` with each new state and the one before, synchronously in the update, until the scope closes. */
+  readonly onChange: (listener: (state: S, before: S) => void) => void
   /** Waits for a state that satisfies the predicate; never ends after the scope has closed. */
-  readonly until: (holds: (state: S) => boolean) => Effect.Effect<void>
+  readonly until: (predicate: (state: S) => boolean) => Effect.Effect<void>
   /** Changes the state atomically, given the time in milliseconds. If `f` returns the same object, nothing changes. */
   readonly update: (f: (state: S, now: number) => S) => Effect.Effect<{ readonly before: S; readonly after: S }>
 }
@@ -43,19 +43,19 @@ export const make = Effect.fnUntraced(function* <S extends object>(
   let closed = false
   /** Opens when the current state is replaced. */
   let replaced = Latch.makeUnsafe()
-  const looks = new Set<() => void>()
+  const listeners = new Set<() => void>()
   const publish = (state: S) => {
-    // The `Ref` is set within this step, so that no fiber sees a state before `looks` have seen it.
+    // The `Ref` is set within this step, so that no fiber sees a state before the listeners have seen it.
     Effect.runSync(Ref.set(ref, state))
     const before = replaced
     replaced = Latch.makeUnsafe()
     Later.open(before)
-    for (const look of looks) look()
+    for (const listener of listeners) listener()
   }
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {
       closed = true
-      looks.clear()
+      listeners.clear()
       publish(whenClosed(latest.current))
     })
   )
@@ -64,47 +64,46 @@ export const make = Effect.fnUntraced(function* <S extends object>(
       return Ref.getUnsafe(ref)
     },
     get: Ref.get(ref),
-    // This stream has no scope, since `Stream.unwrapScoped` brings 7 KB of Effect's queues and channels into every
-    // bundle.
+    // This stream has no scope, since `Stream.unwrapScoped` adds 7 KB of queues and channels to every bundle.
     changes: Stream.suspend(() => {
-      let news = Effect.void
+      let nextChange = Effect.void
       const next = Effect.map(
-        Effect.suspend(() => news),
+        Effect.suspend(() => nextChange),
         () => {
-          news = replaced.await
+          nextChange = replaced.await
           return closed ? undefined : latest.current
         }
       )
       return Stream.takeWhile(Stream.fromEffectRepeat(next), (state) => state !== undefined)
     }),
-    onChange: (look) => {
+    onChange: (listener) => {
       let seen = latest.current
-      looks.add(() => {
+      listeners.add(() => {
         const before = seen
         seen = latest.current
-        look(seen, before)
+        listener(seen, before)
       })
     },
-    until: (holds) =>
+    until: (predicate) =>
       Effect.callback<void>((resume) => {
         if (closed) return
-        if (holds(latest.current)) return resume(Effect.void)
-        const look = () => {
-          if (!holds(latest.current)) return
-          looks.delete(look)
+        if (predicate(latest.current)) return resume(Effect.void)
+        const listener = () => {
+          if (!predicate(latest.current)) return
+          listeners.delete(listener)
           resume(Effect.void)
         }
-        looks.add(look)
-        return Effect.sync(() => looks.delete(look))
+        listeners.add(listener)
+        return Effect.sync(() => listeners.delete(listener))
       }),
     update: (f) =>
       Effect.flatMap(Clock.currentTimeMillis, (now) => {
         const before = latest.current
         const after = f(before, now)
         if (after === before) return Effect.succeed({ before, after })
-        const told = onUpdate(before, after)
+        const lastStep = onUpdate(before, after)
         publish(after)
-        return Effect.as(told, { before, after })
+        return Effect.as(lastStep, { before, after })
       }).pipe(Effect.uninterruptible)
   }
   return latest

@@ -10,7 +10,7 @@ const interval = 60_000
 export const keptMessages = 2000
 
 /** Beyond this many subjects in a minute, further ones share one line, again because of stores for each user. */
-const mostSubjects = 100
+const maxSubjects = 100
 
 /** When a message was last logged about each subject, the earliest first. */
 type Subjects = Map<string | undefined, { readonly loggedAt: number; suppressed: number }>
@@ -18,10 +18,10 @@ type Subjects = Map<string | undefined, { readonly loggedAt: number; suppressed:
 /** Whether there is room for a further subject, if need be by forgetting one whose minute has passed. */
 const makeRoom = (subjects: Subjects, now: number): boolean => {
   for (const [subject, { loggedAt }] of subjects) {
-    if (subjects.size < mostSubjects || now - loggedAt < interval) break
+    if (subjects.size < maxSubjects || now - loggedAt < interval) break
     subjects.delete(subject)
   }
-  return subjects.size < mostSubjects
+  return subjects.size < maxSubjects
 }
 
 export class LogThrottle {

@@ -8,19 +8,14 @@ interface Link<K, V> {
   newer: Link<K, V> | undefined
 }
 
-/**
- * A map with room for a limited number of entries, and for a limited sum of their sizes. The least recently used leave
- * first.
- */
+/** `capacity` limits the number of entries, and `maxTotal` the sum of their sizes. */
 export class Lru<K, V> {
   private readonly capacity: number
   private readonly maxTotal
   private readonly sizeOf: (key: K, value: V) => number
   /** Called for each entry that is evicted to make room. */
   private readonly onEvict: (key: K, value: V) => void
-  /**
-   * Whether the least recently used entry counts as used instead of being evicted. It must not say so twice in a row.
-   */
+  /** Whether the oldest entry counts as used instead of being evicted. It must not say so twice in a row. */
   private readonly getsSecondChance: (value: V) => boolean
   /** The size of what the entries hold in common. It counts towards `maxTotal`, and `onEvict` may lower it. */
   private readonly commonSize: () => number
@@ -47,7 +42,6 @@ export class Lru<K, V> {
     this.commonSize = commonSize
   }
 
-  /** The number of entries. */
   get size(): number {
     return this.#entries.size
   }
@@ -72,10 +66,7 @@ export class Lru<K, V> {
     return link?.value
   }
 
-  /**
-   * Stores a value as the most recently used. A value larger than `maxTotal` is not stored, and the key then has no
-   * value.
-   */
+  /** Stores a value as the most recently used. One larger than `maxTotal` is not stored, and removes the key. */
   set(key: K, value: V): boolean {
     const size = this.sizeOf(key, value)
     const old = this.#entries.get(key)
@@ -119,9 +110,7 @@ export class Lru<K, V> {
     this.#total = 0
   }
 
-  /**
-   * All entries, the least recently used first. The entry that was just yielded may be deleted during the iteration.
-   */
+  /** All entries, the least recently used first. The entry that was just yielded may be deleted meanwhile. */
   *[Symbol.iterator](): IterableIterator<[K, V]> {
     for (let link = this.#oldest; link !== undefined; link = link.newer) yield [link.key, link.value]
   }

@@ -17,7 +17,7 @@ const turns = (count: number): Effect.Effect<void> =>
  */
 const patience = { beforeMoving: 200, afterSleep: 20 }
 
-const waiting = new WeakSet<Clock.Clock>()
+const patchedClocks = new WeakSet<Clock.Clock>()
 
 const isTestClock = (clock: Clock.Clock): clock is TestClock => "adjust" in clock && "setTime" in clock
 
@@ -27,8 +27,8 @@ const isTestClock = (clock: Clock.Clock): clock is TestClock => "adjust" in cloc
  */
 export const awaitFibers: Effect.Effect<void> = Clock.clockWith((clock) =>
   Effect.sync(() => {
-    if (!isTestClock(clock) || waiting.has(clock)) return
-    waiting.add(clock)
+    if (!isTestClock(clock) || patchedClocks.has(clock)) return
+    patchedClocks.add(clock)
     const [adjust, setTime, sleep] = [clock.adjust.bind(clock), clock.setTime.bind(clock), clock.sleep.bind(clock)]
     const patient: Pick<TestClock, "adjust" | "setTime" | "sleep"> = {
       adjust: (duration) => Effect.andThen(turns(patience.beforeMoving), adjust(duration)),

@@ -20,8 +20,8 @@ export const current: Effect.Effect<Registry> = Effect.map(
 )
 
 /**
- * A metric's series in one registry, for updates that each call makes. Effect reads the context twice for each update,
- * to find the registry and the series' key, and this keeps both. It does not keep the series, which a program may remove.
+ * A metric's series in one registry, for the hot path. Effect reads the context twice for each update, to find the
+ * registry and the series' key, and this class caches both. It does not cache the series, which a program may remove.
  */
 export class Series {
   readonly #metric: Metric.Metric<number, unknown>

@@ -11,9 +11,7 @@ import * as Later from "./Later.ts"
 interface SharedBatch<I, A, E, K> {
   readonly group: string
   readonly entries: Map<K, { readonly item: I; readonly result: Deferred.Deferred<A, E>; askers: number }>
-  /**
-   * Maps each result of `identityOf` to the first key that gave it. That key stands for all keys that are equal to it.
-   */
+  /** Maps each result of `identityOf` to the first key that gave it, which stands for all equal keys. */
   readonly firstKeys: Map<unknown, K>
   callers: number
   /** The fiber that runs the batch; undefined once it has ended. */
@@ -32,7 +30,7 @@ export type Join<I, A, E, R, K> = <B, F>(
 
 /**
  * Makes a {@link Join}. `run` answers the items of a batch, by key. Items that it leaves unanswered get the result
- * `otherwise`, or the failure of the run. `identityOf` gives the same value for keys that are equal. Callers join a
+ * `unanswered`, or the failure of the run. `identityOf` gives the same value for keys that are equal. Callers join a
  * batch until `gather` has ended.
  */
 export const make = <I, A, E, R, K = string>(
@@ -40,14 +38,14 @@ export const make = <I, A, E, R, K = string>(
     items: ReadonlyMap<K, { readonly item: I; readonly askers: number }>,
     answer: (key: K, result: Exit.Exit<A, E>) => void
   ) => Effect.Effect<void, E, R>,
-  otherwise: Exit.Exit<A, E>,
+  unanswered: Exit.Exit<A, E>,
   identityOf: (key: K) => unknown = (key) => key,
   gather: Effect.Effect<void> = Effect.andThen(Effect.yieldNow, Effect.yieldNow)
 ): Join<I, A, E, R, K> => {
   /** The batches that callers can still join, by their groups. */
-  const open = new Map<string, SharedBatch<I, A, E, K>>()
+  const collecting = new Map<string, SharedBatch<I, A, E, K>>()
   const close = (batch: SharedBatch<I, A, E, K>) => {
-    if (open.get(batch.group) === batch) open.delete(batch.group)
+    if (collecting.get(batch.group) === batch) collecting.delete(batch.group)
   }
 
   const start = (batch: SharedBatch<I, A, E, K>) => {
@@ -57,7 +55,7 @@ export const make = <I, A, E, R, K = string>(
     }
     const work = Effect.suspend(() => {
       close(batch)
-      return Effect.andThen(run(batch.entries, answer), otherwise)
+      return Effect.andThen(run(batch.entries, answer), unanswered)
     })
     const settled = Effect.map(Effect.exit(work), (rest) => {
       for (const { result } of batch.entries.values()) Later.complete(result, rest)
@@ -69,16 +67,16 @@ export const make = <I, A, E, R, K = string>(
   return (use, group = "") =>
     Effect.uninterruptibleMask((restore) =>
       Effect.gen(function* () {
-        const batch: SharedBatch<I, A, E, K> = open.get(group) ?? {
+        const batch: SharedBatch<I, A, E, K> = collecting.get(group) ?? {
           group,
           entries: new Map(),
           firstKeys: new Map(),
           callers: 0,
           fiber: undefined
         }
-        const used = use((given, item) => {
-          const identity = identityOf(given)
-          const key = batch.firstKeys.get(identity) ?? given
+        const used = use((askedKey, item) => {
+          const identity = identityOf(askedKey)
+          const key = batch.firstKeys.get(identity) ?? askedKey
           batch.firstKeys.set(identity, key)
           const entry = batch.entries.get(key) ?? { item, result: Deferred.makeUnsafe<A, E>(), askers: 0 }
           entry.askers++
@@ -87,8 +85,8 @@ export const make = <I, A, E, R, K = string>(
         })
         if (batch.entries.size === 0) return yield* restore(used)
         batch.callers++
-        if (!open.has(group)) {
-          open.set(group, batch)
+        if (!collecting.has(group)) {
+          collecting.set(group, batch)
           batch.fiber = yield* start(batch)
         }
         return yield* Effect.ensuring(

@@ -32,7 +32,7 @@ interface SharedRun<A, E> {
 }
 
 /** If a timer is late by more than this share of its duration, this process was blocked. */
-const blocked = 1 / 16
+const blockedShare = 1 / 16
 
 /** Makes a `SharedWork`, whose runs are fibers of the current scope. */
 export const make = <A, E>(options: {
@@ -71,15 +71,15 @@ export const make = <A, E>(options: {
             settle(exit)
             Later.interruptUnsafe(work)
           }
-          // The timeout uses `deadlines`, since `Effect.timeout` would need four more fibers for each run, such as the
-          // run at each node's first use.
-          let forget = deadlines.add(endsAt, () => {
+          // The timeout uses `deadlines`, since `Effect.timeout` would need four more fibers for each run. If this
+          // process was blocked, the run gets another millisecond, and does not count as timed out.
+          let cancelTimer = deadlines.add(endsAt, () => {
             const time = Fibers.now(clock)
-            if (time - endsAt <= options.timeout * blocked) end(timedOut(key, endsAt))
-            else forget = deadlines.add(time + 1, () => end(late))
+            if (time - endsAt <= options.timeout * blockedShare) end(timedOut(key, endsAt))
+            else cancelTimer = deadlines.add(time + 1, () => end(late))
           })
           work.addObserver((exit) => {
-            forget()
+            cancelTimer()
             settle(Exit.hasInterrupts(exit) ? closed : exit)
           })
           return run
@@ -87,20 +87,20 @@ export const make = <A, E>(options: {
       }
 
       /** Waits for the end of a run, but not beyond the deadline. */
-      const settled = (run: SharedRun<A, E>, deadline: number, onInterrupt?: OnInterrupt): Effect.Effect<A, E> =>
+      const awaitRun = (run: SharedRun<A, E>, deadline: number, onInterrupt?: OnInterrupt): Effect.Effect<A, E> =>
         Effect.callback((resume) => {
           if (run.exit !== undefined) return resume(run.exit)
           if (deadline <= Fibers.now(clock)) return resume(late)
           const leave = () => {
             run.callers.delete(end)
-            forget()
+            cancelTimer()
           }
           const end = (exit: Exit.Exit<A, E>) => {
             leave()
             resume(exit)
           }
           run.callers.add(end)
-          const forget = run.endsAt <= deadline ? () => {} : deadlines.add(deadline, () => end(late))
+          const cancelTimer = run.endsAt <= deadline ? () => {} : deadlines.add(deadline, () => end(late))
           return Effect.sync(() => {
             leave()
             onInterrupt?.(run.key, deadline)
@@ -111,9 +111,9 @@ export const make = <A, E>(options: {
         run: (key, deadline, onInterrupt) =>
           Effect.suspend(() => {
             const current = runs.get(key)
-            if (current !== undefined) return settled(current, deadline, onInterrupt)
+            if (current !== undefined) return awaitRun(current, deadline, onInterrupt)
             const started = Effect.uninterruptible(start(key, Fibers.now(clock) + options.timeout))
-            const first = Effect.flatMap(started, (run) => settled(run, deadline))
+            const first = Effect.flatMap(started, (run) => awaitRun(run, deadline))
             // The first caller can be interrupted after it has started the run, and before it waits.
             return onInterrupt === undefined
               ? first

@@ -5,17 +5,17 @@ import * as Fiber from "effect/Fiber"
 type Task = Fiber.Fiber<unknown, unknown>
 
 export class Tasks {
-  readonly isOfClient
-
-  /** `isOfClient` is false for a service that a user has written, whose closing cannot be observed. */
-  constructor(isOfClient = false) {
-    this.isOfClient = isOfClient
-  }
-
+  /** False for a **wrapper**, a user's service around clients, whose closing cannot be observed. */
+  readonly isOfClient: boolean
   /** True once the client has closed. */
   isClosed = false
   private readonly running = new Set<Task>()
+  /** The tasks of the clients to which a wrapper has sent commands. */
   private readonly reached = new Set<Tasks>()
+
+  constructor({ isOfClient }: { readonly isOfClient: boolean }) {
+    this.isOfClient = isOfClient
+  }
 
   /** Adds a task. A wrapper's task also counts for the clients behind the wrapper, since a user may wait for either. */
   add(task: Task): void {
@@ -25,10 +25,7 @@ export class Tasks {
     }
   }
 
-  /**
-   * Records that the wrapper (a user's service around a client) which owns these tasks has sent a command to the client
-   * which owns `others`.
-   */
+  /** Records that the wrapper which owns these tasks has sent a command to the client which owns `others`. */
   reach(others: Tasks): void {
     if (others === this || this.reached.has(others)) return
     // Closed clients are dropped, since a wrapper may make a new client for each command.

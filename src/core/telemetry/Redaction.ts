@@ -10,7 +10,7 @@ import * as Fibers from "../runtime/Fibers.ts"
 import * as SchemaMessages from "./SchemaMessages.ts"
 
 /** Errors of the package whose messages hold a key. */
-const withKey = new Set<unknown>(["KeyError", "LoadTimeout"])
+const tagsOfErrorsWithKey = new Set<unknown>(["KeyError", "LoadTimeout"])
 
 /**
  * The property that says whether an error's message may hold a value. The flag is a property of the error itself,
@@ -51,7 +51,7 @@ export const thrownBySchema = (defect: unknown): unknown => {
 }
 
 const holdsKey = (error: unknown): boolean =>
-  Cause.isIllegalArgumentError(error) || (Predicate.hasProperty(error, "_tag") && withKey.has(error._tag))
+  Cause.isIllegalArgumentError(error) || (Predicate.hasProperty(error, "_tag") && tagsOfErrorsWithKey.has(error._tag))
 
 const nameOf = (error: unknown): string =>
   Predicate.hasProperty(error, "_tag") ? String(error._tag) : error instanceof Error ? error.name : "Error"

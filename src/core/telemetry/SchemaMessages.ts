@@ -7,16 +7,16 @@ import { escaped, shorten } from "../model/shown.ts"
 import * as SchemaParts from "./SchemaParts.ts"
 
 /** The most nodes of a schema that are visited, since a suspended schema may make new ones without end. */
-const mostNodes = 10_000
+const maxNodes = 10_000
 
 /** The most problems that a message lists. A union would otherwise add one for each of its members. */
-const mostProblems = 5
+const maxProblems = 5
 
 /** The nodes of a schema that `childrenOf` leads to, the nearest first. */
 export const nodesOf = (ast: SchemaAST.AST, childrenOf = SchemaParts.childrenOf): ReadonlyArray<SchemaAST.AST> => {
   const nodes = new Set([ast])
   for (const node of nodes) {
-    if (nodes.size > mostNodes) break
+    if (nodes.size > maxNodes) break
     for (const child of childrenOf(node)) nodes.add(child)
   }
   return [...nodes]
@@ -36,8 +36,8 @@ export const of = (error: Schema.SchemaError, ast: SchemaAST.AST): string => {
   const show = paths(ast)
   const problems = SchemaParts.problemsOf(error.issue)
   const lines = problems
-    .slice(0, mostProblems)
+    .slice(0, maxProblems)
     .map(({ path, text }) => `${escaped(shorten(text))}${path.length === 0 ? "" : ` at ${shorten(show(path))}`}`)
-  const more = problems.length > mostProblems ? [`and ${problems.length - mostProblems} more`] : []
+  const more = problems.length > maxProblems ? [`and ${problems.length - maxProblems} more`] : []
   return [...new Set(lines), ...more].join("; ")
 }

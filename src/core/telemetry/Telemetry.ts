@@ -54,9 +54,7 @@ const outcomeOf = (answer: unknown): string => {
   return Option.isOption(answer) ? (answer._tag === "Some" ? "hit" : "miss") : "ok"
 }
 
-/**
- * The duration of commands in seconds. With `errorType`, it is the series for the commands that failed with that error.
- */
+/** The duration of commands in seconds. With `errorType`, it is that of the commands that failed with that error. */
 export const operationDuration = (operation: string, errorType?: string) =>
   histogram("db.client.operation.duration", durations, "Time that commands took, retries included", {
     "db.operation.name": operation,
@@ -67,7 +65,6 @@ export const operationDuration = (operation: string, errorType?: string) =>
 const operationsWith = (operation: string, labels: Labels) =>
   counter("ghostdb.client.operations", "Commands, by outcome", { "db.operation.name": operation, ...labels })
 
-/** Commands, by outcome. */
 export const operations = (operation: string, outcome: string) =>
   operationsWith(operation, { "ghostdb.outcome": outcome })
 
@@ -155,9 +152,7 @@ const memoizeNodes = <A>(make: (labels: Labels) => A) => {
   }
 }
 
-/**
- * Requests sent to a node. Nodes after the first 2,000 of the process are counted together, as in OpenTelemetry's SDKs.
- */
+/** Requests sent to a node. Nodes beyond `maxNodes` are counted together. */
 export const attempts = memoizeNodes((labels) =>
   counter("ghostdb.client.attempts", "Requests sent to a node, retries included", labels)
 )
@@ -166,10 +161,8 @@ const attemptFailuresOf = memoizeNodes((labels) =>
     counter("ghostdb.client.attempt.failures", "Attempts that failed, by reason", { ...labels, "error.type": reason })
   )
 )
-/** Attempts on a node that failed, by reason. */
 export const attemptFailures = (node: string, reason: string) => attemptFailuresOf(node)(reason)
 
-/** Commands that failed over to another node. */
 export const failovers = counter("ghostdb.client.failovers", "Commands that failed over to another node")
 
 /** The number of nodes that are in a state, `live` or `dead`. */
@@ -191,7 +184,6 @@ const received = networkIo("receive")
 export interface Attempts {
   /** `count` requests are sent to a node. */
   readonly attempted: (node: string, count: number) => void
-  /** An attempt failed. */
   readonly failed: (node: string, reason: string) => void
   /** A command leaves a node for another one. */
   readonly failedOver: () => void

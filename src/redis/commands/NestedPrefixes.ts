@@ -41,7 +41,7 @@ export const OnSpared = Context.Reference<(prefix: string) => Effect.Effect<void
   defaultValue: () => () => Effect.void
 })
 
-/** The markers of one client. Only a client that stores something makes any, so a look at a prefix leaves no trace. */
+/** The markers of one client. A client that only reads creates none, so inspecting a prefix leaves no trace. */
 export class Markers {
   readonly #prefix: string
   readonly #servers: Servers
@@ -50,8 +50,8 @@ export class Markers {
   #renewedAt = -Infinity
   /** The masters whose markers have been sent in this turn, so that a batch of writes has one. */
   readonly #sent = new Set<Server>()
-  /** The last key that was written for each first word of keys, which is usually the name of a store. */
-  readonly #samples = new Map<string, string>()
+  /** The last written key for each first segment of keys, which is usually the name of a store. */
+  readonly #sampleKeys = new Map<string, string>()
 
   constructor(prefix: string, servers: Servers) {
     this.#prefix = prefix
@@ -59,20 +59,20 @@ export class Markers {
     this.#isNested = separator.test(prefix.slice(0, -1))
   }
 
-  /** Whether a store of this process has its keys under a longer prefix, or the client has stored an entry there. */
-  mayOwn(prefix: string): boolean {
+  /** Whether a nested prefix may hold this client's entries: a store's prefix overlaps it, or it was written to. */
+  mayHaveEntriesUnder(prefix: string): boolean {
     const rest = prefix.slice(this.#prefix.length)
     return (
       StorePrefixes.of(rest) !== undefined ||
       StorePrefixes.all.values().some((own) => own.startsWith(rest)) ||
-      this.#samples.values().some((key) => key.startsWith(prefix))
+      this.#sampleKeys.values().some((key) => key.startsWith(prefix))
     )
   }
 
   /** Sends the markers ahead of the write of a key. */
   beforeWrite(key: string, master: Server, now: number): void {
     const own = key.slice(this.#prefix.length)
-    if (this.#samples.size < maxSamples) this.#samples.set(own.slice(0, own.search(separator) + 1), key)
+    if (this.#sampleKeys.size < maxSamples) this.#sampleKeys.set(own.slice(0, own.search(separator) + 1), key)
     if (!this.#isNested) return
     if (!this.#hasWritten) this.#renewedAt = -Infinity
     this.#hasWritten = true
@@ -93,7 +93,7 @@ export class Markers {
     if (this.#hasWritten) this.#renew(this.#servers.masters)
   }
 
-  /** With `NX`, a marker that is there counts as used, and nothing goes to the replicas. */
+  /** Keeps markers from eviction: by `SET NX`, which replicates nothing for an existing one, or else by a read. */
   #renew(masters: ReadonlyArray<Server>): void {
     for (const master of masters) {
       if (this.#sent.has(master)) continue

@@ -19,14 +19,12 @@ class ListHead extends OpenCall {
   expire(): void {}
 }
 
-/**
- * Deadlines are rounded up to a multiple of this many milliseconds, so that one run of the timer ends many commands.
- */
+/** Deadlines are rounded up to a multiple of this many milliseconds, so that one timer ends many commands. */
 const precision = 10
 
 export class OpenCalls {
   private readonly deadlines: DeadlineTimers.Deadlines
-  private readonly start = new ListHead()
+  private readonly head = new ListHead()
   private wakesAt = Infinity
   private cancel = () => {}
 
@@ -35,11 +33,11 @@ export class OpenCalls {
   }
 
   add(call: OpenCall): void {
-    const last = this.start.previous
+    const last = this.head.previous
     call.previous = last
-    call.next = this.start
+    call.next = this.head
     last.next = call
-    this.start.previous = call
+    this.head.previous = call
     this.wake(call.deadline)
   }
 
@@ -68,7 +66,7 @@ export class OpenCalls {
     this.wakesAt = Infinity
     let earliest = Infinity
     const late: Array<OpenCall> = []
-    for (let call = this.start.next; call !== this.start; call = call.next) {
+    for (let call = this.head.next; call !== this.head; call = call.next) {
       if (call.deadline <= now) late.push(call)
       else earliest = Math.min(earliest, call.deadline)
     }

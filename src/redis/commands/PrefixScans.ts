@@ -11,7 +11,7 @@ import { holdsReceipts } from "../connection/ReceiptKeys.ts"
 import type { Server } from "../servers/Server.ts"
 import { markerInfix, markerValue, prefixMarkedBy } from "./NestedPrefixes.ts"
 import type { CallEnvironment } from "./RedisCall.ts"
-import { askInTime } from "./ServerCall.ts"
+import { askWithDeadline } from "./ServerCall.ts"
 
 /** One `SCAN` visits about this many keys, so that the server can serve other clients in between. */
 const scanCount = "5000"
@@ -28,24 +28,24 @@ export interface Scanned {
 /** The markers that a scan has met, and the nested prefixes: those that are marked, and those that have entries. */
 interface Seen {
   readonly markers: Set<string>
-  readonly marked: Set<string>
+  readonly markedPrefixes: Set<string>
   readonly nested: Set<string>
 }
 
 /** Adds what these keys show to `seen`, and gives the keys of the client's own entries. */
-const ownOf = Effect.fnUntraced(function* (env: CallEnvironment, keys: ReadonlyArray<string>, seen: Seen) {
-  const { marked, markers, nested } = seen
+const ownEntriesOf = Effect.fnUntraced(function* (env: CallEnvironment, keys: ReadonlyArray<string>, seen: Seen) {
+  const { markedPrefixes, markers, nested } = seen
   for (const key of keys) {
     const prefix = prefixMarkedBy(key)
     if (prefix === undefined || markers.has(key)) continue
-    const [values] = yield* askInTime(env, undefined, [["mget", key]])
+    const [values] = yield* askWithDeadline(env, undefined, [["mget", key]])
     if (!Array.isArray(values) || values[0] !== markerValue) continue
     markers.add(key)
-    if (prefix.length > env.prefix.length) marked.add(prefix)
+    if (prefix.length > env.prefix.length) markedPrefixes.add(prefix)
   }
-  // The ledger, which records restarts and failovers, is no entry. Without it, the next client would take an old one
-  // for new. Nor are the receipts, by which a server recognizes a repeated write.
-  const [ledger, prefixes] = [`${env.prefix}${Ledger.key}`, [...marked]]
+  // The ledger, which records restarts and failovers, is no entry: without it, the next client would take an old
+  // restart for a new one. The receipts, by which a server recognizes a repeated write, are no entries either.
+  const [ledger, prefixes] = [`${env.prefix}${Ledger.key}`, [...markedPrefixes]]
   return keys.filter((key) => {
     if (markers.has(key) || holdsReceipts(key) || key.startsWith(ledger)) return false
     const prefix = prefixes.find((prefix) => key.startsWith(prefix))
@@ -66,14 +66,16 @@ export const scan = Effect.fnUntraced(function* (
   onMarkers?: (keys: ReadonlyArray<string>) => Effect.Effect<unknown, NoMoreServers>
 ): Effect.fn.Return<Scanned, NoMoreServers> {
   const { session } = server
-  const all = `${env.prefix.replace(/[*?[\]\\^-]/g, "\\$&")}*`
+  const allKeysPattern = `${env.prefix.replace(/[*?[\]\\^-]/g, "\\$&")}*`
   const scanned = { keys: new Set<string>(), nested: new Set<string>() }
-  const seen = { markers: new Set<string>(), marked: new Set<string>(), nested: scanned.nested }
+  const seen = { markers: new Set<string>(), markedPrefixes: new Set<string>(), nested: scanned.nested }
   // The first round looks only for the markers of nested prefixes.
-  for (const pattern of [`${all}${markerInfix}*`, all]) {
+  for (const pattern of [`${allKeysPattern}${markerInfix}*`, allKeysPattern]) {
     let cursor = "0"
     do {
-      const [page] = yield* askInTime(env, server, [["scan", cursor, "MATCH", pattern, "COUNT", scanCount, ...filter]])
+      const [page] = yield* askWithDeadline(env, server, [
+        ["scan", cursor, "MATCH", pattern, "COUNT", scanCount, ...filter]
+      ])
       // A restarted server has its keys in another order.
       if (server.session !== session) return yield* scan(env, server, onKeys, filter, onMarkers)
       if (!isPage(page)) {
@@ -81,11 +83,11 @@ export const scan = Effect.fnUntraced(function* (
           { node: server.name, reason: "BadReply", detail: "the reply is not that of SCAN" }
         ])
       }
-      const own = yield* ownOf(env, page[1], seen)
-      if (pattern === all && own.length > 0) for (const key of yield* onKeys(own)) scanned.keys.add(key)
+      const own = yield* ownEntriesOf(env, page[1], seen)
+      if (pattern === allKeysPattern && own.length > 0) for (const key of yield* onKeys(own)) scanned.keys.add(key)
       cursor = page[0]
     } while (cursor !== "0")
-    if (pattern !== all && onMarkers !== undefined)
+    if (pattern !== allKeysPattern && onMarkers !== undefined)
       yield* onMarkers([...seen.markers].filter((key) => prefixMarkedBy(key) === env.prefix))
   }
   return scanned

@@ -1,4 +1,8 @@
-/** Counts rate limits on Redis, by a script. `core/model/RateLimitProtocol.ts` explains the requests and the entry. */
+/**
+ * Counts rate limits on Redis, by a script. A request has several **takes**, each one call of a limiter, and the reply
+ * is the count from before them. The stored count has a `number`: it is even if a server has written the count, and odd
+ * if clients have, which count by themselves without scripts. `core/model/RateLimitProtocol.ts` has the protocol.
+ */
 import * as Effect from "effect/Effect"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { logWarnings } from "../../core/model/misuse.ts"
@@ -14,7 +18,7 @@ import {
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import { Script } from "../connection/LeaseScripts.ts"
-import { one } from "./Keys.ts"
+import { runOnKey } from "./Keys.ts"
 import { type CallEnvironment, now, type RedisRequest } from "./RedisCall.ts"
 
 /**
@@ -126,16 +130,10 @@ return reply`
 
 const counting = new Script(script)
 
-/**
- * After how many milliseconds a server that has refused the script is asked again: ACL permissions may have been
- * granted.
- */
+/** A server that has refused the script is asked again after this many ms, since its ACL may have changed. */
 const askAgainAfter = 60_000
 
-/**
- * Whether the server runs no scripts, or none for this user. A missing ACL permission for one key is an error of that
- * call.
- */
+/** Whether the server runs no scripts for this user. A missing ACL permission for one key fails only that call. */
 const isForbidden = ({ detail }: Fault): boolean =>
   /lacks the ACL permission|(unknown|unsupported) command/i.test(detail)
 
@@ -167,7 +165,7 @@ export const counter = (env: CallEnvironment): Counter => {
           ),
         read
       }
-      return Effect.flatMap(one(env, recorder, key, command), (reply) =>
+      return Effect.flatMap(runOnKey(env, recorder, key, command), (reply) =>
         reply === undefined ? refused : Effect.succeed(reply)
       )
     })

@@ -1,11 +1,11 @@
 /**
- * Applies each write once, by a script around it. A write carries an idempotency key: its sender, a **lane**, which has
- * one write at a time, and a serial number. The server keeps each lane's last outcome as a **receipt**, and answers a
- * retry with it. `core/model/IdempotencyKey.ts` has the protocol.
+ * Applies each write once, by a script around it. A write carries an idempotency key: its sender, a serial number, and
+ * a **lane**, a numbered slot of the sender that has one write in flight at a time. The server keeps each lane's last
+ * outcome as a **receipt**, and answers a retry with it. `core/model/IdempotencyKey.ts` has the protocol.
  *
  * A sender's receipts are lines in a few keys on each master. A script may use such a key although it is not among its
- * `KEYS`, and in a Cluster although it has another slot. Where a server refuses that, the write has no receipt.
- * `WriteTimes.ts` tells whether a late write has been overtaken.
+ * `KEYS`, and in a Cluster although it has another slot. Where a server refuses that, the write has no receipt. A write
+ * that arrives late is refused if `WriteTimes.ts` has recorded a write of its key that was sent after it.
  *
  * The script also removes the **key's version**: a small entry beside the key, whose removal ends the cached values
  * that were computed from it.
@@ -23,16 +23,19 @@ import type { Servers } from "../servers/Servers.ts"
 import * as WriteTimes from "./WriteTimes.ts"
 
 /** This is added to an outcome, which is 0 or 1, if the script cannot reach the key's version, as in a moving slot. */
-const versionLeft = 2
+const versionNotRemoved = 2
 
 /**
- * The script of a write, with three further arguments: the key's version if the write ends it, the key of its receipt,
- * and its idempotency key and kind. It replies with the write's first outcome, or refuses it by a list that has the server's
- * time. A write that applies although it is late or early gets that time too, before its outcome, since its sender's
- * clock may be wrong. A flush refuses no removal, because it may not get as far as the key.
+ * Wraps the script of a write. The result takes three further arguments: the name of the key's version ("" to keep
+ * that), the key of the receipts, and the idempotency key followed by the write's kind. Its reply is one of:
  *
- * Lua's own work can cost the server more than the commands, so the script defines no function but the write, searches
- * the receipts without a pattern, and passes no numbers to commands, which the server would format as floats.
+ * - `outcome`: the write's result, or for a retry that of the first attempt.
+ * - `[time]`: the write is refused. `time` is the server's, since the sender's clock may be wrong.
+ * - `[time, outcome]`: the write is applied, although it seems late or early.
+ *
+ * A flush refuses no late removal, because the flush may not get as far as the key. Lua's own work can cost the server
+ * more than the commands, so the script defines no function but the write, searches the receipts without a pattern, and
+ * passes no numbers to commands, which the server would format as floats.
  */
 export const idempotent = (write: Script): Script =>
   new Script(`
@@ -67,7 +70,7 @@ end
 outcome = (function() ${write.text}
 end)()
 local isWritten = kind == 'removal' or outcome ~= 0
-if isWritten and version ~= '' and type(call('UNLINK', version)) == 'table' then outcome = outcome + ${versionLeft} end
+if isWritten and version ~= '' and type(call('UNLINK', version)) == 'table' then outcome = outcome + ${versionNotRemoved} end
 if isKept then
   if to then kept = sub(kept, 1, from - 1) .. sub(kept, to + 1) end
   local text = outcome == 1 and '1' or outcome == 0 and '0' or outcome
@@ -78,7 +81,7 @@ if isWritten and kind ~= 'load' then
 end
 return (isLate or now < sentAt - within) and { now, outcome } or outcome`)
 
-/** So many lanes share a key, which each of their writes reads and replaces. */
+/** The receipts of so many lanes share a Redis key, which each of their writes reads and replaces. */
 const lanesPerKey = 16
 
 /** Each write in flight allows those behind it this many more milliseconds, since a large batch takes its time. */
@@ -87,7 +90,7 @@ const timePerWrite = 0.1
 /** After a server has refused scripts, writes go without them for this many milliseconds. */
 const pause = 30_000
 
-/** The server has refused a write for its idempotency key, and the write is sent again at once. */
+/** The fault of a write that the server has refused as late. The write is sent again at once. */
 export const arrivedLate: Fault = { reason: "AttemptTimeout", detail: "the write has arrived late" }
 
 const tooLate: Fault = { reason: "Deadline", detail: "the write has come too late for its sender" }
@@ -107,7 +110,7 @@ export type Once = (
   args: ReadonlyArray<string | Buffer>,
   onReply: OnReply,
   /** Sends the write by plain commands, to a server that runs no scripts. */
-  plainly?: (onReply: OnReply) => void
+  withoutScript?: (onReply: OnReply) => void
 ) => void
 
 /** One attempt of a write. `version` is the name of the key's version, or empty if the write leaves that. */
@@ -122,7 +125,7 @@ interface Attempt {
 export class Receipts {
   readonly #env: ReceiptsEnvironment
   readonly #scripts = new Map<Script, { readonly once: Script; readonly sentOn: WeakSet<Connection> }>()
-  readonly #stems = new WeakMap<Server, { readonly layout: string; readonly stem: string }>()
+  readonly #keyPrefixes = new WeakMap<Server, { readonly layout: string; readonly stem: string }>()
   #pausedUntil = -Infinity
 
   constructor(env: ReceiptsEnvironment) {
@@ -130,39 +133,39 @@ export class Receipts {
   }
 
   /** Sends one attempt of a write. */
-  once(attempt: Attempt, ...[script, args, onReply, plainly]: Parameters<Once>): void {
+  once(attempt: Attempt, ...[script, args, onReply, withoutScript]: Parameters<Once>): void {
     const { leases, now, servers } = this.#env
     const { key, kind, route, version } = attempt
     /** Removes the version by a command of its own, where no script has surely done that. */
-    const removingVersion: OnReply = (fault, reply) => {
+    const thenRemoveVersion: OnReply = (fault, reply) => {
       const isWritten = fault === undefined && (kind === "removal" || (reply !== 0 && reply !== null))
       if (!isWritten || version === "") return onReply(fault, reply)
       // A user who may remove nothing can still put values.
       const onRemoved: OnReply = (fault) => onReply(fault && (lacksCommand(fault) ? undefined : fault), reply)
       servers.route(version).send("unlink", [version], onRemoved)
     }
-    if (plainly !== undefined && (now() < this.#pausedUntil || leases.isPaused(now()))) {
-      plainly(removingVersion)
+    if (withoutScript !== undefined && (now() < this.#pausedUntil || leases.isPaused(now()))) {
+      withoutScript(thenRemoveVersion)
       return
     }
     this.#run(attempt, script, args, (fault, reply) => {
-      if (version !== "" && typeof reply === "number" && reply >= versionLeft)
-        return removingVersion(fault, reply - versionLeft)
+      if (version !== "" && typeof reply === "number" && reply >= versionNotRemoved)
+        return thenRemoveVersion(fault, reply - versionNotRemoved)
       // A server that imports the slot cannot see a version that has yet to move.
-      if (fault === undefined && route.server !== servers.of(key)) return removingVersion(fault, reply)
-      if (plainly === undefined || fault === undefined || !mayRefuseScripts(fault)) return onReply(fault, reply)
-      plainly((fault, reply) => {
+      if (fault === undefined && route.server !== servers.of(key)) return thenRemoveVersion(fault, reply)
+      if (withoutScript === undefined || fault === undefined || !mayRefuseScripts(fault)) return onReply(fault, reply)
+      withoutScript((fault, reply) => {
         if (fault === undefined) this.#pausedUntil = now() + pause
-        removingVersion(fault, reply)
+        thenRemoveVersion(fault, reply)
       })
     })
   }
 
-  /** Has a master refuse the late writes that were sent before now. A flush goes on if it cannot, so nothing waits. */
+  /** Has a master refuse late writes that were sent before now. The flush goes on even if this command fails. */
   beforeFlush(master: Server): void {
-    const { clock, leads } = this.#env.writeSequence
-    const time = Math.floor(clock.currentTimeMillisUnsafe() + (leads.get(master.name) ?? 0))
-    const record = `${this.#stemOn(master)}${WriteTimes.recordName}`
+    const { clock, clockOffsets } = this.#env.writeSequence
+    const time = Math.floor(clock.currentTimeMillisUnsafe() + (clockOffsets.get(master.name) ?? 0))
+    const record = `${this.#keyPrefixOn(master)}${WriteTimes.recordName}`
     master.send("eval", [WriteTimes.rememberFlush, "1", record, `${time}`], () => {})
   }
 
@@ -174,16 +177,19 @@ export class Receipts {
   ): void {
     const { attemptTimeout, writeSequence } = this.#env
     const { connection, name } = route.server
-    const idempotencyKey = write.attempt(name, attemptTimeout + uploadTime(args) + writeSequence.open * timePerWrite)
-    const receipts = `${this.#stemOn(route.server)}${idempotencyKey.sender}:${Math.floor(idempotencyKey.lane / lanesPerKey)}`
+    const idempotencyKey = write.attempt(
+      name,
+      attemptTimeout + uploadTime(args) + writeSequence.inFlight * timePerWrite
+    )
+    const receipts = `${this.#keyPrefixOn(route.server)}${idempotencyKey.sender}:${Math.floor(idempotencyKey.lane / lanesPerKey)}`
     const { once, sentOn } = this.#scripts.getOrInsertComputed(script, () => ({
       once: idempotent(script),
       sentOn: new WeakSet()
     }))
     // A script that followed its `NOSCRIPT` could be overtaken by a later write, so each connection gets it in full.
-    const isNew = connection !== undefined && !sentOn.has(connection)
-    if (isNew) sentOn.add(connection)
-    once[isNew ? "runInFull" : "run"](
+    const isFirstOnConnection = connection !== undefined && !sentOn.has(connection)
+    if (isFirstOnConnection) sentOn.add(connection)
+    once[isFirstOnConnection ? "runInFull" : "run"](
       route,
       key,
       [...args, version, receipts, `${IdempotencyKey.encode(idempotencyKey)} ${kind}`],
@@ -199,13 +205,13 @@ export class Receipts {
   }
 
   /** What the keys of receipts begin with on a master. In a Cluster, that has a hash tag for one of its slots. */
-  #stemOn(master: Server): string {
+  #keyPrefixOn(master: Server): string {
     const { prefix, servers } = this.#env
-    const known = this.#stems.get(master)
+    const known = this.#keyPrefixes.get(master)
     if (known?.layout === servers.layout) return known.stem
     const plain = `${prefix}${receiptsInfix}`
     const stem = servers.isCluster ? (servers.keyOn(master, `${plain}{`, "}") ?? `${plain}{0}`) : plain
-    this.#stems.set(master, { layout: servers.layout, stem })
+    this.#keyPrefixes.set(master, { layout: servers.layout, stem })
     return stem
   }
 }

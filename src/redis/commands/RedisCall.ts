@@ -39,7 +39,7 @@ export interface CallEnvironment {
   readonly prefix: string
   readonly clock: Clock.Clock
   readonly deadlines: DeadlineTimers.Deadlines
-  readonly open: OpenCalls
+  readonly openCalls: OpenCalls
   /** The time of the monotonic clock from which the deadline counts. It is set if the caller has already waited. */
   readonly startedAt?: number | undefined
   /** The circuit breaker, which is set only for the commands of a read that has a timeout. */
@@ -47,7 +47,7 @@ export interface CallEnvironment {
   readonly writeSequence: WriteSequence
   readonly receipts: Receipts
   /** The idempotency key of a write that a gateway passes on. */
-  readonly relayed?: IdempotencyKey | undefined
+  readonly relayedKey?: IdempotencyKey | undefined
   /**
    * Keys that mark a nested prefix, such as `shop:staging:`, as in use, so that a flush of `shop:` spares its entries.
    * Redis may evict them, so `beforeRead` and `beforeWrite` renew them.
@@ -60,18 +60,15 @@ export interface CallEnvironment {
 
 /** The request that a command sends for its key, and how the reply is read. */
 export interface RedisRequest<A> {
-  /**
-   * The checksum of the value that the key holds after this write, or `deletedChecksum` after a delete; undefined for a
-   * read.
-   */
+  /** The checksum of the key's value after this write; `deletedChecksum` for a delete, undefined for a read. */
   readonly checksum: Checksum | undefined
   /** Whether the server may refuse the write. */
   readonly isConditional?: boolean
   /** What the write does, if its key and its checksum do not show that. */
   readonly kind?: WriteKind | undefined
   /**
-   * Whether the request changes nothing. It is then retried also after its caller has left, so that the circuit breaker
-   * and the server learn what a waiting caller would have shown them.
+   * Whether the request changes nothing. It is then retried even after its caller has left, so that the circuit breaker
+   * and the `Server` still find out that the server keeps failing.
    */
   readonly isReadOnly?: true
   /**
@@ -90,8 +87,8 @@ export interface RedisRequest<A> {
 }
 
 /**
- * Replacing the small entry of a tag (its version) ends the tag's entries, so that counts as a removal. A load
- * creates a tag's missing version by a conditional write, which ends no entry, and so counts as part of the load.
+ * Replacing a tag's version (the small entry against which its entries are checked) counts as a removal. A load creates
+ * a missing version by a conditional write, which ends no entry, and so counts as part of the load.
  */
 const kindOf = (key: string, { checksum, isConditional, kind }: RedisRequest<unknown>): WriteKind => {
   if (kind !== undefined) return kind
@@ -104,7 +101,7 @@ export const now = ({ clock }: CallEnvironment): number => Fibers.now(clock)
 export const deadlineExceeded: Fault = { reason: "Deadline", detail: "no reply before the command's deadline" }
 const notJson: Fault = { reason: "BadReply", detail: "the reply is not JSON" }
 
-export const retriesOf = (env: CallEnvironment, startedAt: number): Retries =>
+export const makeRetries = (env: CallEnvironment, startedAt: number): Retries =>
   new Retries(env, () => now(env), startedAt)
 
 /**
@@ -115,7 +112,7 @@ export const breakerProbes = (env: CallEnvironment): CircuitBreaker.Servers<Serv
   progress: (server) => server.connection?.socket?.bytesRead,
   probe: (server) =>
     Effect.callback<void>((resume) => {
-      const retries = retriesOf(env, now(env))
+      const retries = makeRetries(env, now(env))
       const end = () => resume(Effect.void)
       const ping = () =>
         server.send("ping", [], (fault) =>
@@ -160,7 +157,7 @@ export class KeyCall<A> extends OpenCall {
     this.caller = caller
     this.onEnd = onEnd
     this.deadline = startedAt + env.settings.deadline
-    env.open.add(this)
+    env.openCalls.add(this)
     this.route = env.servers.route(key)
     if (env.breaker === undefined) this.send()
     else this.sendWithBreaker(env.breaker, batch)
@@ -189,24 +186,24 @@ export class KeyCall<A> extends OpenCall {
     if (!this.isOpen) return
     if (this.request.isReadOnly === true) env.markers.beforeRead(this.startedAt)
     else if (this.request.checksum !== deletedChecksum) env.markers.beforeWrite(key, route.server, this.startedAt)
-    if (env.repairs.needsRepair(key)) env.repairs.repair(key, route, (fault) => this.proceed(fault))
+    if (env.repairs.needsRepair(key)) env.repairs.repair(key, route, (fault) => this.retry(fault))
     else {
-      const onReply: OnReply = (fault, reply) => (fault === undefined ? this.answer(reply) : this.proceed(fault))
+      const onReply: OnReply = (fault, reply) => (fault === undefined ? this.answer(reply) : this.retry(fault))
       this.request.send(route, key, onReply, this)
     }
   }
 
+  /** Runs the write's script under an idempotency key, which all attempts share. */
   once(...args: Parameters<Once>): void {
     const { env, key, request, route } = this
-    this.write ??= new IdempotentWrite(env.writeSequence, env.relayed)
+    this.write ??= new IdempotentWrite(env.writeSequence, env.relayedKey)
     const version = request.keepsVersion !== true && ReservedKeys.mayHaveVersion(key) ? KeyNames.ofVersion(key) : ""
     env.receipts.once({ write: this.write, kind: kindOf(key, request), route, key, version }, ...args)
   }
 
   private answer(reply: unknown): void {
     const { checksum, isConditional } = this.request
-    // The server may have lost the key's last write meanwhile, as in a failover, so the read is repeated once the key
-    // has been repaired.
+    // The server may have lost the key's last write meanwhile, so the read is repeated after the key's repair.
     if (checksum === undefined && this.env.repairs.needsRepair(this.key)) {
       this.sendAgain()
       return
@@ -219,7 +216,7 @@ export class KeyCall<A> extends OpenCall {
       return
     }
     const { server } = this.route
-    server.served(this.request.isReadOnly === true)
+    server.onServed(this.request.isReadOnly === true)
     if (checksum !== undefined && (isConditional !== true || answer === "STORED")) {
       server.wrote(this.key, checksum, this.env.clock.currentTimeMillisUnsafe())
     }
@@ -227,16 +224,16 @@ export class KeyCall<A> extends OpenCall {
   }
 
   /**
-   * Sends the command at once if there is no fault, or if the server has only refused its idempotency key. After any other fault,
-   * `Retries` decides when to resend it, or fails it.
+   * Sends the command at once after a repair (no fault), or if the server has only refused it as late. After any other
+   * fault, `Retries` decides when to resend it, or fails it.
    */
-  private proceed(fault: Fault | undefined): void {
+  private retry(fault: Fault | undefined): void {
     if (fault === undefined || fault === arrivedLate) {
       this.sendAgain()
       return
     }
     if (!this.isOpen) return
-    this.retries ??= retriesOf(this.env, this.startedAt)
+    this.retries ??= makeRetries(this.env, this.startedAt)
     this.retries.after(
       fault,
       this.route.server,
@@ -265,7 +262,7 @@ export class KeyCall<A> extends OpenCall {
   private end(result: Result.Result<A, NoMoreServers>): void {
     if (!this.isOpen) return
     this.isOpen = false
-    this.env.open.delete(this)
+    this.env.openCalls.delete(this)
     this.write?.end()
     this.waiting?.end(Result.isSuccess(result))
     this.onEnd(result)

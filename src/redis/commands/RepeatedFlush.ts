@@ -16,12 +16,9 @@ import type { Server } from "../servers/Server.ts"
 import { removeEntriesOn } from "./Flush.ts"
 import type { Scanned } from "./PrefixScans.ts"
 import type { CallEnvironment } from "./RedisCall.ts"
-import { askInTime } from "./ServerCall.ts"
+import { askWithDeadline } from "./ServerCall.ts"
 
-/**
- * How often a flush is repeated at most. A server may lose the repetition too. But a server that restarts again and
- * again must not be emptied each time.
- */
+/** A server may lose a repeated flush too, but one that keeps restarting is emptied at most this many times. */
 const maxRepetitions = 3
 
 const repeated = "GhostDB: Redis may have lost a flush, so this server's entries are removed again"
@@ -45,17 +42,15 @@ export const make = Effect.fnUntraced(function* (
   const running = new Map<Server, number>()
   const repetitionsOn = (server: Server) => server.writes.flush?.repetitions ?? running.get(server)
 
-  /** Scans a server and removes its entries. */
   const repeat = Effect.fnUntraced(function* (server: Server) {
     const removeMarkers = ({ keys }: Scanned) => {
       const markers = [...keys].filter((key) => key === markerFor(key, env.servers))
-      return markers.length === 0 ? Effect.void : askInTime(env, server, [["unlink", ...markers]])
+      return markers.length === 0 ? Effect.void : askWithDeadline(env, server, [["unlink", ...markers]])
     }
     for (let attempts = 1; env.servers.masters.includes(server); attempts++) {
       const result = yield* Effect.result(Effect.tap(removeEntriesOn(env, server), removeMarkers))
-      // The flush is recorded again at its end, since the server may lose the last removals, however long ago the scan
-      // began.
-      if (Result.isSuccess(result)) return server.flushed(repetitionsOn(server) ?? 0)
+      // The flush is recorded again at its end, since the server may lose the last removals of a long scan.
+      if (Result.isSuccess(result)) return server.recordFlush(repetitionsOn(server) ?? 0)
       if (attempts === maxAttempts) return warn(givenUp, { ...result.failure.failures[0], node: server.name })
       yield* Effect.sleep("1 second")
     }
@@ -70,7 +65,7 @@ export const make = Effect.fnUntraced(function* (
         warn(givenUp, { node: successor.name })
         continue
       }
-      successor.flushed(repetitions + 1)
+      successor.recordFlush(repetitions + 1)
       warn(repeated, { node: successor.name })
       const isRunning = running.has(successor)
       running.set(successor, repetitions + 1)

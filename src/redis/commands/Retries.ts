@@ -19,7 +19,7 @@ export interface RetryEnvironment {
 export class Retries {
   private readonly env: RetryEnvironment
   private readonly now: () => number
-  /** The time spent is counted up to this moment: the start of the command, and later its last failure. */
+  /** `spent` is counted up to this moment: the start of the command, and later its last failure. */
   private countedUntil: number
   /** The pause before the latest attempt. */
   private pause = 0
@@ -32,10 +32,10 @@ export class Retries {
   }
 
   /**
-   * Calls `go` when the command may be sent again: after a pause, or as soon as a server has changed. Calls `fail` if
-   * its server will not serve it, or has been unreachable for too long.
+   * Calls `resend` when the command may be sent again: after a pause, or as soon as a server has changed. Calls `fail`
+   * if its server will not serve it, or has been unreachable for too long.
    */
-  after(fault: Fault, server: Server, go: () => void, fail: (fault: Fault) => void): void {
+  after(fault: Fault, server: Server, resend: () => void, fail: (fault: Fault) => void): void {
     const { deadlines, servers, settings } = this.env
     const time = this.now()
     const took = time - this.countedUntil
@@ -57,10 +57,10 @@ export class Retries {
     this.pause = Math.min(Math.max(2 * this.pause, minPause), maxPause, left)
     const resume = () => {
       cancel()
-      servers.waiting.delete(resume)
-      go()
+      servers.waiters.delete(resume)
+      resend()
     }
     const cancel = deadlines.add(time + this.pause, resume)
-    servers.waiting.add(resume)
+    servers.waiters.add(resume)
   }
 }

@@ -7,7 +7,7 @@ import type { Fault, NoMoreServers } from "../../core/model/GhostDBError.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { OnReply } from "../connection/Connection.ts"
 import type { Route, Server } from "../servers/Server.ts"
-import { type CallEnvironment, deadlineExceeded, now, retriesOf } from "./RedisCall.ts"
+import { type CallEnvironment, deadlineExceeded, makeRetries, now } from "./RedisCall.ts"
 
 /** A command and its arguments. */
 type RawCommand = readonly [name: string, ...args: ReadonlyArray<string>]
@@ -41,31 +41,31 @@ export const ask = (
     Fibers.wait(caller, (resume) => {
       const startedAt = now(env)
       const replies: Array<unknown> = []
-      let open = commands.length
+      let pending = commands.length
       const fail = (fault: Fault, from = server) => {
-        if (open === 0) return
-        open = 0
+        if (pending === 0) return
+        pending = 0
         cancel()
         resume(Effect.fail(noMoreServers([{ node: from?.name ?? env.servers.name, ...fault }])))
       }
       const cancel = timeoutAt(env, deadline, () => fail(deadlineExceeded))
       commands.forEach(([name, ...args], at) => {
-        const retries = retriesOf(env, startedAt)
+        const retries = makeRetries(env, startedAt)
         let route: Route
         const send = () => {
-          if (open === 0) return
+          if (pending === 0) return
           if (!caller.isWaiting) return fail(deadlineExceeded)
           route = server ?? env.servers.route(args[0] ?? "")
           route.send(name, args, onReply)
         }
         const onReply: OnReply = (fault, reply) => {
-          if (open === 0) return
+          if (pending === 0) return
           if (fault !== undefined) {
             retries.after(fault, route.server, send, (fault) => fail(fault, route.server))
             return
           }
           replies[at] = reply
-          if (--open > 0) return
+          if (--pending > 0) return
           cancel()
           resume(Effect.succeed(replies))
         }
@@ -75,7 +75,7 @@ export const ask = (
   )
 
 /** {@link ask}, with a deadline of its own. */
-export const askInTime = (
+export const askWithDeadline = (
   env: CallEnvironment,
   server: Server | undefined,
   commands: ReadonlyArray<RawCommand>
@@ -86,16 +86,16 @@ export const askInTime = (
 export const mastersOf = (env: CallEnvironment): Effect.Effect<ReadonlyArray<Server>, NoMoreServers> =>
   Fibers.withCaller((_, caller) =>
     Fibers.wait(caller, (resume) => {
-      const retries = retriesOf(env, now(env))
-      const look = () => {
+      const retries = makeRetries(env, now(env))
+      const check = () => {
         const { masters } = env.servers
         if (masters.some(({ connection }) => connection !== undefined)) return resume(Effect.succeed(masters))
         const server = masters.find(({ isUnreachable }) => !isUnreachable) ?? masters[0]
         const fail = (fault: Fault) => resume(Effect.fail(noMoreServers([{ node: server.name, ...fault }])))
         // The failure comes in a later turn, so that a caller who retries at once cannot starve the reconnection.
-        retries.after(server.fault, server, look, (fault) => setImmediate(fail, fault))
+        retries.after(server.fault, server, check, (fault) => setImmediate(fail, fault))
       }
-      look()
+      check()
     })
   )
 
@@ -115,12 +115,9 @@ export const onAll = Effect.fnUntraced(function* <A>(
   return results.map(({ master, result }) => ({ master, answer: Option.getSuccess(result) }))
 })
 
-/**
- * Finds the server of an entry, and its remaining TTL in milliseconds. The user may lack the ACL permission to ask for
- * the TTL.
- */
+/** Finds the server of an entry, and its remaining TTL in milliseconds if the user's ACL allows `PTTL`. */
 export const locate = (env: CallEnvironment, key: string) =>
-  askInTime(env, undefined, [["pttl", key]]).pipe(
+  askWithDeadline(env, undefined, [["pttl", key]]).pipe(
     Effect.orElseSucceed(() => []),
     Effect.map(([reply]) => {
       const left = Number(reply)

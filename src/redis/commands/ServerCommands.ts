@@ -69,7 +69,6 @@ const metrics = <Row, I>(
     }))
   )
 
-/** The commands without a key. */
 export const serverCommands = (
   env: CallEnvironment
 ): Pick<GhostDBService, "flush" | "ping" | "nodeSize" | "leader" | "getSnitchMetrics" | "getWatchdogMetrics"> => ({

@@ -7,7 +7,7 @@ import * as Num from "effect/Number"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
 import type { Server } from "../servers/Server.ts"
 import type { CallEnvironment } from "./RedisCall.ts"
-import { askInTime } from "./ServerCall.ts"
+import { askWithDeadline } from "./ServerCall.ts"
 
 /** Matches the start of a line of `CLUSTER NODES`. Only the line of the answering node lists moving slots. */
 const nodeLine = /^(?<id>\w+) (?<ip>\S*?):(?<port>\d+)@\d+(?:,(?<hostname>[^, ]*))?/gm
@@ -16,7 +16,7 @@ const movingSlot = /\[\d+->-(\w+)\]/g
 /** What a master says of the slots. */
 export interface SlotView {
   /** Its own slots, as a text to compare. */
-  readonly own: string
+  readonly ownSlots: string
   readonly ownCount: number
   /** The number of slots that any node has. */
   readonly totalCount: number
@@ -52,20 +52,20 @@ const countOf = (ranges: ReadonlyArray<string>): number =>
 /** Outside a Cluster, the view is empty. */
 export const viewOf = (env: CallEnvironment, master: Server): Effect.Effect<SlotView, NoMoreServers> =>
   Effect.map(
-    env.servers.isCluster ? askInTime(env, master, [["cluster", "NODES"]]) : Effect.succeed([""]),
+    env.servers.isCluster ? askWithDeadline(env, master, [["cluster", "NODES"]]) : Effect.succeed([""]),
     ([reply]) => {
       const lines = String(reply).split("\n")
-      const own = rangesIn(lines.filter((line) => line.split(" ")[2]?.includes("myself")))
+      const ownSlots = rangesIn(lines.filter((line) => line.split(" ")[2]?.includes("myself")))
       return {
-        own: own.join(),
-        ownCount: countOf(own),
+        ownSlots: ownSlots.join(),
+        ownCount: countOf(ownSlots),
         totalCount: countOf(rangesIn(lines)),
         targets: () => targetsIn(env, master, String(reply))
       }
     }
   )
 
-/** Whether these masters have all slots between them, so that no slot has gone to a node that the client does not know. */
+/** Whether these masters have all slots between them, so that none has gone to a node unknown to the client. */
 export const haveAllSlots = (views: ReadonlyArray<SlotView>): boolean => {
   const count = Num.sumAll(views.map(({ ownCount }) => ownCount))
   return views.every(({ totalCount }) => totalCount <= count)

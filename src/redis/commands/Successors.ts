@@ -1,7 +1,8 @@
 /**
- * Expires a tag in one round trip, by replacing its **version**: the small entry against which the tag's entries are
- * checked. A new version must be later than the old one and live as long, so a script reads the old one on the server.
- * `successor` in `cache/tags/TagVersions.ts` has the same rules for a client that reads first.
+ * Expires a tag in one round trip, by replacing its **version** with a successor. A version is the small entry
+ * `{ at, id, until }` against which the tag's entries are checked: `at` is when the tag expired, and `until` is how
+ * long entries need the version. A successor must be later than the old version and live as long, so a script reads the
+ * old one on the server. `cache/tags/TagVersions.ts` has the same rules for a client that reads first.
  */
 import type { Entry, WriteOptions } from "../../core/backend/Backend.ts"
 import type { Written } from "../../core/model/Answer.ts"
@@ -29,7 +30,7 @@ local text = string.format('{"at":%.17g,"id":%s,"until":%.17g}', at, cjson.encod
 redis.call('SET', KEYS[1], text, 'EX', string.format('%d', ARGV[2] + math.ceil((ends - new['until']) / 1000)))
 return text`)
 
-/** The most versions of one write that go by script. For more, parsing them takes longer than the trip that it saves. */
+/** The most versions of one write that go by script. Parsing more takes longer than the saved round trip. */
 const maxVersions = 32
 
 /** After a refusal, the script is not tried for this many milliseconds, since each refusal costs a round trip. */
@@ -45,7 +46,7 @@ export class Successors {
   }
 
   /** Whether the script is currently the quicker way to replace so many versions. */
-  suits(count: number): boolean {
+  isFasterFor(count: number): boolean {
     return count <= maxVersions && this.now() >= this.pausedUntil
   }
 
@@ -58,7 +59,7 @@ export class Successors {
     const args = [text, `${Ttl.toSeconds(entry.ttl)}`, `${inheritsUntil}`]
     let stored = text
     return {
-      // After a failover, a version that differs from this checksum is removed. So it is taken of the stored text.
+      // After a failover, a version that differs from this checksum is removed, so it is that of the script's text.
       get checksum() {
         return checksumOf(stored)
       },

@@ -2,13 +2,15 @@
  * Remembers when the latest writes of keys were sent, so that a late write can tell whether it has been overtaken. The
  * time of arrival would not do: after a stall, each queued write would seem to have overtaken those behind it.
  *
- * The record is one string on each master. It has the time of the last flush, and then a hash table, whose buckets list
- * their most recently written keys. A key that has dropped out counts as not written, so that a busy server does not
- * refuse writes that are merely slow.
+ * The **record** is one string on each master. It has the time of the last flush, and then a hash table, whose buckets
+ * list their most recently written keys. A key that has dropped out counts as not written, so that a busy server does
+ * not refuse writes that are merely slow.
+ *
+ * The Lua here is spliced into the script of `Receipts.ts`, which defines `call` (`redis.pcall`), `find` and `sub`.
  */
 import { keptFor } from "../../core/model/IdempotencyKey.ts"
 
-/** What a write does. A `load` stores what nobody has written, so it overtakes nothing. */
+/** What a write does. A `load` only caches what the source has, so it makes no earlier write outdated. */
 export type WriteKind = "write" | "removal" | "load"
 
 /** The end of the record's key. It has the form of the keys that record writes' outcomes, so that scans skip it too. */
@@ -22,8 +24,8 @@ const fieldSize = 6
 const bucketSize = keysPerBucket * 2 * fieldSize
 
 /**
- * The Lua that tells whether a missing key may be created, given `isCluster`. It may not while its slot moves, since the
- * same key on both servers would stop the migration. Only then does `MGET` fail for two missing keys.
+ * The Lua that tells whether a missing key may be created, given `isCluster`. It may not while its slot moves, since
+ * the same key on both servers would stop the migration. Only then does `MGET` fail for two missing keys.
  */
 export const mayCreate = (key: string): string => `(not isCluster or not call('MGET', ${key}, ${key} .. '+').err)`
 
@@ -49,8 +51,8 @@ export const lookUpFlush = `
   local flushedAt = #head == ${fieldSize} and struct.unpack('>I${fieldSize}', head) or 0`
 
 /**
- * The Lua that records `writtenAt` after {@link lookUp}. It must follow the write, because a full server takes any write
- * once a script has made one.
+ * The Lua that records `writtenAt` after {@link lookUp}. It must follow the caller's write: once a script has written
+ * anything, a full server accepts its further writes.
  */
 export const remember = `
   if bucket ~= '' or call('PEXPIRE', record, '${keptFor}') == 1 or ${mayCreate("record")} then

@@ -15,18 +15,15 @@ const maxGets = 128
 
 /** Passes on what an `MGET` says of one key. A proxy that sends a `GET` for each key puts errors among the values. */
 const answer = (key: string, fault: Fault | undefined, value: unknown, onReply: OnReply): void => {
-  const own: Fault | undefined =
+  const keyFault: Fault | undefined =
     value instanceof Error ? { reason: "BadReply", detail: refusalOf(value, [key]) } : fault
-  if (own === undefined) onReply(undefined, value)
+  if (keyFault === undefined) onReply(undefined, value)
   // A lease is a list, and must be a miss, as it is for a server's own `MGET`.
-  else if (own.detail.startsWith("WRONGTYPE")) onReply(undefined, null)
-  else onReply(own, undefined)
+  else if (keyFault.detail.startsWith("WRONGTYPE")) onReply(undefined, null)
+  else onReply(keyFault, undefined)
 }
 
-/**
- * Whether the server may have refused an `MGET` because of only some of its keys, such as a key outside the user's
- * ACL permissions.
- */
+/** Whether an `MGET` may be refused for only some of its keys, such as one outside the user's ACL permissions. */
 const mayBeKeySpecific = (fault: Fault): boolean =>
   fault.reason === "BadReply" && !isTransient(fault) && !lacksCommand(fault)
 
@@ -47,16 +44,16 @@ export const mget = (to: Sender, keys: Array<string>, callbacks: Array<OnReply>)
 export const batched = (to: Sender): ServerConnection["get"] => {
   let keys: Array<string> = []
   let callbacks: Array<OnReply> = []
-  const post = () => {
+  const flush = () => {
     if (keys.length === 0) return
     mget(to, keys, callbacks)
     keys = []
     callbacks = []
   }
   return (key, onReply) => {
-    if (keys.length === 0) process.nextTick(post)
+    if (keys.length === 0) process.nextTick(flush)
     keys.push(key)
     callbacks.push(onReply)
-    if (keys.length === maxGets) post()
+    if (keys.length === maxGets) flush()
   }
 }

@@ -23,9 +23,7 @@ export const selectedBy = (client: Redis): number | undefined => {
   return Predicate.hasProperty(condition, "select") ? Number(condition.select) : undefined
 }
 
-/**
- * Returns a warning for each private member of `ioredis` that a program's client lacks, which names the consequence.
- */
+/** A warning for each private member of `ioredis` that a program's client lacks, which names the consequence. */
 export const missingIn = (client: Redis | Cluster): ReadonlyArray<string> => {
   const lacks = (member: string, cost: string) => [`GhostDB: this version of ioredis has no ${member}, so ${cost}`]
   if (isCluster(client)) {

@@ -1,7 +1,9 @@
 /**
- * The names of keys on Redis. An entry that was made of another cached key records that key's version, a small entry
- * which each write of the key removes. The version gets the key as its hash tag, so that both have one slot, and one
- * script can do both. A key with braces of its own passes its hash tag on, if it has one.
+ * Maps the package's keys to their **names** on Redis, which begin with the client's prefix.
+ *
+ * An entry that was computed from another cached key records that key's **version**, a small entry which each write of
+ * the key removes. The version's name has the key's name as its hash tag, so that both are in one slot, and one script
+ * can write both. A name with braces of its own passes its hash tag on, if it has one.
  */
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 

@@ -16,9 +16,8 @@ import type { OnReply, ServerConnection } from "./Connection.ts"
 export const leasePrefix = "ghostdb-claim:"
 
 /**
- * The most loads that can hold one lease at a time. With more, the lease's list starts anew. Otherwise holders that
- * never release it, such as killed processes, could let the list of a key that is asked for all the time grow without
- * end.
+ * The most loads that can hold one lease. With more, the lease's list starts anew. Otherwise holders that never release
+ * it, such as killed processes, could let the list of a hot key grow without end.
  */
 const maxHolders = 256
 
@@ -136,7 +135,7 @@ local loaded = '\\t\\r\\t\\r \\r'
 /** How long a lease lives, in milliseconds. A value that takes longer to load is not stored. */
 export const lifetime = 3_600_000
 
-/** Takes the first two arguments of {@link lease}, and begins a watch. One that nobody ends gives way to later ones. */
+/** Takes the first two arguments of {@link lease}, and begins a watch. A full list drops its oldest watch. */
 export const watch = new Script(`${nameWatches}
 local count = redis.pcall('RPUSH', watches, ARGV[1])
 if type(count) == 'table' then return nil end
@@ -148,9 +147,7 @@ return ARGV[1]`)
 export const unwatch = new Script(`${nameWatches}
 redis.pcall('LREM', watches, 1, ARGV[1])`)
 
-/**
- * Takes the id of a watch, ends it, and removes the key if it has a lease, or a value that was loaded under a watch.
- */
+/** Takes the id of a watch and ends it. Removes the key if it has a lease, or a value loaded under a watch. */
 export const removeLoaded = new Script(`${unwatch.text}${inspectKey}
 if not (found or text) or text and not string.find(string.sub(text, -46), loaded .. '[ \\t]*$') then return 0 end
 redis.call('UNLINK', key)
@@ -171,9 +168,12 @@ return 1`
 export const fill = new Script(`${inspectKey}
 if ${content} ~= ARGV[1] then return 0 end${store}`)
 
-/** This is {@link fill} for plain JSON. It looks for watches by `PEXPIRE`, which the server does not count as a read. */
+/** {@link fill} for plain JSON. It looks for watches by `PEXPIRE`, which the server does not count as a read. */
 export const fillPlain = new Script(`${nameWatches}
 if redis.pcall('PEXPIRE', watches, '${lifetime}') == 1 then ARGV[2] = ARGV[2] .. loaded end${fill.text}`)
+
+/** The first argument of the scripts that take the arguments of {@link fill}, but check no lease. */
+export const noLease = ""
 
 /** Takes the arguments of {@link fill}, and stores the text whatever the key holds. */
 export const put = new Script(`

@@ -24,58 +24,59 @@ export const entryArgs = (text: string | Buffer, seconds: number) =>
   seconds === Ttl.forever ? [text] : [text, `${seconds}`]
 
 /**
- * The fence that a load holds for its lease on a key. `found` is the reply of the lease script, and `client`,
- * `lossEvents` and `generation` let `isInvalidated` tell whether the server may have lost writes since. It is turned
- * into text only when it leaves the process, as through a gateway.
+ * The fence that a load holds for its lease. `keyContent` is what the leased key held: the lease's id, or the hash of
+ * an entry. `clientId`, `lossEvents` and `generation` let `isInvalidated` tell whether the server may have lost writes
+ * since. The fence is turned into text only when it leaves the process, as through a gateway.
  */
 class Lease implements Fence {
-  readonly client: string | undefined
+  readonly clientId: string | undefined
   readonly lossEvents: number
-  readonly found: string | undefined
+  readonly keyContent: string | undefined
   readonly generation: number
-  /** Whether it is for a value that cannot say by itself that it was loaded. */
-  readonly isPlain: boolean
+  /** Whether the loaded value is stored as bare JSON, which does not show whether it was loaded or put. */
+  readonly isPlainJson: boolean
 
   constructor(
-    client: string | undefined,
+    clientId: string | undefined,
     lossEvents: number,
-    found: string | undefined,
+    keyContent: string | undefined,
     generation: number,
-    isPlain: boolean
+    isPlainJson: boolean
   ) {
-    this.client = client
+    this.clientId = clientId
     this.lossEvents = lossEvents
-    this.found = found
+    this.keyContent = keyContent
     this.generation = generation
-    this.isPlain = isPlain
+    this.isPlainJson = isPlainJson
   }
 
   /** Gateways read this text: they skip the constant 0, and find the other words by their positions. */
   get text(): string {
-    return `redis ${this.client} ${this.lossEvents} 0 ${this.found} ${this.generation}${this.isPlain ? " plain" : ""}`
+    return `redis ${this.clientId} ${this.lossEvents} 0 ${this.keyContent} ${this.generation}${this.isPlainJson ? " plain" : ""}`
   }
 }
 
-const partsOf = (fence: Fence): Lease => {
+const leaseOf = (fence: Fence): Lease => {
   if (fence instanceof Lease) return fence
-  const [, client, lossEvents, , found, generation, kind] = fence.text.split(" ")
-  return new Lease(client, Number(lossEvents), found, Number(generation), kind === "plain")
+  const [, clientId, lossEvents, , keyContent, generation, kind] = fence.text.split(" ")
+  return new Lease(clientId, Number(lossEvents), keyContent, Number(generation), kind === "plain")
 }
 
 /** The fence for an `add`, which may replace a lease but no entry. A fence that was taken on an entry is broken. */
-export const forAdd = (fence: Fence): Fence => (partsOf(fence).found?.startsWith(Scripts.leasePrefix) ? fence : broken)
+export const forAdd = (fence: Fence): Fence =>
+  leaseOf(fence).keyContent?.startsWith(Scripts.leasePrefix) ? fence : broken
 
 /** The script that stores a value under a fence. */
-export const fillFor = (fence: Fence): Scripts.Script => (partsOf(fence).isPlain ? Scripts.fillPlain : Scripts.fill)
+export const fillScriptFor = (fence: Fence): Scripts.Script =>
+  leaseOf(fence).isPlainJson ? Scripts.fillPlain : Scripts.fill
 
-/** The leases of one client. */
 export class Leases {
-  private readonly client = randomUUID()
+  private readonly clientId = randomUUID()
   /** Counts the events, such as failovers and restarts, in which any server may have lost writes. */
   private lossEvents = 0
   /** The generation of each server: a unique number, which is replaced when the server may have lost writes. */
   private readonly generations = new WeakMap<Server, number>()
-  private count = 0
+  private nextNumber = 0
   private hasLeased = false
   private readonly throttle = new LogThrottle()
   /** Since when the server has refused scripts, and when it is asked again; undefined while it runs them. */
@@ -83,19 +84,14 @@ export class Leases {
   /** The warnings that have come up, each with whether it has been logged yet. */
   private readonly warnings = new Map<string, boolean>()
 
-  /**
-   * Invalidates the fences of a server, since the server or its successor may again have a lease that a write had
-   * removed.
-   */
+  /** Invalidates a server's fences, since a lease that a write had removed may be back there or on its successor. */
   invalidateFences(server: Server): void {
     this.lossEvents++
     this.generations.delete(server)
   }
 
-  /**
-   * Whether loads take leases. It is false from the time that the server refuses scripts until it runs a script again.
-   */
-  get areTaken(): boolean {
+  /** False from the time that the server refuses scripts until it runs a script again. */
+  get areAvailable(): boolean {
     return this.refusal === undefined
   }
 
@@ -105,9 +101,12 @@ export class Leases {
   }
 
   /**
-   * Leases a key before its value is loaded. An `"exact"` entry records its own expiry, so the server may keep it until
-   * the load is over; a `"plain"` one is the bare JSON. A `"watch"` leaves the key alone, and lets a removal that is
-   * repeated after an SQL commit tell a value loaded meanwhile from a put one. The reply is a fence, if there is one.
+   * Leases a key before its value is loaded, and replies with the fence, if there is one. `kind` is one of:
+   *
+   * - `"exact"`: the entry records its own expiry, so the server may keep the old one until the load is over.
+   * - `"plain"`: the entry is the bare JSON.
+   * - `"watch"`: nothing is loaded, and the key is left alone. Until the watch ends, loads mark the values that they
+   *   store, so that a removal which is repeated after an SQL commit can tell them from values that were put.
    */
   take(
     route: Route,
@@ -115,25 +114,29 @@ export class Leases {
     kind: "exact" | "plain" | "watch",
     onReply: (fault: Fault | undefined, fence: Fence | undefined) => void
   ): void {
-    const { client, lossEvents } = this
+    const { clientId, lossEvents } = this
     const [script, prefix] =
       kind === "watch" ? [Scripts.watch, Scripts.watchPrefix] : [Scripts.lease, Scripts.leasePrefix]
-    const args = [`${prefix}${client}:${this.count++}`, `${Scripts.lifetime}`, ...(kind === "exact" ? ["exact"] : [])]
-    const isPlain = kind === "plain" && !ReservedKeys.namesTagVersion(key)
+    const args = [
+      `${prefix}${clientId}:${this.nextNumber++}`,
+      `${Scripts.lifetime}`,
+      ...(kind === "exact" ? ["exact"] : [])
+    ]
+    const isPlainJson = kind === "plain" && !ReservedKeys.namesTagVersion(key)
     script.run(route, key, args, (fault, reply) => {
       if (fault === undefined) {
         this.hasLeased = true
         this.refusal = undefined
       }
       if (typeof reply !== "string") return onReply(fault, undefined)
-      onReply(fault, new Lease(client, lossEvents, reply, this.generationOf(route.server), isPlain))
+      onReply(fault, new Lease(clientId, lossEvents, reply, this.generationOf(route.server), isPlainJson))
     })
   }
 
   /** What the key must still hold for a write with this fence; undefined if the fence cannot hold. */
   expectedBy(fence: Fence, route: Route): string | undefined {
-    const parts = partsOf(fence)
-    return this.isInvalidated(parts, route) ? undefined : parts.found
+    const lease = leaseOf(fence)
+    return this.isInvalidated(lease, route) ? undefined : lease.keyContent
   }
 
   /** Asks whether the key has not been written since the fence was taken. The reply is 1 if so. */
@@ -148,19 +151,16 @@ export class Leases {
    * nobody waits for it: a second `LREM` would take another load's share, and a lease that stays expires by itself.
    */
   release(connection: ServerConnection, key: string, fence: Fence): void {
-    const { found } = partsOf(fence)
-    if (found?.startsWith(Scripts.leasePrefix) !== true) return
+    const { keyContent } = leaseOf(fence)
+    if (keyContent?.startsWith(Scripts.leasePrefix) !== true) return
     const onReply: OnReply = (fault) => {
       if (fault !== undefined && lacksCommand(fault)) this.warn(noRelease)
     }
-    if (found.startsWith(Scripts.watchPrefix)) Scripts.unwatch.run(connection, key, [found], onReply)
-    else connection.send("lrem", [key, "1", found], onReply)
+    if (keyContent.startsWith(Scripts.watchPrefix)) Scripts.unwatch.run(connection, key, [keyContent], onReply)
+    else connection.send("lrem", [key, "1", keyContent], onReply)
   }
 
-  /**
-   * Handles a failed lease, and returns the fence that the load uses instead. That is `broken`, so its value is not
-   * stored: nothing would show a write during the load.
-   */
+  /** Handles a failed lease. The load gets a `broken` fence and stores nothing, since a write would go unnoticed. */
   afterFailure({ failures }: NoMoreServers, time: number): Fence {
     if (!failures.some((fault) => this.refusesScripts(fault))) {
       const refusal = failures.find(({ reason }) => reason === "BadReply")
@@ -175,7 +175,7 @@ export class Leases {
   }
 
   /** Logs the warnings that have come up, each once. */
-  warning(): Effect.Effect<void> {
+  logNewWarnings(): Effect.Effect<void> {
     if (this.warnings.size === 0) return Effect.void
     return Effect.suspend(() => {
       const due = [...this.warnings].flatMap(([warning, isLogged]) => (isLogged ? [] : warning))
@@ -185,7 +185,7 @@ export class Leases {
   }
 
   private generationOf(server: Server): number {
-    const generation = this.generations.get(server) ?? this.count++
+    const generation = this.generations.get(server) ?? this.nextNumber++
     this.generations.set(server, generation)
     return generation
   }
@@ -195,14 +195,12 @@ export class Leases {
    * moves. But once any server may have lost writes, the fence is valid only on the server that gave it, and only if
    * that server has lost none.
    */
-  private isInvalidated({ client, lossEvents, generation }: Lease, { server }: Route): boolean {
+  private isInvalidated({ clientId, lossEvents, generation }: Lease, { server }: Route): boolean {
     // Only this client's fences can be judged: behind a load balancer, one gateway gets the fences of another.
-    return client === this.client && lossEvents !== this.lossEvents && generation !== this.generationOf(server)
+    return clientId === this.clientId && lossEvents !== this.lossEvents && generation !== this.generationOf(server)
   }
 
-  /**
-   * Warns that a server refuses writes. Reads still work there, so nothing else would tell that caching has stopped.
-   */
+  /** Reads still work on a server that refuses writes, so only this warning tells that caching has stopped. */
   private warnOfRefusal({ detail, node }: NodeFailure, time: number): void {
     const message = "GhostDB: loaded values are not cached, because Redis refuses writes"
     if (this.throttle.admit(message, time, node)) this.warnings.set(`${message}: ${detail} (${node})`, false)

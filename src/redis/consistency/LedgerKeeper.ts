@@ -2,10 +2,15 @@
  * Notices the Redis masters that may lack removals, after a restart from a snapshot or a replica's promotion, and
  * begins a new **epoch** for their keys. Each loaded entry records its epoch, and one of an earlier epoch is a miss.
  *
- * The **ledger** lists those epochs (`core/backend/FaultEpochs.ts`), and each master has a copy. A **history** is a run
- * of writes on one server, which each restart and promotion ends. A copy's `holder` is `<history>@<time>`: the history
- * that it accounts for, and since when. So only the first client to meet a fault begins an epoch. A master's copy is
- * read ahead of all other commands on a connection, so no read has to wait for it.
+ * The **ledger** maps each **scope** (all keys, or a master's slots) to its latest epoch, and each master stores a
+ * copy. A **history** is a run of writes on one server, which each restart and promotion ends. A copy's `holder` is
+ * `<history>@<time>`: the history whose start the ledger has **accounted for**, and since when. For example:
+ *
+ * 1. A master restarts from a snapshot, so its history is new, and its copy names the old one.
+ * 2. The first client to connect sees that, begins an epoch, and stores a copy that names the new history.
+ * 3. Later clients find the history accounted for, and only merge the copy into their own ledger.
+ *
+ * A master's copy is read ahead of all other commands on a connection, so no read has to wait for it.
  */
 
 import type * as Clock from "effect/Clock"
@@ -19,7 +24,7 @@ import { mget } from "../connection/Gets.ts"
 import * as KeyNames from "../connection/KeyNames.ts"
 import { type Address, nameOf } from "../discovery/MasterSource.ts"
 import { slotOf } from "../servers/ClusterRoute.ts"
-import { type History, inherits } from "../servers/Info.ts"
+import { type History, hasAllWritesOf } from "../servers/Info.ts"
 import type { Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
 import type { Warn } from "./Repairs.ts"
@@ -32,16 +37,16 @@ const slotsPrefix = "slots "
 const warning =
   "GhostDB: Redis may have lost removals in a restart or a failover, so values that were loaded before are loaded again. With appendonly yes, a restart keeps them"
 
-/** One connection to a master. */
+/** What is known of a master for as long as one connection to it lasts. */
 interface Visit {
   readonly connection: Connection
   readonly address: Address | undefined
   readonly history: History | undefined
-  /** This is by the platform's monotonic clock, since it is compared with a server's uptime. */
-  readonly since: number
-  /** This is set until the client knows whether the master lacks removals. */
+  /** When the visit began, by the platform's monotonic clock, since it is compared with a server's uptime. */
+  readonly seenAt: number
+  /** Set while the client hides the master's entries, until it knows whether the master lacks removals. */
   unhide: (() => void) | undefined
-  isBusy: boolean
+  isReading: boolean
 }
 
 /** The last visit to a master whose keys another server has taken over. */
@@ -52,9 +57,11 @@ interface Predecessor extends Visit {
 export class LedgerKeeper implements Keeper {
   readonly faultEpochs: FaultEpochs
   /**
-   * A new client takes a master without a copy for one that has just had its fault. Redis tells the last use of a key
-   * by whole seconds, so these reads keep a copy as recent as any entry, and soon write an evicted one again. Dating an
-   * epoch by the server's start would not do: it knows neither a promotion nor the later epochs of a lost copy.
+   * After a fault, the copies are read this often, in milliseconds, to keep Redis from evicting them. A new client
+   * would take a master without a copy for one that has just had its fault, and begin another epoch. Redis counts the
+   * last use of a key in whole seconds, so these reads keep a copy as recent as any entry, and an evicted copy is soon
+   * written again. Dating an epoch by the server's start would not do: that misses promotions, and the later epochs of
+   * a lost copy.
    */
   readonly keepAlive = 500
   readonly #servers: Servers
@@ -63,10 +70,10 @@ export class LedgerKeeper implements Keeper {
   readonly #warn: Warn
   readonly #visits = new Map<Server, Visit>()
   readonly #predecessors = new WeakMap<Server, Predecessor>()
-  /** The ids of the histories that the client's ledger accounts for, and of those that the client has left since. */
-  readonly #accounted = new Set<string>()
-  readonly #left = new Set<string>()
-  /** The questions to former masters, which reads wait for. */
+  /** The ids of the histories that the client's ledger accounts for, and of those whose servers were replaced. */
+  readonly #accountedHistories = new Set<string>()
+  readonly #formerHistories = new Set<string>()
+  /** The running requests of `#askPredecessor`. Reads wait for them. */
   readonly #inquiries = new Set<Promise<unknown>>()
 
   constructor(servers: Servers, prefix: string, clock: Clock.Clock, warn: Warn) {
@@ -94,7 +101,7 @@ export class LedgerKeeper implements Keeper {
   }
 
   sync(onRead: () => void): void {
-    for (const master of this.#servers.masters) this.#read(master)
+    for (const master of this.#servers.masters) this.#readCopy(master)
     if (this.#inquiries.size === 0) onRead()
     else void Promise.all(this.#inquiries).then(onRead)
   }
@@ -108,14 +115,14 @@ export class LedgerKeeper implements Keeper {
       this.#visits.delete(server)
     }
     for (const master of this.#servers.masters) {
-      if (this.#visits.get(master)?.connection !== master.connection) this.#read(master)
+      if (this.#visits.get(master)?.connection !== master.connection) this.#readCopy(master)
     }
   }
 
   onPossibleLoss(server: Server, successors: ReadonlyArray<Server>): void {
     const visit = this.#visits.get(server)
     if (visit === undefined) return
-    // A server that was never judged passes its own predecessor on.
+    // If the server was replaced before its own check had ended, its successors are compared with its predecessor.
     const predecessor = this.#predecessors.get(server) ?? { ...visit, lastWriteAt: server.writes.lastAt }
     for (const successor of successors) this.#predecessors.set(successor, predecessor)
   }
@@ -130,38 +137,39 @@ export class LedgerKeeper implements Keeper {
     if (before?.connection === connection) return before
     before?.unhide?.()
     const { address, history } = master
-    const isSuspect =
+    const needsCheck =
       history !== undefined &&
-      (this.#predecessors.has(master) || (!history.isWhole && !this.#accounted.has(history.id)))
-    const unhide = isSuspect ? this.faultEpochs.hideLocally(this.#scopeOf(master)) : undefined
-    const visit = { connection, address, history, since: performance.now(), unhide, isBusy: false }
+      (this.#predecessors.has(master) || (!history.hasCompleteStart && !this.#accountedHistories.has(history.id)))
+    const unhide = needsCheck ? this.faultEpochs.hideLocally(this.#scopeOf(master)) : undefined
+    const visit = { connection, address, history, seenAt: performance.now(), unhide, isReading: false }
     this.#visits.set(master, visit)
     return visit
   }
 
-  #read(master: Server): void {
+  #readCopy(master: Server): void {
     const { connection } = master
     const key = connection && this.#servers.keyOn(master, `${this.#prefix}${Ledger.key}`)
     if (connection === undefined || key === undefined) return
     const visit = this.#visit(master, connection)
-    if (visit.isBusy) return
-    visit.isBusy = true
+    if (visit.isReading) return
+    visit.isReading = true
     const onReply: OnReply = (fault, text) => {
-      visit.isBusy = false
+      visit.isReading = false
       if (master.connection !== connection) return
-      if (!isFinal(fault)) return this.faultEpochs.retryOnNextRead()
+      if (!needsNoRetry(fault)) return this.faultEpochs.retryOnNextRead()
       const copy = Ledger.fromJson(typeof text === "string" ? (parse(text) ?? null) : null)
       const { latest } = this.faultEpochs
       this.faultEpochs.merge(copy.ledger)
       const end = (mayLackRemovals: boolean) => {
         if (master.connection !== connection) return
-        this.#settle(master, visit, mayLackRemovals)
-        this.#write(master, visit, key, copy)
-        // In a Cluster, the other masters get the news too, since slots and tags cross between them.
+        this.#conclude(master, visit, mayLackRemovals)
+        this.#writeCopy(master, visit, key, copy)
+        // In a Cluster, a new epoch also goes to the other masters' copies, since slots and tags cross between them.
         if (this.faultEpochs.latest === latest) return
-        for (const other of this.#servers.masters) if (other !== master) this.#read(other)
+        for (const other of this.#servers.masters) if (other !== master) this.#readCopy(other)
       }
-      if (visit.unhide !== undefined && this.#mayLackRemovals(master, visit, copy)) this.#inquire(master, visit, end)
+      if (visit.unhide !== undefined && this.#mayLackRemovals(master, visit, copy))
+        this.#askPredecessor(master, visit, end)
       else end(false)
     }
     // Outside a Cluster, the reads of one turn share a request.
@@ -170,63 +178,73 @@ export class LedgerKeeper implements Keeper {
   }
 
   /** Whether a master may lack removals that the ledger does not account for. */
-  #mayLackRemovals(master: Server, { history, since }: Visit, copy: Ledger.Copy): boolean {
+  #mayLackRemovals(master: Server, { history, seenAt }: Visit, copy: Ledger.Copy): boolean {
     if (history === undefined || history.isReplica) return false
     const before = this.#predecessors.get(master)
-    const isOther = before?.history !== undefined && before.history.id !== history.id
-    if (isOther && this.#left.has(history.id)) return true
-    const ranBeside = isOther && (history.parent !== undefined || since - history.uptime < before.since)
-    if (history.isWhole) return ranBeside
+    const isOtherHistory = before?.history !== undefined && before.history.id !== history.id
+    // The client is back on a server that it had left, which lacks what was removed elsewhere meanwhile.
+    if (isOtherHistory && this.#formerHistories.has(history.id)) return true
+    // A promoted replica ran beside its predecessor, and so did a server that started before that was first seen.
+    const mayHaveOverlapped =
+      isOtherHistory && (history.parent !== undefined || seenAt - history.uptime < before.seenAt)
+    if (history.hasCompleteStart) return mayHaveOverlapped
     const accountedAt = accountedSince(copy, history)
     // Another client has dealt with the fault, but this one may have gone on writing to the former master.
-    return accountedAt === undefined ? !this.#accounted.has(history.id) : ranBeside && before.lastWriteAt > accountedAt
+    return accountedAt === undefined
+      ? !this.#accountedHistories.has(history.id)
+      : mayHaveOverlapped && before.lastWriteAt > accountedAt
   }
 
-  /** Asks a promoted master's predecessor whether anything is missing. Without an answer, something may be. */
-  #inquire(master: Server, visit: Visit, end: (mayLackRemovals: boolean) => void): void {
+  /** Asks a promoted master's predecessor for writes that the master lacks. No answer counts as missing writes. */
+  #askPredecessor(master: Server, visit: Visit, end: (mayLackRemovals: boolean) => void): void {
     const { history } = visit
     const { address, unhide, history: former } = this.#predecessors.get(master) ?? {}
-    const isElsewhere = address !== undefined && nameOf(address) !== nameOf(master.address ?? address)
-    if (history?.parent === undefined || former === undefined || unhide !== undefined || !isElsewhere) {
+    const isUnchecked = unhide !== undefined
+    const hasOtherAddress = address !== undefined && nameOf(address) !== nameOf(master.address ?? address)
+    if (history?.parent === undefined || former === undefined || isUnchecked || !hasOtherAddress) {
       end(true)
       return
     }
-    visit.isBusy = true
-    const inquiry = this.#servers.historyAt(address).then((final) => {
+    visit.isReading = true
+    const inquiry = this.#servers.historyAt(address).then((formerNow) => {
       this.#inquiries.delete(inquiry)
-      visit.isBusy = false
-      end(final?.runId !== former.runId || !inherits(history, final))
+      visit.isReading = false
+      end(formerNow?.runId !== former.runId || !hasAllWritesOf(history, formerNow))
     })
     this.#inquiries.add(inquiry)
     this.faultEpochs.expire()
   }
 
-  #settle(master: Server, visit: Visit, mayLackRemovals: boolean): void {
-    const left = this.#predecessors.get(master)?.history?.id
+  /** Ends a master's check: begins an epoch if it may lack removals, and stops hiding its entries. */
+  #conclude(master: Server, visit: Visit, mayLackRemovals: boolean): void {
+    const formerId = this.#predecessors.get(master)?.history?.id
     this.faultEpochs.settle(...(mayLackRemovals ? [this.#scopeOf(master)] : []))
     if (mayLackRemovals) this.#warn(warning, { node: master.name })
-    if (visit.history !== undefined) this.#accounted.add(visit.history.id)
-    if (left !== undefined && left !== visit.history?.id) this.#left.add(left)
+    if (visit.history !== undefined) this.#accountedHistories.add(visit.history.id)
+    if (formerId !== undefined && formerId !== visit.history?.id) this.#formerHistories.add(formerId)
     this.#predecessors.delete(master)
     visit.unhide?.()
     visit.unhide = undefined
   }
 
   /** Replaces a master's copy if that is behind. A server that has had no fault gets none. */
-  #write(master: Server, { history }: Visit, key: string, copy: Ledger.Copy): void {
+  #writeCopy(master: Server, { history }: Visit, key: string, copy: Ledger.Copy): void {
     const { ledger } = this.faultEpochs
-    const isNew = history?.isWhole === false && accountedSince(copy, history) === undefined
+    const isNew = history?.hasCompleteStart === false && accountedSince(copy, history) === undefined
     const holder = isNew ? `${history.id}@${this.#clock.currentTimeMillisUnsafe()}` : copy.holder
     if (history?.isReplica === true || (holder === copy.holder && Ledger.isSame(ledger, copy.ledger))) return
     master.send("set", [key, JSON.stringify(Ledger.toJson({ ledger, holder }))], () => {})
   }
 }
 
-/** Since when a copy accounts for a history. A master's id loses its promotion once it has had no replica for an hour. */
+/**
+ * Since when a copy accounts for a history; undefined if it does not. A promoted master's id is `<run>/<offset>`, and
+ * shrinks to `<run>` once the master has had no replica for an hour.
+ */
 const accountedSince = ({ holder }: Ledger.Copy, { id }: History): number | undefined => {
-  const [own = "", time] = holder.split("@")
-  return own === id || own.startsWith(`${id}/`) ? Number(time) : undefined
+  const [holderId = "", time] = holder.split("@")
+  return holderId === id || holderId.startsWith(`${id}/`) ? Number(time) : undefined
 }
 
 /** A user who may not read the copy goes on without it. After any other failure, it is read again. */
-const isFinal = (fault: Fault | undefined): boolean => fault === undefined || isForbidden(fault.detail)
+const needsNoRetry = (fault: Fault | undefined): boolean => fault === undefined || isForbidden(fault.detail)

@@ -7,8 +7,8 @@
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 
 /**
- * The marker that must go if the absence of `key` stands for an invalidation. It has the same prefix as that key. It is
- * undefined unless the key is that of a tag version, and in a Cluster, which has no local values.
+ * The marker to remove when a missing `key` stands for an invalidation. It has the same prefix as `key`. It is
+ * undefined unless `key` is that of a tag version, and in a Cluster, where no values live only in memory.
  */
 export const markerFor = (key: string, { isCluster }: { readonly isCluster: boolean }): string | undefined =>
   isCluster || !ReservedKeys.namesTagVersion(key)

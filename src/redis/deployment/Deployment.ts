@@ -9,7 +9,7 @@ export interface Deployment {
   readonly name: string
   readonly settings: Settings
   readonly db: number
-  /** Whether database 0 is used if `db` is refused, as it does for the Cluster client of `ioredis`. */
+  /** Whether database 0 is used if `db` is refused, as the Cluster client of `ioredis` does. */
   readonly isDbOptional?: boolean
   readonly isCluster: boolean
   readonly isUnderSentinel: boolean

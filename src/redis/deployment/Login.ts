@@ -17,7 +17,7 @@ import type { Renewed, Text } from "../RedisOptions.ts"
 /** Runs an Effect, such as one that the user has given as `username` or `password`, and returns its promise. */
 export type Run = <A>(effect: Effect.Effect<A, unknown>, options?: { readonly signal: AbortSignal }) => Promise<A>
 
-type Given = Text | Renewed | undefined
+type Source = Text | Renewed | undefined
 
 export interface Login {
   /** Gives the credentials for a new connection, or is rejected with a `LoginError`. */
@@ -44,17 +44,17 @@ const unanswered = "the function or Effect that provides it has not returned"
 
 const failing = "GhostDB: the password for Redis cannot be renewed, so new connections try the last one"
 
-const isProvider = (given: Given): given is Renewed => Effect.isEffect(given) || Predicate.isFunction(given)
+const isProvider = (source: Source): source is Renewed => Effect.isEffect(source) || Predicate.isFunction(source)
 
 const textOf = (text: Text | undefined) => (Redacted.isRedacted(text) ? Redacted.value(text) : text)
 
-const current = (given: Given): Effect.Effect<string | undefined, unknown> =>
-  isProvider(given)
+const readSource = (source: Source): Effect.Effect<string | undefined, unknown> =>
+  isProvider(source)
     ? Effect.map(
-        Effect.isEffect(given) ? given : Effect.tryPromise({ try: async () => given(), catch: (error) => error }),
+        Effect.isEffect(source) ? source : Effect.tryPromise({ try: async () => source(), catch: (error) => error }),
         textOf
       )
-    : Effect.succeed(textOf(given))
+    : Effect.succeed(textOf(source))
 
 /** Names an error and its cause. Other members are left out, because they may hold a secret. */
 const describe = (error: unknown, depth = 0): string => {
@@ -73,7 +73,7 @@ interface Call {
 }
 
 class RenewedLogin implements Login {
-  private readonly given: Effect.Effect<Credentials, unknown>
+  private readonly source: Effect.Effect<Credentials, unknown>
   private readonly timeouts: Timeouts
   private readonly run: Run
   /** The answer of the latest call that has returned, and when that call began. */
@@ -86,12 +86,12 @@ class RenewedLogin implements Login {
   /** Until this time, a new connection reuses the outcome of the latest call for credentials, and makes no new call. */
   private cooldownUntil = -Infinity
   /** Whether a connection has had to wait for credentials since the function last answered. */
-  private isNeeded = false
+  private isAwaited = false
   /** Resolves the call that is under way with credentials. */
   private answer: (credentials: Credentials) => void = () => {}
 
-  constructor(given: Effect.Effect<Credentials, unknown>, timeouts: Timeouts, run: Run) {
-    this.given = given
+  constructor(source: Effect.Effect<Credentials, unknown>, timeouts: Timeouts, run: Run) {
+    this.source = source
     this.timeouts = timeouts
     this.run = run
   }
@@ -105,7 +105,7 @@ class RenewedLogin implements Login {
   }
 
   readonly fault = (): Fault | undefined =>
-    this.isNeeded ? faultOf(this.error ?? new LoginError(unanswered)) : undefined
+    this.isAwaited ? faultOf(this.error ?? new LoginError(unanswered)) : undefined
 
   readonly interrupt = (): void => {
     // The last credentials are dropped first, so that the interrupted call's failure is not logged.
@@ -119,7 +119,7 @@ class RenewedLogin implements Login {
 
   /** Waits for new credentials, since there are none yet or a server has refused the last ones. */
   private renewed(): Promise<Credentials> {
-    this.isNeeded = true
+    this.isAwaited = true
     return this.error !== undefined && this.isCoolingDown ? Promise.reject(this.error) : this.ask().answer
   }
 
@@ -133,7 +133,7 @@ class RenewedLogin implements Login {
       this.start(fail)
       // After `attemptTimeout` the function is called a second time, since commands are failing by then, and often only
       // one request to the token service is stuck.
-      after(this.timeouts.attemptTimeout, () => this.isNeeded && this.start(() => {}))
+      after(this.timeouts.attemptTimeout, () => this.isAwaited && this.start(() => {}))
       after(this.timeouts.deadline, () => fail(unanswered))
     })
     const promptAnswer = new Promise<Credentials | undefined>((resolve) => {
@@ -150,7 +150,7 @@ class RenewedLogin implements Login {
     const [askedAt, interruption] = [performance.now(), new AbortController()]
     const cancel = later(this.timeouts.deadline + interruptGrace, () => interruption.abort())
     this.running.add(interruption)
-    this.run(Effect.exit(this.given), { signal: interruption.signal })
+    this.run(Effect.exit(this.source), { signal: interruption.signal })
       .then(
         (exit) =>
           Exit.isSuccess(exit) ? this.answered(exit.value, askedAt) : onFailure(describe(Cause.squash(exit.cause))),
@@ -178,13 +178,12 @@ class RenewedLogin implements Login {
     this.call = undefined
     this.error = undefined
     this.failures = 0
-    this.isNeeded = false
+    this.isAwaited = false
     this.answer(credentials)
   }
 
   private failed(detail: string): LoginError {
-    // The failure is logged only if earlier credentials exist. Otherwise there is no connection, and the log of that
-    // outage has the cause.
+    // Without earlier credentials there is no connection, and the log of that outage already has the cause.
     if (this.last !== undefined && this.error === undefined) {
       void this.run(Effect.annotateLogs(Effect.logWarning(failing), { detail }))
     }
@@ -197,9 +196,9 @@ class RenewedLogin implements Login {
   }
 }
 
-export const make = (username: Given, password: Given, timeouts: Timeouts, run: Run): Login =>
+export const make = (username: Source, password: Source, timeouts: Timeouts, run: Run): Login =>
   isProvider(username) || isProvider(password)
-    ? new RenewedLogin(Effect.all({ username: current(username), password: current(password) }), timeouts, run)
+    ? new RenewedLogin(Effect.all({ username: readSource(username), password: readSource(password) }), timeouts, run)
     : {
         credentials: async () => ({ username: textOf(username), password: textOf(password) }),
         fault: () => undefined,

@@ -41,22 +41,22 @@ const certificateProblem = ({ tls: { ca = [], cert, key } }: Settings): string |
 }
 
 /** Finds out by trial whether the Sentinels need a password and TLS, where the options do not say. */
-const toSentinels = (
+const sentinelDialer = (
   { sentinelPassword, sentinelTls, sentinelUsername }: RedisOptions,
   url: ServerUrl.ServerUrl,
   tls: ConnectionOptions,
-  ofServers: () => Promise<Credentials>
+  serverCredentials: () => Promise<Credentials>
 ): Pick<Sentinels.SentinelOptions, "dial" | "onFailure"> => {
   let isEncrypted = sentinelTls ?? (url.isEncrypted && sentinelPassword !== undefined)
   let logsIn = false
-  const withOwnUser = ({ password, renew, username }: Credentials): Credentials => ({
+  const withSentinelUser = ({ password, renew, username }: Credentials): Credentials => ({
     username: sentinelUsername ?? username,
     password,
-    renew: renew && (() => renew().then(withOwnUser))
+    renew: renew && (() => renew().then(withSentinelUser))
   })
   const login = async () => {
-    if (sentinelPassword !== undefined) return withOwnUser({ password: Redacted.value(sentinelPassword) })
-    return logsIn ? withOwnUser(url.password === undefined ? await ofServers() : url) : {}
+    if (sentinelPassword !== undefined) return withSentinelUser({ password: Redacted.value(sentinelPassword) })
+    return logsIn ? withSentinelUser(url.password === undefined ? await serverCredentials() : url) : {}
   }
   return {
     dial: async (address) => ({ ...address, ...(isEncrypted ? { tls } : {}), ...(await login()) }),
@@ -99,7 +99,7 @@ const ofUrls = (
   }
   if (sentinel !== undefined) {
     const group = { name: sentinel, seeds, discoversPeers: true, translate }
-    const source = Sentinels.source({ ...group, ...toSentinels(options, first, tls, login.credentials) })
+    const source = Sentinels.source({ ...group, ...sentinelDialer(options, first, tls, login.credentials) })
     return { ...common, name: `redis://${sentinel}`, source }
   }
   const only = { host: first.host, port: first.port }

@@ -1,6 +1,4 @@
-/**
- * The startup nodes of a program's Cluster client, parsed and resolved in the same way as by `ioredis`.
- */
+/** The startup nodes of a program's Cluster client, parsed and resolved in the same way as by `ioredis`. */
 import dns, { type SrvRecord } from "node:dns"
 import { isIP } from "node:net"
 import { type RedisOptions as ClientOptions, type Cluster, type ClusterNode, type ClusterOptions, Redis } from "ioredis"
@@ -11,15 +9,12 @@ import { type Address, nameOf } from "../discovery/MasterSource.ts"
 interface StartupNode {
   readonly address: Address
   /** Options such as a password, which count for this node in place of the client's `redisOptions`. */
-  readonly own: ClientOptions
+  readonly overrides: ClientOptions
 }
 
 const defaultHost = "127.0.0.1"
 
-/**
- * Parses a startup node that is given as text, and returns the options that it sets. Here `rediss://` does not ask for
- * TLS.
- */
+/** The options that a startup node sets which is given as text. Here `rediss://` does not ask for TLS. */
 const parsed = (text: string): ClientOptions => {
   const rest = { host: defaultHost, lazyConnect: true }
   const defaults = new Redis(rest).options
@@ -32,7 +27,7 @@ const read = (node: ClusterNode): StartupNode => {
     typeof node === "object" ? node : typeof node === "string" ? parsed(node) : { host: defaultHost, port: node }
   return {
     address: { host: host || defaultHost, port: Number(port) || 6379 },
-    own: Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined))
+    overrides: Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined))
   }
 }
 
@@ -48,10 +43,7 @@ const answerOf = <A>(ask: (onAnswer: (error: unknown, answer?: A) => void) => vo
 /** `dns.lookup` as it was at load time, when `ioredis` took it as the default of its option `dnsLookup`. */
 const systemLookup: unknown = dns.lookup
 
-/**
- * Resolves a host name with the client's `dnsLookup`. If that is the system's, the lookup joins the queue that all
- * other connections use.
- */
+/** Resolves a host name with the client's `dnsLookup`. The system's goes through the queue of all connections. */
 const addressOf = (
   name: string,
   dnsLookup: NonNullable<ClusterOptions["dnsLookup"]>,
@@ -94,7 +86,7 @@ export class StartupNodes {
   private readonly client: Cluster
   private readonly attemptTimeout: number
   /** Maps each resolved address to the name of the startup node that has resolved to it. */
-  private readonly origins = new Map<string, string>()
+  private readonly namesByAddress = new Map<string, string>()
   /** The lookups that are under way, by the startup node's name. */
   private readonly lookups = new Map<string, Promise<Address>>()
   /** The names of the startup nodes for which a DNS lookup has ended, with or without success. */
@@ -115,20 +107,20 @@ export class StartupNodes {
     if (!all.some((node) => nameOf(node.address) === nameOf(address))) return address
     // The other startup nodes with options of their own are resolved too, since the Cluster may announce them by IP
     // address, where their options must also apply.
-    for (const node of all) if (Object.keys(node.own).length > 0) this.lookUp(node.address).catch(() => {})
+    for (const node of all) if (Object.keys(node.overrides).length > 0) this.lookUp(node.address).catch(() => {})
     return this.lookUp(address)
   }
 
   /** Gives the own options of the startup node that has this address, or whose name resolves to it. */
   async optionsAt(address: Address): Promise<ClientOptions> {
     const name = nameOf(address)
-    const withOptions = this.all.filter(({ own }) => Object.keys(own).length > 0)
-    const byName = new Map(withOptions.map(({ address, own }) => [nameOf(address), own]))
+    const withOptions = this.all.filter(({ overrides }) => Object.keys(overrides).length > 0)
+    const byName = new Map(withOptions.map(({ address, overrides }) => [nameOf(address), overrides]))
     while (true) {
-      const own = byName.get(name) ?? byName.get(this.origins.get(name) ?? name)
-      const open = [...this.lookups].filter(([name]) => byName.has(name) && !this.tried.has(name))
-      if (own !== undefined || open.length === 0) return own ?? {}
-      await Promise.race(open.map(([, lookup]) => lookup)).catch(() => {})
+      const overrides = byName.get(name) ?? byName.get(this.namesByAddress.get(name) ?? name)
+      const pendingLookups = [...this.lookups].filter(([name]) => byName.has(name) && !this.tried.has(name))
+      if (overrides !== undefined || pendingLookups.length === 0) return overrides ?? {}
+      await Promise.race(pendingLookups.map(([, lookup]) => lookup)).catch(() => {})
     }
   }
 
@@ -142,7 +134,7 @@ export class StartupNodes {
       this.lookups.get(name) ??
       lookUp(this.client.options, address, this.attemptTimeout)
         .then((found) => {
-          this.origins.set(nameOf(found), name)
+          this.namesByAddress.set(nameOf(found), name)
           return found
         })
         .finally(() => {

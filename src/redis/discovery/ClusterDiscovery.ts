@@ -1,6 +1,10 @@
 /**
- * Asks the nodes of a Cluster for its masters and their slots. No single node's answer is trusted: it may be cut off
- * from the others, name an address that it has left, or belong to another Cluster by now.
+ * Asks the nodes of a Cluster for its **layout**: the masters and their slots. No single node's answer is trusted: it
+ * may be cut off from the others, name an address that it has left, or belong to another Cluster by now. So each query
+ * asks a quorum of nodes, and `Vote.ts` picks the answer that becomes the `current` layout.
+ *
+ * A **seed** is an address in the options. Between the queries, `Seeds` checks whether the seeds still lead to the
+ * Cluster in use. A **foreign** node is one of another Cluster.
  */
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Connection } from "../connection/Connection.ts"
@@ -39,19 +43,13 @@ type Answers = ReadonlyArray<Layout.Layout>
  */
 const [usualQuorum, startupQuorum, conflictQuorum] = [2, 3, 5]
 
-/**
- * With only two seeds (addresses in the options), a majority needs both, so the first query waits this many
- * milliseconds for the slower one.
- */
+/** With only two seeds, a majority needs both, so the first query waits this many ms for the slower one. */
 const shortGracePeriod = 50
 
 /** A node that has not answered is asked last for this many milliseconds. */
 const deprioritizedFor = 60_000
 
-/**
- * After this many milliseconds without an answer from its own Cluster, a process switches to another Cluster even if
- * only a minority of its seeds (the addresses in the options) lead there.
- */
+/** After this many ms without an answer from its Cluster, a process follows even a minority of seeds to another. */
 const lostAfter = 60_000
 
 const noSlots: Fault = { reason: "BadReply", detail: "CLUSTERDOWN: some hash slots are not served by any node" }
@@ -69,7 +67,7 @@ const isAmong = (addresses: ReadonlyArray<Address>, address: Address) =>
  * before it is dropped.
  */
 const mastersOnlyIn = (one: Layout.Layout, other: Layout.Layout): ReadonlyArray<Address> =>
-  one.masters.filter(({ id }) => !other.text.includes(id)).map(({ address }) => address)
+  one.masters.filter(({ id }) => !other.fingerprint.includes(id)).map(({ address }) => address)
 
 /** The address by which a node was asked, and the remote address of the socket that this has led to. */
 const endpointsOf = ({ socket }: Connection, queriedNode: Address): ReadonlyArray<Address> => [
@@ -80,78 +78,70 @@ const endpointsOf = ({ socket }: Connection, queriedNode: Address): ReadonlyArra
 export const source =
   ({ dial, seeds, translate }: ClusterOptions): MakeSource =>
   ({ changed, moved, warn }, timeouts) => {
-    let present: Layout.Layout | undefined
+    let current: Layout.Layout | undefined
     /** Since when only other Clusters have answered. */
     let lostAt: number | undefined
     /** When each asked node last failed to answer. */
     const unresponsiveAt = new Map<string, number>()
-    /**
-     * The IDs of all nodes that the Cluster in use has ever had. Such a node that is found in another Cluster was moved
-     * there.
-     */
+    /** The IDs of all nodes that the Cluster in use has ever had. One that is found in another was moved there. */
     const seenNodeIds = new Set<string | undefined>()
     /**
      * The addresses that the Cluster's nodes have ever had. An unknown node that answers at one of them has only
-     * replaced a node, and is no sign that a configured address has moved to another Cluster.
+     * replaced a node, and is no sign that a seed has moved to another Cluster.
      */
     const seenAddresses = new Set<string>()
     /** The nodes of other Clusters that the log has already warned of. */
     const foreignNodes = new Set<string>()
-    /** The seed (configured address) that last confirmed the layout, and the remote address that it has led to. */
+    /** The seed that last confirmed the layout, and the remote address that it has led to. */
     let confirmingSeed: ReadonlyArray<Address> = []
 
     const adopt = (layout: Layout.Layout) => {
-      present = layout
+      current = layout
       for (const { address, node } of layout.members) {
         seenNodeIds.add(node)
         seenAddresses.add(nameOf(address))
       }
     }
 
-    /**
-     * Forgets the nodes of the Cluster in use before a switch to another one, so that a later switch back is possible.
-     */
+    /** Forgets the nodes of the Cluster in use before a switch to another, so that a switch back is possible. */
     const forgetCluster = () => {
       for (const names of [seenNodeIds, seenAddresses, foreignNodes]) names.clear()
     }
 
     /**
      * Asks a node for its layout. `CLUSTER NODES` is the far longer reply, so it is left out if `suffices` holds for
-     * the reply to `CLUSTER SLOTS`, and the present layout is then returned as the answer.
+     * the reply to `CLUSTER SLOTS`, and the current layout is then returned as the answer.
      */
     const layoutAt = async (
       connection: Connection,
       queriedNode: Address,
-      suffices?: (answer: Layout.Layout, present: Layout.Layout) => boolean
+      suffices?: (answer: Layout.Layout, current: Layout.Layout) => boolean
     ): Promise<Layout.Layout> => {
       const askNodes = () => connection.ask("cluster", "NODES").then(String, () => "")
       const [slots, nodes] = await Promise.all([connection.ask("cluster", "SLOTS"), suffices ? undefined : askNodes()])
-      const expected = present?.members.find(({ address }) => nameOf(address) === nameOf(queriedNode))?.node
+      const expected = current?.members.find(({ address }) => nameOf(address) === nameOf(queriedNode))?.node
       const context = { expected, queriedNode, translate }
-      if (present !== undefined && suffices?.(Layout.read(slots, "", context), present) === true) {
-        return { ...present, queriedNode, self: expected }
+      if (current !== undefined && suffices?.(Layout.read(slots, "", context), current) === true) {
+        return { ...current, queriedNode, queriedNodeId: expected }
       }
       const answer = Layout.read(slots, nodes ?? (await askNodes()), context)
       return answer.masters.length === 0 ? Promise.reject(noSlots) : answer
     }
 
-    /**
-     * Whether a node of another Cluster has never been a member of the Cluster in use, nor has a former member's
-     * address.
-     */
-    const isUnknownNode = ({ self }: Layout.Layout, endpoints: ReadonlyArray<Address>) =>
-      !seenNodeIds.has(self) && !endpoints.some((endpoint) => seenAddresses.has(nameOf(endpoint)))
+    /** Whether a foreign node has never been a member of the Cluster in use, nor has a former member's address. */
+    const isUnknownNode = ({ queriedNodeId }: Layout.Layout, endpoints: ReadonlyArray<Address>) =>
+      !seenNodeIds.has(queriedNodeId) && !endpoints.some((endpoint) => seenAddresses.has(nameOf(endpoint)))
 
     const checkSeed = async (connection: Connection, seed: Address): Promise<SeedCheck<Layout.Layout>> => {
       const answer = await layoutAt(connection, seed, Layout.haveSameOwners)
-      if (present === undefined) return { _tag: "Unclear" }
+      if (current === undefined) return { _tag: "Unclear" }
       const endpoints = endpointsOf(connection, seed)
-      if (Layout.haveSameOwners(answer, present)) {
+      if (Layout.haveSameOwners(answer, current)) {
         confirmingSeed = endpoints
         foreignNodes.delete(nameOf(seed))
         return { _tag: "Confirmed" }
       }
-      if (!Vote.mayBeSameCluster(present, answer) && isUnknownNode(answer, endpoints))
+      if (!Vote.mayBeSameCluster(current, answer) && isUnknownNode(answer, endpoints))
         return { _tag: "Elsewhere", servers: answer }
       if (!foreignNodes.has(nameOf(seed))) changed(seed)
       return { _tag: "Unclear" }
@@ -164,31 +154,29 @@ export const source =
 
     const follow = (layout: Layout.Layout, movedSeeds: ReadonlyArray<Address>) => {
       // A query for the masters may have switched to this Cluster meanwhile, because the old one is gone.
-      if (present !== undefined && Vote.mayBeSameCluster(present, layout)) return
+      if (current !== undefined && Vote.mayBeSameCluster(current, layout)) return
       warn(seedsMovedWarning(movedSeeds, "another Cluster"))
       forgetCluster()
       adopt(layout)
     }
 
-    const needsCheck = () => present !== undefined
-    const watch = new Seeds(
+    const needsCheck = () => current !== undefined
+    const seedWatch = new Seeds(
       { seeds, dial, needsCheck, checkSeed, isSameDeployment: Vote.isSameCluster, follow, ignore },
       timeouts,
       moved
     )
 
-    /**
-     * Shuffles addresses, so that the queries of all processes spread over all nodes. Nodes that were silent come last.
-     */
-    const spread = (addresses: ReadonlyArray<Address>): ReadonlyArray<Address> =>
+    /** Shuffles addresses, so that all processes' queries spread over all nodes. Silent nodes come last. */
+    const inQueryOrder = (addresses: ReadonlyArray<Address>): ReadonlyArray<Address> =>
       shuffled(addresses).toSorted(
         (a, b) => Number(unresponsiveAt.has(nameOf(a))) - Number(unresponsiveAt.has(nameOf(b)))
       )
 
     const membersOf = (layout: Layout.Layout | undefined) =>
-      spread(layout?.members.map(({ address }) => address) ?? []).slice(0, conflictQuorum + 1)
+      inQueryOrder(layout?.members.map(({ address }) => address) ?? []).slice(0, conflictQuorum + 1)
 
-    /** Picks the answers that came from seeds (the addresses in the options), in the order of the options. */
+    /** Picks the answers that came from seeds, in the order of the options. */
     const ofSeeds = (answers: Answers): Answers =>
       distinct(seeds()).flatMap((seed) => answers.filter(({ queriedNode }) => nameOf(queriedNode) === nameOf(seed)))
 
@@ -197,7 +185,7 @@ export const source =
      * Returns the new Cluster's layout, or undefined to stay.
      */
     const successorOf = (old: Layout.Layout, answers: Answers, { isConnected }: QueryContext) => {
-      const next = Vote.commonest(ofSeeds(answers))
+      const next = Vote.mostCommon(ofSeeds(answers))
       if (next === undefined) return undefined
       lostAt ??= performance.now()
       const sameClusterAnswers = answers.filter((answer) => Vote.isSameCluster(next, answer))
@@ -206,7 +194,7 @@ export const source =
       if (isConnected && !sameClusterAnswers.some(({ queriedNode }) => isAmong(masters, queriedNode))) return undefined
       // A seed whose node was a member of the old Cluster does not count: that node was moved to the other Cluster,
       // which says nothing about which Cluster the options mean.
-      const newcomers = ofSeeds(sameClusterAnswers).filter(({ self }) => !seenNodeIds.has(self))
+      const newcomers = ofSeeds(sameClusterAnswers).filter(({ queriedNodeId }) => !seenNodeIds.has(queriedNodeId))
       const hasSeedMajority = 2 * newcomers.length > distinct(seeds()).length
       if (!hasSeedMajority && performance.now() <= lostAt + lostAfter) return undefined
       warn(switchWarning(next))
@@ -221,9 +209,9 @@ export const source =
       for (const [name, at] of unresponsiveAt) if (now > at + deprioritizedFor) unresponsiveAt.delete(name)
     }
 
-    const recordForeignNodes = (own: Layout.Layout, answers: Answers) => {
+    const recordForeignNodes = (ownLayout: Layout.Layout, answers: Answers) => {
       for (const answer of answers) {
-        if (Vote.mayBeSameCluster(own, answer)) foreignNodes.delete(nameOf(answer.queriedNode))
+        if (Vote.mayBeSameCluster(ownLayout, answer)) foreignNodes.delete(nameOf(answer.queriedNode))
         else ignore(answer.queriedNode)
       }
     }
@@ -232,59 +220,59 @@ export const source =
       const answers: Array<Layout.Layout> = []
       const first = queryContext.from === undefined ? [] : [queryContext.from]
       const { isConfirmed } = queryContext
-      const isStart = present === undefined
-      const [members, named] = [membersOf(present), spread(distinct(seeds()))]
+      const isStart = current === undefined
+      const [members, seedAddresses] = [membersOf(current), inQueryOrder(distinct(seeds()))]
+      // A seed that has just confirmed the layout counts as one answer, so it is asked last, and the quorum is lower.
       const isConfirmingSeed = (member: Address) => isConfirmed && isAmong(confirmingSeed, member)
-      const known = members.toSorted((a, b) => Number(isConfirmingSeed(a)) - Number(isConfirmingSeed(b)))
+      const knownNodes = members.toSorted((a, b) => Number(isConfirmingSeed(a)) - Number(isConfirmingSeed(b)))
       // How many answers are enough if they agree. The first query waits for no node that the options do not name,
       // since a replica may be out of reach.
       const quorum = isStart
-        ? Math.min(Math.floor(named.length / 2) + 1, startupQuorum)
+        ? Math.min(Math.floor(seedAddresses.length / 2) + 1, startupQuorum)
         : usualQuorum - Number(isConfirmed)
-      /**
-       * The answers from unknown nodes of another Cluster. No warning is logged for them here, since a configured
-       * address may have moved there, which `Seeds` decides.
-       */
+      /** Answers of unknown foreign nodes. They cause no warning, since `Seeds` decides if a seed has moved there. */
       const unknownNodeAnswers = new Set<Layout.Layout>()
       /** Further nodes to ask, which the answers have named. */
       const discovered: Array<Address> = []
       /** The layout that the answers are compared with. At the start, the seeds say which Cluster is meant. */
-      const reference = () => present ?? Vote.commonest(ofSeeds(answers)) ?? answers[0]
+      const reference = () => current ?? Vote.mostCommon(ofSeeds(answers)) ?? answers[0]
       const winner = () => {
-        const own = reference()
-        return own && Vote.winner(answers, own)
+        const ownLayout = reference()
+        return ownLayout && Vote.winner(answers, ownLayout)
       }
       return {
         // After the start, the seeds are asked last. They help when all known nodes have moved to other addresses.
-        candidates: () => (isStart ? [...named, ...discovered] : [...first, ...discovered, ...known, ...named]),
-        extraRequests: isStart && named.length > quorum ? 1 : 0,
+        candidates: () =>
+          isStart ? [...seedAddresses, ...discovered] : [...first, ...discovered, ...knownNodes, ...seedAddresses],
+        extraRequests: isStart && seedAddresses.length > quorum ? 1 : 0,
         missing: () => {
-          const own = reference()
-          const isAgreed = answers.every(({ text }) => text === own?.text)
+          const ownLayout = reference()
+          const isAgreed = answers.every(({ fingerprint }) => fingerprint === ownLayout?.fingerprint)
           // A node may answer at two addresses, but has only one vote.
-          const votes = new Set(answers.map(({ queriedNode, self }) => self ?? nameOf(queriedNode))).size
+          const votes = new Set(answers.map((answer) => answer.queriedNodeId ?? nameOf(answer.queriedNode))).size
           return Math.max((isAgreed ? quorum : conflictQuorum) - votes, winner() === undefined ? 1 : 0)
         },
         ask: async (connection, queriedNode) => {
           const maySkipClusterNodes = isConfirmed && answers.length === 0
           const answer = await layoutAt(connection, queriedNode, maySkipClusterNodes ? Layout.areEqual : undefined)
           answers.push(answer)
-          if (present === undefined) discovered.push(...(answers.length === 1 ? membersOf(answer) : []))
-          else if (Vote.mayBeSameCluster(present, answer)) {
+          if (current === undefined) discovered.push(...(answers.length === 1 ? membersOf(answer) : []))
+          else if (Vote.mayBeSameCluster(current, answer)) {
             discovered.push(
-              ...distinct([...mastersOnlyIn(present, answer), ...mastersOnlyIn(answer, present)]).slice(0, usualQuorum)
+              ...distinct([...mastersOnlyIn(current, answer), ...mastersOnlyIn(answer, current)]).slice(0, usualQuorum)
             )
           } else if (isUnknownNode(answer, endpointsOf(connection, queriedNode))) unknownNodeAnswers.add(answer)
         },
         gracePeriod: () =>
-          winner() && (isStart && named.length <= 2 && answers.length === 1 ? shortGracePeriod : fullGracePeriod),
+          winner() &&
+          (isStart && seedAddresses.length <= 2 && answers.length === 1 ? shortGracePeriod : fullGracePeriod),
         conclude: (faults, asked) => {
           recordUnresponsive(answers, asked)
-          const found = winner() ?? (present && successorOf(present, answers, queryContext))
+          const found = winner() ?? (current && successorOf(current, answers, queryContext))
           if (found !== undefined) adopt(found)
-          if (present !== undefined)
+          if (current !== undefined)
             recordForeignNodes(
-              present,
+              current,
               answers.filter((answer) => !unknownNodeAnswers.has(answer))
             )
           // The only node that has answered may be cut off, so the others are asked while the first commands run.
@@ -297,5 +285,5 @@ export const source =
       }
     }
 
-    return { dial, createQuery, seeds: watch }
+    return { dial, createQuery, seeds: seedWatch }
   }

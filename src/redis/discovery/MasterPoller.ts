@@ -16,10 +16,7 @@ export interface MasterPollerEvents extends Pick<SourceEvents, "warn"> {
   readonly queryContext: () => Omit<QueryContext, "from" | "isConfirmed">
 }
 
-/**
- * The milliseconds between two queries for the masters. `shortInterval` applies while a change of the masters is
- * likely, or would not be announced.
- */
+/** The milliseconds between two queries for the masters. `shortInterval` applies with `needsFastPolling`. */
 const [usualInterval, shortInterval] = [5000, 1000]
 
 export class MasterPoller {
@@ -32,9 +29,9 @@ export class MasterPoller {
    * Set when another query is needed, since the answer under way may be older than the reason to ask. `from` is the
    * node to ask first.
    */
-  private due: { readonly from: Address | undefined } | undefined
+  private requested: { readonly from: Address | undefined } | undefined
   /** The callbacks that wait for the query under way, or for the next one. */
-  private readonly waiting: Array<(isKnown: boolean) => void> = []
+  private readonly waiting: Array<(hasAnswer: boolean) => void> = []
   /** Cancels the query that is under way. */
   private cancelQuery: (() => void) | undefined
   private hasFound = false
@@ -60,11 +57,11 @@ export class MasterPoller {
   }
 
   /**
-   * Asks for the masters again. `from` is the node to ask first, and `then` is told whether the query has succeeded.
-   * After a failed query, the next one waits for the back-off pause, however many commands call this.
+   * Asks for the masters again. `from` is the node to ask first, and `then` gets whether the query has succeeded. After
+   * a failed query, the next one waits for the back-off pause, however many commands call this.
    */
-  refresh(from?: Address, then?: (isKnown: boolean) => void): void {
-    this.due = { from: from ?? this.due?.from }
+  refresh(from?: Address, then?: (hasAnswer: boolean) => void): void {
+    this.requested = { from: from ?? this.requested?.from }
     if (then !== undefined) this.waiting.push(then)
     if (this.isClosed) this.close()
     else if (this.cancelQuery === undefined && !this.isBackingOff) this.ask()
@@ -78,10 +75,7 @@ export class MasterPoller {
     for (const then of this.waiting.splice(0)) then(false)
   }
 
-  /**
-   * Asks for the masters without waiting for the back-off pause, because a node or a Sentinel has reported a change by
-   * itself.
-   */
+  /** Asks without waiting for the back-off pause, because a node or a Sentinel has itself reported a change. */
   private refreshNow(from?: Address): void {
     this.isBackingOff = false
     this.refresh(from)
@@ -101,19 +95,19 @@ export class MasterPoller {
   private ask(): void {
     const { events, source, timeouts } = this
     const isConfirmed =
-      this.due === undefined && this.failures === 0 && !this.needsFastPolling && source.seeds.areConfirmed
-    const query = source.createQuery({ ...events.queryContext(), from: this.due?.from, isConfirmed })
-    this.due = undefined
+      this.requested === undefined && this.failures === 0 && !this.needsFastPolling && source.seeds.areConfirmed
+    const query = source.createQuery({ ...events.queryContext(), from: this.requested?.from, isConfirmed })
+    this.requested = undefined
     this.isBackingOff = true
     this.cancelTimer()
-    const served = this.waiting.length
+    const waitersOfQuery = this.waiting.length
     // The first query has a time limit, since a process's first commands wait for it and then for their own connection.
-    const limit = this.hasFound ? Infinity : timeouts.attemptTimeout / 2
-    this.cancelQuery = runHedgedQuery({ query, dial: source.dial, timeouts, limit }, (outcome) => {
-      const isKnown = !("reason" in outcome)
-      this.failures = isKnown ? 0 : this.failures + 1
+    const maxWait = this.hasFound ? Infinity : timeouts.attemptTimeout / 2
+    this.cancelQuery = runHedgedQuery({ query, dial: source.dial, timeouts, maxWait }, (outcome) => {
+      const hasAnswer = !("reason" in outcome)
+      this.failures = hasAnswer ? 0 : this.failures + 1
       // Until `stop` runs below, a `refresh` from these callbacks is only recorded, and starts no query.
-      if (isKnown) {
+      if (hasAnswer) {
         this.fault = undefined
         this.hasFound = true
         this.isBackingOff = false
@@ -122,12 +116,12 @@ export class MasterPoller {
         this.fault = outcome
         events.failed(outcome)
       }
-      for (const then of this.waiting.splice(0, served)) then(isKnown)
+      for (const then of this.waiting.splice(0, waitersOfQuery)) then(hasAnswer)
       if (this.isClosed) return
       this.stop()
       const interval = this.needsFastPolling ? shortInterval : usualInterval
-      if (this.due !== undefined && !this.isBackingOff) this.ask()
-      else this.cancelTimer = later(jittered(isKnown ? interval : backoffDelay(this.failures)), () => this.ask())
+      if (this.requested !== undefined && !this.isBackingOff) this.ask()
+      else this.cancelTimer = later(jittered(hasAnswer ? interval : backoffDelay(this.failures)), () => this.ask())
     })
   }
 }

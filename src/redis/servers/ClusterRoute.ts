@@ -48,10 +48,7 @@ const missingHostname: Fault = {
   detail: "MOVED: the key's server lacks a cluster-announce-hostname"
 }
 
-/**
- * The fault of a command whose slot has moved to a master that is not known yet. `cause` is why the query for the
- * masters fails, if it does.
- */
+/** The fault of a command whose slot has moved to an unknown master. `cause` is why discovery fails, if it does. */
 const undiscovered = (cause: Fault | undefined): Fault =>
   cause === undefined
     ? slotOwnerConflict
@@ -59,7 +56,7 @@ const undiscovered = (cause: Fault | undefined): Fault =>
 
 const ignore = () => {}
 
-/** Gives the servers that `MOVED` and `ASK` name. */
+/** The part of `Servers` that finds the servers which `MOVED` and `ASK` name, and asks for the masters anew. */
 export interface Redirections {
   readonly moved: (slot: number, announced: Address) => Server | undefined
   readonly importing: (announced: Address) => Server
@@ -84,7 +81,7 @@ export class ClusterRoute implements Route {
   }
 
   send(name: string, args: Array<string | Buffer>, onReply: OnReply): void {
-    const go = (server: Server, isAskRedirect: boolean, before: ReadonlyArray<Server>) => {
+    const sendTo = (server: Server, isAskRedirect: boolean, before: ReadonlyArray<Server>) => {
       if (isAskRedirect) server.send("asking", [], ignore)
       server.send(name, args, (fault, reply) => {
         this.server = server
@@ -98,14 +95,14 @@ export class ClusterRoute implements Route {
         const next = isPermanent ? this.servers.moved(slot, address) : this.servers.importing(address)
         const visited = [...before, server]
         if (next === undefined) return onReply(undiscovered(this.servers.discoveryFault), undefined)
-        if (!visited.includes(next)) return go(next, !isPermanent, visited)
+        if (!visited.includes(next)) return sendTo(next, !isPermanent, visited)
         if (isAskRedirect || !isPermanent) return onReply(isAskRedirect ? askLoop : slotOwnerConflict, undefined)
         // The servers redirect in a circle, so their connections are renewed. If an address always leads to the current
         // master, an open connection may still lead to the master from before a failover.
-        for (const one of visited) one.renew()
+        for (const one of visited) one.reconnectUnlessNew()
         onReply(slotOwnerConflict, undefined)
       })
     }
-    go(this.master, false, [])
+    sendTo(this.master, false, [])
   }
 }

@@ -22,8 +22,8 @@ export const isFromSnapshot = (info: string): boolean =>
 export interface History {
   readonly id: string
   readonly runId: string
-  /** False if it has begun with a snapshot or with a replica's data, either of which may lack writes. */
-  readonly isWhole: boolean
+  /** False for a master that has begun with a snapshot or with a replica's data, either of which may lack writes. */
+  readonly hasCompleteStart: boolean
   readonly isReplica: boolean
   /** The least time for which the server has run, in milliseconds. Redis counts whole seconds, and may round up. */
   readonly uptime: number
@@ -46,7 +46,7 @@ export const historyOf = (info: string): History => {
   return {
     id: fork > 0 ? `${runId}/${fork}` : runId,
     runId,
-    isWhole: isReplica || !(isFromSnapshot(info) || hasReplicated(info) || fork > 0),
+    hasCompleteStart: isReplica || !(isFromSnapshot(info) || hasReplicated(info) || fork > 0),
     isReplica,
     uptime: Math.max(numberIn("uptime_in_seconds") - 1, 0) * 1000,
     stream: { id: valueIn(info, "master_replid"), offset: numberIn("master_repl_offset") + 1 },
@@ -58,6 +58,6 @@ export const historyOf = (info: string): History => {
  * Whether a promoted server has all the writes of its former master. That one has either written nothing beyond the
  * fork, or has since become a replica without a full resynchronization, which Redis grants only in the same case.
  */
-export const inherits = ({ parent }: History, former: History): boolean =>
+export const hasAllWritesOf = ({ parent }: History, former: History): boolean =>
   parent !== undefined &&
   [former.stream, former.parent].some((end) => end !== undefined && end.id === parent.id && end.offset <= parent.offset)

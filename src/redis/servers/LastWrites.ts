@@ -32,8 +32,7 @@ export interface LastWrite {
 /** The bytes before a key in a chunk: its checksum, and its time. */
 const headBytes = 4 + 8
 
-/** The size of a chunk, in bytes. */
-const size = 1 << 14
+const chunkBytes = 1 << 14
 
 /** The byte that ends a key in a chunk. No UTF-8 text has it. */
 const end = 0xff
@@ -45,11 +44,11 @@ const end = 0xff
 class Chunk {
   private readonly bytes: Buffer
   private length = 0
-  /** All writes in this chunk were made before this time. */
+  /** All writes in this chunk were made before this time. It is infinite until `assignTimestamp` closes the chunk. */
   until = Infinity
 
   constructor(atLeast: number) {
-    this.bytes = Buffer.allocUnsafe(Math.max(size, atLeast))
+    this.bytes = Buffer.allocUnsafe(Math.max(chunkBytes, atLeast))
   }
 
   hasRoomFor(bytes: number): boolean {
@@ -111,7 +110,7 @@ export class LastWrites {
     last.add(key, checksum, at)
   }
 
-  /** Dates the undated writes with the time `now`, and returns whether there were any. */
+  /** Closes the open chunks at the time `now`, and returns whether there were any. */
   assignTimestamp(now: number): boolean {
     const undated = this.chunks.filter(({ until }) => until === Infinity)
     for (const chunk of undated) chunk.until = now

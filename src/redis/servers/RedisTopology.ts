@@ -14,15 +14,12 @@ export interface Changes {
   readonly changed: (masters: ReadonlyArray<Server>) => void
 }
 
-const none: Topology = { live: [], dead: [], placement: "ring", leader: Option.none() }
+const emptyTopology: Topology = { live: [], dead: [], placement: "ring", leader: Option.none() }
 
 const names = (nodes: ReadonlyArray<{ readonly node: string }>) => nodes.map(({ node }) => node).join()
 
-/**
- * Computes the topology from the state of the masters. It returns `before` if the live and the dead servers are the
- * same.
- */
-const next = (before: Topology, masters: ReadonlyArray<Server>, now: DateTime.Utc): Topology => {
+/** The topology for the masters' state. It is `before` if the live and the dead servers are the same. */
+const topologyOf = (before: Topology, masters: ReadonlyArray<Server>, now: DateTime.Utc): Topology => {
   const live: Array<LiveNode> = []
   const dead: Array<DeadNode> = []
   for (const { name: node, outage: fault } of masters) {
@@ -34,7 +31,7 @@ const next = (before: Topology, masters: ReadonlyArray<Server>, now: DateTime.Ut
     }
   }
   const isSame = names(live) === names(before.live) && names(dead) === names(before.dead)
-  return isSame ? before : { ...none, live, dead }
+  return isSame ? before : { ...emptyTopology, live, dead }
 }
 
 /** Logs which servers do not answer any more, and which do again. */
@@ -52,12 +49,12 @@ const log = (before: Topology, after: Topology): Effect.Effect<void> =>
     { discard: true }
   )
 
-/** Makes the topology, which starts without servers. */
 export const make = Effect.fnUntraced(function* (): Effect.fn.Return<Changes, never, Scope.Scope> {
-  const servers = yield* Latest.make(none, { onUpdate: log })
+  const servers = yield* Latest.make(emptyTopology, { onUpdate: log })
   const runFork = Effect.runForkWith(yield* Effect.context())
   return {
     changes: servers.changes,
-    changed: (masters) => void runFork(servers.update((before, now) => next(before, masters, DateTime.makeUnsafe(now))))
+    changed: (masters) =>
+      void runFork(servers.update((before, now) => topologyOf(before, masters, DateTime.makeUnsafe(now))))
   }
 })

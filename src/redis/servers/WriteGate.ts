@@ -24,10 +24,7 @@ export interface GateEnvironment {
  */
 const pauses = { waiting: 50, failing: 250, idle: 1000 }
 
-/**
- * Returns the key of a command that Redis holds back while it pauses writes, which is any write or script. For other
- * commands it returns undefined.
- */
+/** The key of a write or a script, which Redis holds back while it pauses writes; undefined for other commands. */
 const keyOfWrite = (name: string, args: ReadonlyArray<string | Buffer>): string | Buffer | undefined => {
   if (name === "set" || name === "unlink" || name === "lrem") return args[0]
   return name === "evalsha" || name === "eval" ? args[2] : undefined
@@ -39,11 +36,8 @@ export class WriteGate {
   fault: Fault | undefined
   /** Whether writes have waited in vain, so that further ones fail at once. */
   failsFast = false
-  /**
-   * The key of the last write. The probe uses it, since it is in the server's slots and the user's ACL permissions
-   * cover it.
-   */
-  private key: string | Buffer | undefined
+  /** The probe uses the last written key, since the server's slots and the user's ACL permissions cover it. */
+  private lastKey: string | Buffer | undefined
   /** Whether a write was attempted since the last probe. */
   private hasWriteSinceProbe = false
   private cancelProbe = () => {}
@@ -57,21 +51,21 @@ export class WriteGate {
   refusalOf(name: string, args: ReadonlyArray<string | Buffer>): Fault | undefined {
     const key = keyOfWrite(name, args)
     if (key === undefined) return undefined
-    this.key = key
+    this.lastKey = key
     this.hasWriteSinceProbe = true
     return this.fault
   }
 
   /** Starts to hold writes back, because the server's connection has ended in a way that a write may have caused. */
   shut(fault: Fault): void {
-    if (this.key !== undefined) this.fault = fault
+    if (this.lastKey !== undefined) this.fault = fault
   }
 
   /**
    * Called when the server has a new connection. If writes are held back, it starts a probe. They wait up to `maxWait`
    * milliseconds for the probe to succeed, and then fail at once.
    */
-  check(maxWait: number): void {
+  onConnection(maxWait: number): void {
     this.stop()
     this.failsFast = false
     if (this.fault === undefined) return
@@ -109,7 +103,7 @@ export class WriteGate {
       this.hasWriteSinceProbe = false
       this.cancelProbe = later(pause, () => this.probe())
     }
-    const probe = this.env.connect(() => probe.send("lrem", [this.key ?? "", "1", leasePrefix], end), end)
+    const probe = this.env.connect(() => probe.send("lrem", [this.lastKey ?? "", "1", leasePrefix], end), end)
     this.cancelProbe = cancel
   }
 

@@ -1,6 +1,6 @@
 /**
- * Asks a server, on the connection with `CLIENT TRACKING`, to confirm that it has reported every write that has
- * returned. A consistent near cache waits for that before it answers from this process's memory.
+ * Asks a server, on the connection with `CLIENT TRACKING`, to confirm that it has reported every write that it has
+ * acknowledged. A consistent near cache waits for that before it answers from this process's memory.
  */
 import { faultOf, isTransient } from "../connection/Faults.ts"
 import { fieldOf } from "../connection/Fields.ts"
@@ -26,8 +26,8 @@ const permanentErrorOf = (reply: Reply): string | undefined => {
  * earlier commands are answered. Unless one thread is certain, a second `PING` follows the first one's `PONG` instead.
  */
 export const make = ({ isIdle, send, whenIdle }: Resp3Client, isCluster: boolean, now: () => number): ConfirmOne => {
-  let [isMaster, hasOneThread, showsThreads] = [false, false, true]
-  let askAt = -Infinity
+  let [isMaster, hasOneThread, mayAskThreads] = [false, false, true]
+  let refreshAt = -Infinity
   const askRole = () =>
     send(["HELLO", "3"], (reply) => {
       isMaster = fieldOf(reply, "role") === "master"
@@ -36,23 +36,23 @@ export const make = ({ isIdle, send, whenIdle }: Resp3Client, isCluster: boolean
     send(["CONFIG", "GET", "io-threads"], (reply) => {
       hasOneThread = fieldOf(reply, "io-threads") === "1"
       // Hosted servers and restricted users lack this command, and each attempt would fill their logs.
-      showsThreads = permanentErrorOf(reply) === undefined
+      mayAskThreads = permanentErrorOf(reply) === undefined
     })
 
   /** The confirmations that are not sent yet. They share one `PING`. */
-  let due: Array<Parameters<ConfirmOne>> = []
+  let unsent: Array<Parameters<ConfirmOne>> = []
   const confirmAll = () => {
-    const [all, wasIdle] = [due, isIdle()]
+    const [all, wasIdle] = [unsent, isIdle()]
     if (all.length === 0) return
-    due = []
+    unsent = []
     const confirmed = () => all.forEach(([one]) => void one())
     const refused = (reason?: string) => all.forEach(([, one]) => void one(reason))
     // No other reply confirms anything: during a long script, Redis answers `BUSY` and holds its reports back.
     const ping = (then: () => void) =>
       send(["PING"], (reply) => (reply === "PONG" ? then() : refused(permanentErrorOf(reply))))
-    const isOutdated = now() >= askAt
-    if (isOutdated) askAt = now() + refreshInterval
-    if (isOutdated && showsThreads) askThreads()
+    const isOutdated = now() >= refreshAt
+    if (isOutdated) refreshAt = now() + refreshInterval
+    if (isOutdated && mayAskThreads) askThreads()
     // A replica answers `PING` before it has a write. A Cluster's former master redirects reads at once, so there the
     // role is asked for each time.
     if (isOutdated || isCluster || !isMaster) askRole()
@@ -64,7 +64,7 @@ export const make = ({ isIdle, send, whenIdle }: Resp3Client, isCluster: boolean
   }
 
   return (...callbacks) => {
-    due.push(callbacks)
+    unsent.push(callbacks)
     if (hasOneThread) whenIdle(confirmAll)
     else confirmAll()
   }

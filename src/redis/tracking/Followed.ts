@@ -9,7 +9,7 @@ import type * as Scope from "effect/Scope"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Server } from "../servers/Server.ts"
 
-export type CommandServer = Pick<Server, "connection" | "name" | "process">
+export type CommandServer = Pick<Server, "connection" | "name" | "processId">
 
 export const otherServer: Fault = {
   reason: "Reset",
@@ -17,35 +17,35 @@ export const otherServer: Fault = {
 }
 
 export class Followed {
-  private readonly own: Server | undefined
+  private readonly channelServer: Server | undefined
   /** A server is listed once for each near cache of its client. */
-  readonly #servers: Array<CommandServer> = []
+  readonly #commandServers: Array<CommandServer> = []
 
-  /** `own` is the channel's server; undefined under Sentinel and in a Cluster, where discovery finds the masters. */
-  constructor(own: Server | undefined) {
-    this.own = own
+  /** `channelServer` is undefined under Sentinel and in a Cluster, where discovery finds the masters. */
+  constructor(channelServer: Server | undefined) {
+    this.channelServer = channelServer
   }
 
-  /** Follows a client until the scope closes, unless it has another address: a channel may listen to a replica. */
+  /** Watches a client's server until the scope closes. A channel with another address may be meant for a replica. */
   add(server: CommandServer | undefined): Effect.Effect<void, never, Scope.Scope> {
-    if (server === undefined || server.name !== this.own?.name) return Effect.void
+    if (server === undefined || server.name !== this.channelServer?.name) return Effect.void
     return Effect.acquireRelease(
-      Effect.sync(() => void this.#servers.push(server)),
-      () => Effect.sync(() => this.#servers.splice(this.#servers.indexOf(server), 1))
+      Effect.sync(() => void this.#commandServers.push(server)),
+      () => Effect.sync(() => this.#commandServers.splice(this.#commandServers.indexOf(server), 1))
     )
   }
 
   /** Whether a client's commands are known to reach another Redis process than the channel does. */
-  get areElsewhere(): boolean {
-    const own = this.own?.process
-    return own !== undefined && this.#servers.some(({ process = own }) => process !== own)
+  get commandsGoElsewhere(): boolean {
+    const ofChannel = this.channelServer?.processId
+    return ofChannel !== undefined && this.#commandServers.some(({ processId = ofChannel }) => processId !== ofChannel)
   }
 
   /**
    * Whether the channel's server may confirm that all writes have been reported. Commands without a connection may be
    * on their way to another server.
    */
-  get allowConfirming(): boolean {
-    return this.#servers.every(({ connection }) => connection !== undefined) && !this.areElsewhere
+  get mayConfirm(): boolean {
+    return this.#commandServers.every(({ connection }) => connection !== undefined) && !this.commandsGoElsewhere
   }
 }

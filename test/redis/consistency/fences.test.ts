@@ -80,9 +80,9 @@ describe.each(Object.entries(uses))("a loaded value %s", (_, use) => {
   it("in no case after an unknown error of a server that has run scripts before", async () => {
     const { leases, holds, own } = setUp()
     const error = new NoMoreServers({ failures: [{ node: "own", reason: "BadReply", detail: "ERR of a proxy" }] })
-    expect([leases.afterFailure(error, 0), leases.areTaken]).toEqual([broken, false])
+    expect([leases.afterFailure(error, 0), leases.areAvailable]).toEqual([broken, false])
     await fenceOf(leases, own)
-    expect([await holds(own, leases.afterFailure(error, 0)), leases.areTaken]).toEqual([false, true])
+    expect([await holds(own, leases.afterFailure(error, 0)), leases.areAvailable]).toEqual([false, true])
   })
 })
 

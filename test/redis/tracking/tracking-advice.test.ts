@@ -19,8 +19,8 @@ describe.skipIf(!isInstalled)("a channel that lacks one of the client's masters"
         const { confirm, stream } = yield* isSet ? Redis.invalidations(options) : backendOf(db).context.channel!
         register(backendOf(db).context, options, {
           masters: [{ name: "the new master" }],
-          onImport: new Set(),
-          onDoubt: new Set()
+          importListeners: new Set(),
+          lossListeners: new Set()
         } as never)
         yield* Effect.forkScoped(Stream.runDrain(stream))
         let reason: string | undefined
