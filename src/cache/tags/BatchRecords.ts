@@ -22,8 +22,8 @@ export const isWorthIt = (entries: number, innerKeys: number): boolean =>
 const digestOf = (value: unknown) => Sha256.hex(JSON.stringify(value)).slice(0, 32)
 
 /**
- * Makes the record for the entries with these `keys` and this schema version. It lies beside one of them, so reloads
- * replace records instead of piling them up. All keys choose that one, so different batches seldom meet there.
+ * Makes the record for the entries with these `keys` and this schema version. Its key derives from one of them, so that
+ * a reload replaces the record. A hash of all `keys` picks that one, so different batches seldom collide.
  */
 export const make = (
   keys: ReadonlyArray<string>,
@@ -32,9 +32,9 @@ export const make = (
   lifetime: number
 ): { readonly name: RecordName; readonly entry: Entry } => {
   const sorted = keys.toSorted()
-  const beside = sorted[Number.parseInt(digestOf(sorted).slice(0, 8), 16) % sorted.length]
-  // Servers, near caches and listings then treat it as they do a version.
-  const key = KeyVersion.of(`${beside}\u0001batch:${version}`)
+  const anchorKey = sorted[Number.parseInt(digestOf(sorted).slice(0, 8), 16) % sorted.length]
+  // With the key of a version, the record is treated as one by servers, near caches and listings.
+  const key = KeyVersion.of(`${anchorKey}\u0001batch:${version}`)
   const pairs = tagKeys.map((tagKey, at) => [KeyVersion.ownerOf(tagKey), seen[at] ?? ""] as const)
   const inner = Object.fromEntries(pairs.sort(([one], [other]) => (one < other ? -1 : 1)))
   const digest = digestOf(inner)
@@ -49,8 +49,8 @@ const parse = (read: Read, digest: string, loadedAt: number): Tagged | undefined
 }
 
 /**
- * Gives a result for each entry that names a record, which is undefined if that is lost or replaced. A record is read
- * once, and its entries get the same object.
+ * Gives the record of each entry that names one, or undefined if that record is lost or replaced. Each record is read
+ * once, and all its entries get the same object.
  */
 export const read = (
   backend: Backend,
@@ -69,7 +69,7 @@ export const read = (
       return parsed.getOrInsertComputed(batch.join(), () => Result.map(result, (one) => parse(one, batch[1], loadedAt)))
     })
     // An entry may be newer than the record that a near cache holds.
-    const isDisputed = !fresh && backend.isNear && parsed.values().some((one) => !Result.getOrUndefined(one))
-    return isDisputed ? read(backend, entries, true) : Effect.succeed(records)
+    const needsFreshRead = !fresh && backend.isNear && parsed.values().some((one) => !Result.getOrUndefined(one))
+    return needsFreshRead ? read(backend, entries, true) : Effect.succeed(records)
   })
 }

@@ -7,13 +7,13 @@ import type * as Effect from "effect/Effect"
 import { perProcess } from "../../core/model/perProcess.ts"
 import type { Dependencies } from "./Dependencies.ts"
 
-/** What one outbox says of a load's statements. */
+/** What one outbox has found in a load's SQL statements. */
 export interface Found {
-  /** The quoted names of its tables that they read. */
+  /** The quoted names of the outbox's own tables that the statements read. */
   readonly tables: ReadonlyArray<string>
   /** The other tables that they read, as `schema.table`. */
   readonly unlisted: ReadonlyArray<string>
-  /** What reads the present time, if anything does. */
+  /** The part of a statement that reads the current time, if any. */
   readonly time: string | undefined
   /** A column that they read although the outbox is told to ignore its changes, as `table.column`. */
   readonly ignored: string | undefined
@@ -28,7 +28,7 @@ export interface Seen {
   readonly hasStatements: boolean
   /** Whether it has sent a statement in a transaction that it has not begun. It gets no rows' tags then. */
   readonly isInTransaction: boolean
-  /** Asks each outbox of the client. */
+  /** Asks each outbox of the client what the load's statements read. */
   readonly ask: Effect.Effect<ReadonlyArray<Found>>
 }
 

@@ -30,9 +30,7 @@ type State = TagState.Version | TagState.Missing
 
 type States = ReadonlyMap<string, State>
 
-/**
- * Gives the generations to set on a state, or undefined if it needs none. `first` was the state when the call began.
- */
+/** Gives the generations to set on a state, or undefined if it needs none. `first` is the state at the call's start. */
 type Change = (state: State, first: State) => Generations.Generations | undefined
 
 const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
@@ -45,9 +43,7 @@ const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<
 /** A fallback node would report a "replace" to the tag's usual node, which would then end the written entries too. */
 const kindOf = (state: State): FillKind => (TagState.isOnFallback(state) ? "load" : "replace")
 
-/**
- * Sets generations, and gives the states that result. It fails like an outage if a version is refused in all attempts.
- */
+/** Sets generations, and gives the resulting states. It fails like an outage if every attempt is refused. */
 const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
   const all = new Map(first)
   const generationsFor = (key: string, state: State) => change(state, first.get(key) ?? state)
@@ -80,15 +76,16 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
     }
     return refused
   })
-  const left: Array<string> = []
+  const failed: Array<string> = []
+  // Behind a user's wrapper, ask the client that it wraps. Only Redis has `takesLeases`: its fences are leases.
   const server = backend.wrapper?.spreads ?? backend
   for (const kind of ["replace", "load"] as const) {
-    let open = [...first].flatMap(([key, state]) => (kindOf(state) === kind && generationsFor(key, state) ? key : []))
+    let remaining = [...first].flatMap(([key, old]) => (kindOf(old) === kind && generationsFor(key, old) ? key : []))
     const unfenced: Array<string> = []
     const wereFenced = new Set<string>()
-    for (let attempt = 0; attempt < TagVersions.attempts && open.length > 0; attempt++) {
-      const [keys, targets] = [open, open.map((key) => ({ key }))]
-      open = yield* Fill.run(backend, targets, { kind, isExact: false }, (fill) => {
+    for (let attempt = 0; attempt < TagVersions.attempts && remaining.length > 0; attempt++) {
+      const [keys, targets] = [remaining, remaining.map((key) => ({ key }))]
+      remaining = yield* Fill.run(backend, targets, { kind, isExact: false }, (fill) => {
         const groups = Object.groupBy(keys, (key) =>
           fill.isFenced(key) ? "fenced" : fill.lacksFences(key) ? "without" : "broken"
         )
@@ -99,26 +96,26 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
       })
     }
     // A full Redis has no room for a fence, but takes a version. Without its generation, the old values would stay.
-    if (server.takesLeases?.() === true && open.length > 0 && !open.some((key) => wereFenced.has(key))) {
-      const [keys, targets] = [open, open.map((key) => ({ key }))]
-      open = yield* Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
+    if (server.takesLeases?.() === true && remaining.length > 0 && !remaining.some((key) => wereFenced.has(key))) {
+      const [keys, targets] = [remaining, remaining.map((key) => ({ key }))]
+      remaining = yield* Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
     }
-    const alone = (key: string) =>
+    const writeUnderLock = (key: string) =>
       Unfenced.withoutUndoing(
         backend,
         key,
         Fill.resume(backend, [{ key }], kind, (fill) => write([key], fill))
       )
-    left.push(...open, ...(yield* Effect.forEach(unfenced, alone, { concurrency: "unbounded" })).flat())
+    failed.push(...remaining, ...(yield* Effect.forEach(unfenced, writeUnderLock, { concurrency: "unbounded" })).flat())
   }
   // A Redis that forbids scripts has no loaded entries to end.
-  if (left.length === 0 || server.takesLeases?.() === false) return all
+  if (failed.length === 0 || server.takesLeases?.() === false) return all
   const lacksGeneration = ([key, state]: readonly [string, State]) =>
     state._tag === "Version" && generationsFor(key, state)
-  return [...(yield* read(backend, left))].some(lacksGeneration) ? yield* refusal : all
+  return [...(yield* read(backend, failed))].some(lacksGeneration) ? yield* keepsRefusing : all
 })
 
-const refusal = Effect.suspend(() =>
+const keepsRefusing = Effect.suspend(() =>
   Effect.fail(
     new NoMoreServers({
       failures: [
@@ -128,21 +125,19 @@ const refusal = Effect.suspend(() =>
   )
 )
 
-/**
- * Whether somebody else has expired a tag or changed this generation since `first`, which has done the caller's work.
- */
-const isOvertaken = (state: State, first: State, name: keyof Generations.Generations): boolean => {
+/** Whether somebody else has done the caller's work since `first`, by an expiry or by changing this generation. */
+const isDoneByOther = (state: State, first: State, name: keyof Generations.Generations): boolean => {
   if (state._tag !== "Version") return false
   if (first._tag === "Version" && TagState.isSameBase(state, first)) return state[name] !== first[name]
   return TagState.isExpiry(state) || state[name] !== undefined
 }
 
-/** Ends the loaded entries with these tags, and their running loads. */
+/** Invalidates the loaded entries with these tags, and outdates the running loads that have them. */
 export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const first = yield* read(backend, keys)
   TagVersions.outdateLoads(backend, first)
   yield* setGenerations(backend, first, (state, first) =>
-    isOvertaken(state, first, "loads") ? undefined : { loads: random() }
+    isDoneByOther(state, first, "loads") ? undefined : { loads: random() }
   )
 })
 
@@ -152,8 +147,8 @@ export const hooksOf = ClientContext.slot(
 )
 
 /**
- * Ends the entries that were loaded outside any namespace with the tags that a tenant is about to expire. It comes
- * first, since the tenant's entries may be made of those. For other keys it does nothing.
+ * Invalidates the entries that were loaded outside any namespace with the tags that a tenant is about to expire. Call
+ * it first, since the tenant's entries may be built from them. Keys that are not a tenant's are ignored.
  */
 export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
   const outside = [...Generations.outsideOf(keys)]
@@ -170,7 +165,7 @@ export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Eff
 export const close = (backend: Backend, outside: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
   if (outside.length === 0) return Effect.void
   const closing: Change = (state, first) =>
-    TagState.isClosed(state) || isOvertaken(state, first, "outside") ? undefined : { outside: Generations.closed }
+    TagState.isClosed(state) || isDoneByOther(state, first, "outside") ? undefined : { outside: Generations.closed }
   // A load gets the version of a table or a key before it reads that, so a missing one needs no generation. A table's
   // new version would also end all tenants' local values of that table.
   const isUsed = ([key, state]: readonly [string, State]) =>

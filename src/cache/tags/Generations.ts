@@ -23,7 +23,7 @@ export interface Generations {
 /** No loaded entry outside namespaces is valid under this generation, so a load must replace it first. */
 export const closed = "closed"
 
-/** What an entry records in place of `outside` if it follows the tag in a namespace. */
+/** What a tenant's entry records in place of `outside`, so that other tenants' expiries leave it valid. */
 const exempt = "*"
 
 const separator = " |"
@@ -36,7 +36,7 @@ export const recordOf = (generations: Generations, isExempt: boolean): string =>
     ? `${separator}${generations.loads ?? ""}|${isExempt ? exempt : (generations.outside ?? "")}`
     : ""
 
-/** The record of the version itself. */
+/** An entry's record of a version, without the generations. */
 export const strip = (record: string): string => {
   const at = record.indexOf(separator)
   return at < 0 ? record : record.slice(0, at)
@@ -46,7 +46,7 @@ export const strip = (record: string): string => {
 export const haveEnded = (seen: string, generations: Generations): boolean =>
   seen !== recordOf(generations, true) && (generations.outside === closed || seen !== recordOf(generations, false))
 
-/** The keys of the versions outside any namespace, for those of these versions that are in one. */
+/** For each version key in a tenant's namespace, gives the key of the same version outside namespaces. */
 export const outsideOf = (keys: Iterable<string>): ReadonlySet<string> => {
   const outside = new Set<string>()
   for (const key of keys) {

@@ -14,10 +14,10 @@ export interface Subject {
   readonly isSecret: boolean
 }
 
-/** Where a piece of a tag's text comes from: the tenant's name, or a place in the entry's key. */
-export type KeyPart = "tenant" | Place
+/** Where a piece of a tag's text comes from: the tenant's name, or a position in the entry's key. */
+export type KeyPart = "tenant" | Position
 
-interface Place {
+interface Position {
   /** The names of the members that lead from the key to a text or a number. */
   readonly path: ReadonlyArray<string>
   /** If this is set, the text is split at `separators`, and the part is the piece with this index. */
@@ -27,7 +27,7 @@ interface Place {
 }
 
 /** These limits bound the work of learning from one entry. */
-const most = { places: 32, depth: 3 }
+const limits = { positions: 32, depth: 3 }
 
 /** The characters at which a key such as `user:7` is split into pieces. */
 const separators = /[:/|,;=\s]/
@@ -50,16 +50,16 @@ export const textOf = (part: KeyPart, { id, isSecret, owner }: Subject): string 
   return hash === undefined || text === undefined ? text : hashesOf(text)[hash]
 }
 
-const placesIn = (value: unknown, path: ReadonlyArray<string>, places: Array<Place>): ReadonlyArray<Place> => {
+const positionsIn = (value: unknown, path: ReadonlyArray<string>, found: Array<Position>): ReadonlyArray<Position> => {
   if (isObject(value)) {
-    for (const name of path.length < most.depth ? Object.keys(value) : [])
-      if (places.length < most.places) placesIn(value[name], [...path, name], places)
-    return places
+    for (const name of path.length < limits.depth ? Object.keys(value) : [])
+      if (found.length < limits.positions) positionsIn(value[name], [...path, name], found)
+    return found
   }
-  places.push({ path })
-  const count = plainText(value)?.split(separators, most.places).length ?? 0
-  for (let piece = 0; count > 1 && piece < count; piece++) places.push({ path, piece })
-  return places
+  found.push({ path })
+  const count = plainText(value)?.split(separators, limits.positions).length ?? 0
+  for (let piece = 0; count > 1 && piece < count; piece++) found.push({ path, piece })
+  return found
 }
 
 /** A part, with its text for one key. */
@@ -70,9 +70,9 @@ export interface Found {
 
 /** The parts that a key has, the longest text first. Hashes take time, and so are only made on request. */
 export const of = (subject: Subject, withHashes: boolean): ReadonlyArray<Found> => {
-  const places = placesIn(subject.id, [], [])
-  const hashed = withHashes ? places.flatMap((place) => [0, 1].map((hash) => ({ ...place, hash }))) : []
-  return (["tenant", ...places, ...hashed] as const)
+  const found = positionsIn(subject.id, [], [])
+  const hashed = withHashes ? found.flatMap((position) => [0, 1].map((hash) => ({ ...position, hash }))) : []
+  return (["tenant", ...found, ...hashed] as const)
     .map((part) => ({ part, text: textOf(part, subject) ?? "" }))
     .filter(({ text }) => text !== "")
     .sort((one, other) => other.text.length - one.text.length)

@@ -21,8 +21,8 @@ export const writtenAmong = (keys: ReadonlyArray<string>, results: ReadonlyArray
   })
 
 /**
- * Removes the versions that a write of `keys` has `left`, and gives its results. A key whose version stays has failed,
- * so that its removal is retried.
+ * After a write of `keys`, removes the versions of the keys in `left`, and gives the write's `results`. A key whose
+ * version cannot be removed counts as failed, so that its removal is retried.
  */
 export const remove = <A>(
   backend: Backend,
@@ -52,12 +52,12 @@ const removeLeft: AfterWrite = (backend, keys, options, results) => {
   return remove(backend, writtenAmong(keys, results).filter(isLeft), keys, options, results)
 }
 
-/** Has a client's writes do that from now on. A program with only plain commands sends nothing more. */
+/** Makes all later writes of a client call `removeLeft`. A program with only plain commands never pays for that. */
 export const use = (context: ClientContext): void => {
   hooksOf(context).afterWrite ??= removeLeft
 }
 
-/** Makes the entries stale that are made of a key's value, after that value has been made stale itself. */
+/** Makes stale the entries that were computed from a key, after that key's own value has been made stale. */
 export const makeStale = Effect.fnUntraced(function* (
   backend: Backend,
   key: string

@@ -39,7 +39,7 @@ export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): S
     // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
     if (compared === undefined || (backend.isNear && compared.isFresh !== true)) continue
     const recorded = compared.entry?.tagKeys ?? []
-    // The guess is usually that very list.
+    // The guess usually equals the recorded tags, so this avoids looking at them twice.
     const guessed = expected.guessed.filter((key, at) => key !== recorded[at])
     for (const key of expected.named.concat(guessed, recorded)) {
       const state = compared.states.get(key)

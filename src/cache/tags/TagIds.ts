@@ -28,13 +28,13 @@ export const baseOf = (id: string): string => (id.includes("~") ? id.slice(0, id
  */
 export const isAbsence = (id: string): boolean => id.startsWith("?") && !id.includes("~")
 
-/** A version, as the expiry that it stands for. Entries that were written under it after `since` are valid. */
+/** A version that a repeated expiry has replaced. Entries that were put under it after `since` stay valid. */
 export interface Original {
   readonly name: string
   readonly since: number
 }
 
-/** The original of the version with this name, which is that version itself unless a repeated expiry has written it. */
+/** The version that a repeated expiry has replaced to write the one with this name, or else that version itself. */
 export const originalOf = (name: string): Original => {
   const [, since = 0, original = name] = /^\+[\da-f]{16}([\d.]+):([^~]*)$/.exec(name) ?? []
   return { name: original.replaceAll("~", "-"), since: Number(since) }

@@ -13,13 +13,13 @@ interface Pattern {
 }
 
 /**
- * A pattern is used from the score `trusted` on, which a new pattern reaches with a second entry. At the score `full`,
- * it outlasts one entry that lacks its tag, but not two in a row.
+ * A pattern is used once its score is `trusted`, which a new one reaches with a second entry. An entry that lacks its
+ * tag costs it the `penalty`, so at the highest score, `full`, it stays trusted after one such entry, but not two.
  */
 const scores = { trusted: 2, full: 8, penalty: 4 }
 
 /** These limits bound the memory of a store's patterns, and the work of learning from one entry. */
-const most = { patterns: 48, tagLength: 400 }
+const limits = { patterns: 48, tagLength: 400 }
 
 /**
  * Creating a tag version ahead of the load costs about ten commands if the tag was guessed wrongly, and saves a round
@@ -35,26 +35,26 @@ export class TagPatterns {
    */
   isIrregular = false
   /** The patterns that fitted the last entry come first, in the order of its tags. */
-  #all: ReadonlyArray<Pattern> = []
+  #patterns: ReadonlyArray<Pattern> = []
   #isNew = true
   #hasTags = false
-  #rightLoads = loadsToRecover
+  #rightGuessesInRow = loadsToRecover
 
   /** Whether the store's loads have lately needed the versions that were guessed for them. */
   get isReliable(): boolean {
-    return this.#rightLoads >= loadsToRecover
+    return this.#rightGuessesInRow >= loadsToRecover
   }
 
   /** Records whether a load has needed all guessed versions that its lookup had found missing. */
   recordLoad(wasRight: boolean): void {
-    this.#rightLoads = wasRight ? this.#rightLoads + 1 : 0
+    this.#rightGuessesInRow = wasRight ? this.#rightGuessesInRow + 1 : 0
   }
 
   /** The keys of the versions that this key's entry probably records. */
   guess(subject: KeyParts.Subject): ReadonlyArray<string> {
     const keys: Array<string> = []
-    for (const pattern of this.#all) {
-      const key = pattern.score >= scores.trusted ? filled(pattern, subject) : undefined
+    for (const pattern of this.#patterns) {
+      const key = pattern.score >= scores.trusted ? tagKeyOf(pattern, subject) : undefined
       if (key !== undefined) keys.push(key)
     }
     return keys
@@ -62,7 +62,7 @@ export class TagPatterns {
 
   /** Raises the scores after an entry has had exactly the tags that {@link guess} gave. */
   confirm(): void {
-    for (const pattern of this.#all) if (pattern.score >= scores.trusted) raise(pattern)
+    for (const pattern of this.#patterns) if (pattern.score >= scores.trusted) raise(pattern)
   }
 
   /** Learns from an entry that records the versions with these keys. */
@@ -71,8 +71,8 @@ export class TagPatterns {
     const others: Array<Pattern> = []
     const recorded = new Set(tagKeys)
     const guessed = this.guess(subject).length
-    for (const pattern of this.#all) {
-      const key = filled(pattern, subject)
+    for (const pattern of this.#patterns) {
+      const key = tagKeyOf(pattern, subject)
       if (key !== undefined && recorded.has(key) && !byKey.has(key)) byKey.set(key, raise(pattern))
       else {
         // A trusted pattern that this key cannot fill keeps its score, since it may be for keys of another form, or for
@@ -88,19 +88,19 @@ export class TagPatterns {
     this.#hasTags ||= !tagKeys.every(KeyVersion.is)
     this.isIrregular ||= !this.#isNew && byKey.size !== Math.max(recorded.size, guessed)
     this.#isNew = false
-    let room = most.patterns - byKey.size - others.length
-    let texts: ReadonlyArray<KeyParts.Found> | undefined
+    let room = limits.patterns - byKey.size - others.length
+    let keyParts: ReadonlyArray<KeyParts.Found> | undefined
     const fitting: Array<Pattern> = []
     for (const key of recorded) {
       const known = byKey.get(key)
       if (known !== undefined) fitting.push(known)
-      else if (key.length <= most.tagLength && room-- > 0) {
-        texts ??= KeyParts.of(subject, tagKeys.some(hasHash))
-        fitting.push({ parts: partsOf(key, texts), score: scoreOf(key) })
+      else if (key.length <= limits.tagLength && room-- > 0) {
+        keyParts ??= KeyParts.of(subject, tagKeys.some(hasHash))
+        fitting.push({ parts: partsOf(key, keyParts), score: scoreOf(key) })
       }
     }
     // If there is no room for the new patterns, the old patterns that did not fit this entry are dropped.
-    this.#all = room < 0 ? fitting : fitting.concat(others)
+    this.#patterns = room < 0 ? fitting : fitting.concat(others)
   }
 }
 
@@ -109,14 +109,14 @@ const raise = (pattern: Pattern): Pattern => {
   return pattern
 }
 
-const filled = ({ parts }: Pattern, subject: KeyParts.Subject): string | undefined => {
+const tagKeyOf = ({ parts }: Pattern, subject: KeyParts.Subject): string | undefined => {
   let key = ""
   for (const part of parts) {
     const text = typeof part === "string" ? part : KeyParts.textOf(part.gap, subject)
     if (text === undefined) return undefined
     key += text
   }
-  return key.length <= most.tagLength ? key : undefined
+  return key.length <= limits.tagLength ? key : undefined
 }
 
 const hasHash = (tagKey: string): boolean => /[\da-f]{64}/.test(tagKey)

@@ -13,9 +13,7 @@ import * as GenerationWrites from "./GenerationWrites.ts"
 import type * as TagState from "./TagState.ts"
 import * as TagVersions from "./TagVersions.ts"
 
-/**
- * Whether entries had a tag. `used` does not prove that an entry was still there, since a version outlives its entries.
- */
+/** Whether entries had a tag. `used` does not prove that one was still there, since a version outlives its entries. */
 export type Use = "used" | "unused" | "unknown"
 
 /** Whether this is a version of {@link expire} that no entry has used. */

@@ -32,7 +32,7 @@ const lifeOf = ({ lifetime }: Written): number => (Number.isFinite(lifetime) ? l
 const markerOf = (value: Written, now: number) =>
   TagVersions.entryOf(keyOf(value.key), TagState.expired(TagState.unknown, now, now + lifeOf(value)), now, true)
 
-/** Whether a marker is lost, or ends before this share of the value's life has passed. */
+/** Whether a marker is lost, or expires before `share` (0 to 1) of the value's remaining life has passed. */
 const isDue = (marker: TagState.TagState | undefined, value: Written, now: number, share: number): boolean =>
   marker?._tag === "Missing" || (marker?._tag === "Version" && marker.until < now + lifeOf(value) * share)
 
@@ -49,8 +49,8 @@ const extend = (backend: Backend, values: ReadonlyArray<Written>, now: number, s
 export const store = (backend: Backend, values: ReadonlyArray<Written>, now: number): Effect.Effect<void> => {
   const markers = values.map((value) => markerOf(value, now))
   return Effect.flatMap(backend.add(markers, options), (results) => {
-    const taken = values.filter((_, at) => results[at]?._tag === "Success" && results[at].success !== "STORED")
-    return taken.length === 0 ? Effect.void : backend.context.forkWrite(extend(backend, taken, now, 1))
+    const existing = values.filter((_, at) => results[at]?._tag === "Success" && results[at].success !== "STORED")
+    return existing.length === 0 ? Effect.void : backend.context.forkWrite(extend(backend, existing, now, 1))
   })
 }
 
@@ -61,7 +61,7 @@ export const renew = (
   marker: TagState.TagState | undefined,
   now: number
 ): Effect.Effect<void> | undefined => {
-  // A hit in a near cache does not keep the value on its server either.
+  // A hit in a near cache does not protect the value from eviction on its server, so the marker needs no read.
   const mayBeDue = marker === undefined ? !backend.isNear : isDue(marker, value, now, 0.5)
   return mayBeDue ? backend.context.forkWrite(extend(backend, [value], now, 0.5)) : undefined
 }
