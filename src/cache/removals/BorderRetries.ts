@@ -17,13 +17,13 @@ import * as GenerationWrites from "../tags/GenerationWrites.ts"
 import { placeOf } from "./Invalidation.ts"
 import * as RetryQueue from "./RetryQueue.ts"
 
-/**
- * The key that waits in the queue for a key or a tag outside namespaces. Like any tenant's waiting removal, it hides the
- * loaded entries there.
- */
+/** The alias of a key or tag outside namespaces. It looks like a tenant's, so reads skip loaded entries outside. */
 const aliasOf = (key: string): string => ReservedKeys.inNamespace(Owners.everybody, key)
 
-/** Makes the function that has `send` repeated for keys until it reports no outage for them. */
+/** These retries keep no order, and no write cancels them, so they need neither a call number nor a time of sending. */
+const unordered = 0
+
+/** Makes a function that queues keys, for which `send` is then called until it reports no outage. */
 export const make = (
   backend: Backend,
   send: (keys: ReadonlyArray<string>) => Results<unknown>
@@ -40,9 +40,9 @@ export const make = (
       if (keys.length === 0 || !ClientContext.willClose(backend.context)) return Effect.void
       const removal = { backend: sender, kind: "entries", keys: keys.map(aliasOf) } as const
       const place = placeOf(backend, caller)
-      // They have a backlog of their own, since they may wait for a dead node while the client's other removals succeed.
+      // These retries get a backlog of their own, since they may wait for a dead node while other removals succeed.
       return RetryQueue.of(backend.context).offer(`border ${place}`, removal.keys, (retries) =>
-        retries.add(removal, place, 0, 0)
+        retries.add(removal, place, unordered, unordered)
       )
     }).pipe(Effect.uninterruptible)
 }
@@ -61,13 +61,13 @@ const closeOnOwners = Effect.fnUntraced(function* (backend: Backend, keys: Reado
   })
 })
 
-const ofTags = new WeakMap<Backend, ReturnType<typeof make>>()
+const retriersOf = new WeakMap<Backend, ReturnType<typeof make>>()
 
 /** Has a client close a tag on its owner too, if a tenant's expiry has closed it only on a stand-in node. */
 export const use = (context: ClientContext.ClientContext): void => {
-  GenerationWrites.hooksOf(context).onFallback ??= (given, keys) => {
-    const backend = given.base ?? given
+  GenerationWrites.hooksOf(context).onFallback ??= (decorated, keys) => {
+    const backend = decorated.base ?? decorated
     const closing = () => make(backend, (keys) => closeOnOwners(backend, keys))
-    return ofTags.getOrInsertComputed(backend, closing)(keys)
+    return retriersOf.getOrInsertComputed(backend, closing)(keys)
   }
 }

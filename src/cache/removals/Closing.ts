@@ -24,38 +24,38 @@ export interface Hold {
  * How many milliseconds a closing client waits for the user's database writes, and then for removals. The time for
  * removals allows for a node that was dead, which is asked again within a second.
  */
-const patience = { write: 5000, removal: 1500 }
+const maxWait = { write: 5000, removal: 1500 }
 
 /**
  * When the last write or removal has ended, a closing client yields to other fibers this many times. A worker that
  * cannot be interrupted may go straight on to one more write, which must find the client open.
  */
-const turns = 10
+const finalYields = 10
 
 export class Holds {
-  readonly #open = new Set<Hold>()
+  readonly #holds = new Set<Hold>()
   #onRelease = () => {}
 
   get keys(): ReadonlyArray<string> {
-    return [...this.#open].flatMap((hold) => hold.keys())
+    return [...this.#holds].flatMap((hold) => hold.keys())
   }
 
   get hasOwed(): boolean {
-    for (const hold of this.#open) if (hold.isOwed === true) return true
+    for (const hold of this.#holds) if (hold.isOwed === true) return true
     return false
   }
 
   /** Whether a fiber is part of a write that has a hold. */
   includes(fiber: Fiber.Fiber<unknown, unknown>): boolean {
-    for (const hold of this.#open) if (hold.includes?.(fiber) === true) return true
+    for (const hold of this.#holds) if (hold.includes?.(fiber) === true) return true
     return false
   }
 
   /** Keeps the client open until the returned function is called. */
   add(hold: Hold): () => void {
-    this.#open.add(hold)
+    this.#holds.add(hold)
     return () => {
-      this.#open.delete(hold)
+      this.#holds.delete(hold)
       this.#onRelease()
     }
   }
@@ -63,29 +63,29 @@ export class Holds {
   /** Waits until no hold of a kind is left, or its time is up. */
   await(kind: Hold["kind"]): Effect.Effect<void> {
     return Effect.withFiber((closer) => {
-      const isFree = () => {
-        for (const hold of this.#open) if (hold.kind === kind && hold.includes?.(closer) !== true) return false
+      const isReleased = () => {
+        for (const hold of this.#holds) if (hold.kind === kind && hold.includes?.(closer) !== true) return false
         return true
       }
-      if (isFree()) return Effect.void
+      if (isReleased()) return Effect.void
       let isLate = false
       // This timer is not the Clock's, because a test's clock stands still while its scope closes.
       const timer = setTimeout(() => {
         isLate = true
         this.#onRelease()
-      }, patience[kind])
-      const free = Effect.callback<void>((resume) => {
+      }, maxWait[kind])
+      const released = Effect.callback<void>((resume) => {
         this.#onRelease = () => {
-          if (!isLate && !isFree()) return
+          if (!isLate && !isReleased()) return
           this.#onRelease = () => {}
           resume(Effect.void)
         }
         this.#onRelease()
       })
       return Effect.gen(function* () {
-        while (!isLate && !isFree()) {
-          yield* free
-          for (let turn = 0; turn < turns; turn++) yield* Effect.yieldNow
+        while (!isLate && !isReleased()) {
+          yield* released
+          for (let turn = 0; turn < finalYields; turn++) yield* Effect.yieldNow
         }
         clearTimeout(timer)
       })

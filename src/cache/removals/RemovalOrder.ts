@@ -1,24 +1,20 @@
 /**
  * Orders the removals (deletes of keys and expiries of tags) that a program has queued, as in a transaction. They
  * become steps, each of which is sent when the one before it is confirmed. A removal's `spares` names the newer values
- * that it must leave, so merged removals leave only what all of them do.
+ * that it must leave, so a merged removal spares only what all its parts spare.
  *
- * A value may be made of others. If its entry were removed before their entries, a reader would build the value again
- * from their old entries. So each call is a step of its own, as it is outside a transaction, until the round trips
- * become too many.
+ * A page may be built from cached names. If the page were removed first, a reader would rebuild it from the old names.
+ * So each call is a step of its own, as it is outside a transaction, until the round trips become too many.
  */
 import type { Backend } from "../../core/backend/Backend.ts"
 import type { Removal } from "./Removals.ts"
 import * as Sparing from "./Sparing.ts"
 
-/**
- * If a store is called more than this many times in a row, the calls are taken for a loop over unrelated keys, and go
- * out together.
- */
+/** More calls of a store in a row than this count as a loop over unrelated keys, and are sent together. */
 const longestRun = 16
 
 /** With more steps than this, `inRounds` is tried, which needs fewer round trips but sends some keys more than once. */
-const mostSteps = 64
+const maxSteps = 64
 
 /** A round trip costs about as much as this many more keys in a batch. */
 const keysPerRoundTrip = 50
@@ -84,19 +80,19 @@ const cost = (steps: ReadonlyArray<Removal>): number =>
 /**
  * Merges the steps of a loop that alternates between stores into rounds, each with one removal for each store, if that
  * is cheaper. Every order of n stores is contained in n - 1 rounds and the first store once more: two stores need A, B,
- * A. There are at most `mostRounds` rounds.
+ * A. There are at most `maxRounds` rounds.
  */
-const inRounds = (steps: ReadonlyArray<Removal>, mostRounds: number): ReadonlyArray<Removal> => {
+const inRounds = (steps: ReadonlyArray<Removal>, maxRounds: number): ReadonlyArray<Removal> => {
   const round = together(steps, ({ store }) => store)
-  if (Math.min(round.length, mostRounds) * cost(round) >= cost(steps)) return steps
-  return [...round.slice(1, mostRounds + 1).flatMap(() => round), ...round.slice(0, 1)]
+  if (Math.min(round.length, maxRounds) * cost(round) >= cost(steps)) return steps
+  return [...round.slice(1, maxRounds + 1).flatMap(() => round), ...round.slice(0, 1)]
 }
 
 /**
- * Turns removals, given in the order of the program's calls, into steps to send one after the other. `mostRounds`
+ * Turns removals, given in the order of the program's calls, into steps to send one after the other. `maxRounds`
  * limits `inRounds`: with fewer rounds, the order is kept among fewer stores.
  */
-export const steps = (removals: ReadonlyArray<Removal>, mostRounds = Infinity): ReadonlyArray<Removal> => {
+export const steps = (removals: ReadonlyArray<Removal>, maxRounds = Infinity): ReadonlyArray<Removal> => {
   const steps = withoutLongRuns(withoutRepeats(removals))
-  return steps.length > mostSteps ? inRounds(steps, mostRounds) : steps
+  return steps.length > maxSteps ? inRounds(steps, maxRounds) : steps
 }

@@ -7,42 +7,40 @@ import type { Backend } from "../../core/backend/Backend.ts"
 import * as RemovalOrder from "./RemovalOrder.ts"
 import { capacity, type Removal } from "./Removals.ts"
 
-/**
- * A removal to send again once all calls up to `number` are confirmed. `Invalidation.ts` numbers the calls in order.
- */
+/** A removal to send again once all calls up to `number` are confirmed. Calls are numbered in their order. */
 interface Step {
   readonly removal: Removal
   readonly number: number
 }
 
 /** The steps are first merged when they have this many keys, and then whenever they have grown by half. */
-const firstLimit = 1000
+const firstMergeAt = 1000
 
 /**
  * A long list of steps is merged into at most this many rounds (see `inRounds` in `RemovalOrder.ts`). With the retry
  * before them, that keeps the order for cached values that are nested four levels deep.
  */
-const mostRounds = 3
+const maxRounds = 3
 
 /** The most keys that the steps may hold. A key may be in each round, and in steps that are not merged yet. */
-const mostKeys = (mostRounds + 2) * capacity
+const maxKeys = (maxRounds + 2) * capacity
 
 const sizeOf = (steps: ReadonlyArray<Step>): number => steps.reduce((sum, { removal }) => sum + removal.keys.length, 0)
 
 /** Equal keys mean the same entry for all back ends of a client, unless a user's service around it renames them. */
-const ownerOf = (backend: Backend): object => (backend.wrapper ? backend : backend.context)
+const keySpaceOf = (backend: Backend): object => (backend.wrapper ? backend : backend.context)
 
 export class Repeats {
   /** The steps that are being sent, the next one last. */
   #due: Array<Step> = []
   #later: Array<Step> = []
   /**
-   * The keys of the steps, by their owner, each with the moment at which a call last sent it. A key that is missing has
-   * been given a new value since, and is left out of the steps, which would only remove that value.
+   * The keys of the steps, by `keySpaceOf`, each with the moment at which a call last sent it. A key that is missing
+   * has been given a new value since, and is left out of the steps, which would only remove that value.
    */
   #sentAt = new Map<object, Map<string, number>>()
   #size = 0
-  #limit = firstLimit
+  #mergeAt = firstMergeAt
 
   get isEmpty(): boolean {
     return this.#due.length === 0 && this.#later.length === 0
@@ -55,17 +53,17 @@ export class Repeats {
 
   /** Adds a step whose call was last sent at the moment `sentAt`, and says whether there was room. */
   add(removal: Removal, number: number, sentAt: number): boolean {
-    if (this.#size >= mostKeys) return false
+    if (this.#size >= maxKeys) return false
     this.#later.push({ removal, number })
     this.#record(removal, () => sentAt)
     this.#size += removal.keys.length
-    this.#keepSmall()
+    this.#mergeIfLarge()
     return true
   }
 
-  /** Leaves out the keys that a write has given new values, unless a call has sent them since the moment `began`. */
+  /** Leaves out keys that a write has given new values, unless their removal was sent after that write `began`. */
   spare(backend: Backend, keys: ReadonlyArray<string>, began: number): void {
-    const moments = this.#sentAt.get(ownerOf(backend))
+    const moments = this.#sentAt.get(keySpaceOf(backend))
     for (const key of keys) if ((moments?.get(key) ?? Infinity) <= began) moments?.delete(key)
   }
 
@@ -79,7 +77,7 @@ export class Repeats {
       const due = this.#later.splice(0, end < 0 ? Infinity : end)
       this.#size -= sizeOf(due)
       this.#due = this.#merged(due).reverse()
-      if (this.#later.length === 0) this.#limit = firstLimit
+      if (this.#later.length === 0) this.#mergeAt = firstMergeAt
     }
     return this.current
   }
@@ -87,7 +85,7 @@ export class Repeats {
   /** The removal that {@link next} has given, without the keys that were spared since. */
   get current(): Removal | undefined {
     const step = this.#due.at(-1)
-    return step && this.#unspared(step).removal
+    return step && this.#withoutRewritten(step).removal
   }
 
   /** Ends the removal that {@link next} has given. The keys that have failed stay in front. */
@@ -100,40 +98,42 @@ export class Repeats {
   /** Gives up all steps, and returns their keys. */
   clear(): ReadonlyArray<string> {
     this.#size = 0
-    return [...this.#due.splice(0), ...this.#later.splice(0)].flatMap((step) => this.#unspared(step).removal.keys)
+    return [...this.#due.splice(0), ...this.#later.splice(0)].flatMap(
+      (step) => this.#withoutRewritten(step).removal.keys
+    )
   }
 
   /**
    * Merges the steps once they have grown to the limit. A program repeats its writes all through an outage, and the
    * duplicates must not fill the queue.
    */
-  #keepSmall(): void {
-    if (this.#size < this.#limit) return
-    const [kept, merged] = [this.#later.map((step) => this.#unspared(step)), this.#merged(this.#later)]
+  #mergeIfLarge(): void {
+    if (this.#size < this.#mergeAt) return
+    const [kept, merged] = [this.#later.map((step) => this.#withoutRewritten(step)), this.#merged(this.#later)]
     this.#later = sizeOf(merged) <= sizeOf(kept) ? merged : kept
-    this.#due = this.#due.map((step) => this.#unspared(step))
+    this.#due = this.#due.map((step) => this.#withoutRewritten(step))
     const known = this.#sentAt
     this.#sentAt = new Map()
     for (const { removal } of [...this.#due, ...this.#later])
-      this.#record(removal, (key) => known.get(ownerOf(removal.backend))?.get(key) ?? Infinity)
+      this.#record(removal, (key) => known.get(keySpaceOf(removal.backend))?.get(key) ?? Infinity)
     this.#size = sizeOf(this.#later)
-    this.#limit = Math.max(firstLimit, 1.5 * this.#size)
+    this.#mergeAt = Math.max(firstMergeAt, 1.5 * this.#size)
   }
 
   #merged(steps: ReadonlyArray<Step>): Array<Step> {
     const number = steps.at(-1)?.number ?? 0
-    const removals = steps.map((step) => this.#unspared(step).removal)
-    return RemovalOrder.steps(removals, mostRounds).map((removal) => ({ removal, number }))
+    const removals = steps.map((step) => this.#withoutRewritten(step).removal)
+    return RemovalOrder.steps(removals, maxRounds).map((removal) => ({ removal, number }))
   }
 
   #record({ backend, keys }: Removal, sentAt: (key: string) => number): void {
-    const moments = this.#sentAt.get(ownerOf(backend)) ?? new Map<string, number>()
-    this.#sentAt.set(ownerOf(backend), moments)
+    const moments = this.#sentAt.get(keySpaceOf(backend)) ?? new Map<string, number>()
+    this.#sentAt.set(keySpaceOf(backend), moments)
     for (const key of keys) moments.set(key, Math.max(sentAt(key), moments.get(key) ?? 0))
   }
 
-  #unspared({ number, removal }: Step): Step {
-    const moments = this.#sentAt.get(ownerOf(removal.backend))
+  #withoutRewritten({ number, removal }: Step): Step {
+    const moments = this.#sentAt.get(keySpaceOf(removal.backend))
     return { number, removal: { ...removal, keys: removal.keys.filter((key) => moments?.has(key) === true) } }
   }
 }

@@ -7,8 +7,9 @@
  * conditional removal. An entry is read under a fence, and removed under it unless it is spared. Nothing stays in the
  * entry's place, where a later `delete` would take it for a value. A `Fill` takes and uses fences.
  *
- * Plain JSON does not show whether it was loaded, but a watch does. That is a fence which only a put or an add voids.
- * So a key that was empty under a watch holds a loaded value or none for as long as the watch holds.
+ * An **envelope** records when its value was put. Plain JSON does not even show whether it was loaded, so it needs a
+ * **watch**: a fence which only a put or an add voids. So a key that was empty under a watch holds a loaded value or
+ * none for as long as the watch holds.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -64,7 +65,7 @@ export const common = (one: Spare | undefined, other: Spare | undefined): Spare 
     ? undefined
     : { since: Math.max(one.since, other.since), envelopes: one.envelopes, fence: one.fence && other.fence }
 
-/** Whether a removal that spares `one` ends all that another does. A fence may have been voided since. */
+/** Whether a removal that spares `one` makes one that spares `other` needless. Not by a fence, which may be void. */
 export const covers = (one: Spare | undefined, other: Spare | undefined): boolean =>
   one === undefined || (other !== undefined && one.fence === undefined && one.since >= other.since)
 
@@ -72,11 +73,11 @@ export const covers = (one: Spare | undefined, other: Spare | undefined): boolea
 const attempts = 3
 
 /** With these options, a removal that a stand-in node passes on to the key's owner leaves a value that was put. */
-const ofLoads = { strict: true, purpose: "sparing" } as const
+const onlyLoadsOptions = { strict: true, purpose: "sparing" } as const
 
 type Results = Map<string, KeyResult<unknown>>
 
-/** Makes one attempt. It adds to `results` the keys that are settled, and gives those that were written meanwhile. */
+/** Reads the keys and removes what is not spared. It fills `results`, and gives the keys written meanwhile. */
 const removeOnce = Effect.fnUntraced(function* (
   backend: Backend,
   fill: Fill.Fill,
@@ -89,12 +90,13 @@ const removeOnce = Effect.fnUntraced(function* (
   const due: Array<Entry> = []
   /** The keys that have a spared value beside loaded versions. They are written again, and never deleted. */
   const mixed = new Set<string>()
-  const missed = new Set<string>()
+  const notFound = new Set<string>()
   for (const [key, read] of Batch.zip(keys, reads)) {
     const spare = spares.get(key) ?? { since: Infinity, envelopes: undefined }
     const hit = Result.isSuccess(read) && read.success._tag === "Hit" ? read.success : undefined
-    if (hit === undefined) missed.add(key)
+    if (hit === undefined) notFound.add(key)
     const spared = hit && sparedIn(spare, hit.value, now)
+    // A key is rewritten with only its spared part, or left alone, or else removed by a put with a TTL of 0.
     if (hit !== undefined && spared !== undefined && !JsonValue.isSame(spared, hit.value)) {
       const end = spare.envelopes?.expiryOf(spared) ?? Infinity
       mixed.add(key)
@@ -108,11 +110,10 @@ const removeOnce = Effect.fnUntraced(function* (
   const holdsWrites = mixed.size > 0
   // A retry must still end the written values from before its first attempt.
   const isRetry = conditional.some(({ key }) => (spares.get(key)?.since ?? Infinity) > 0)
-  const options = isRetry ? { strict: true } : ofLoads
+  const options = isRetry ? { strict: true } : onlyLoadsOptions
   const stored = conditional.length === 0 ? [] : yield* fill.store(conditional, options, { holdsWrites })
-  // Without a fence, only `add` is conditional. A user's wrapper of the client may count or forward removals, so it
-  // gets one.
-  const empty = due.filter(({ key }) => missed.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
+  // Without a fence, only `add` is conditional. A wrapper may count or forward removals, so it gets a real `delete`.
+  const empty = due.filter(({ key }) => notFound.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
   const added = empty.length === 0 ? [] : yield* backend.add(empty, { strict: true })
   const answers = new Map([
     ...stored,
@@ -121,7 +122,7 @@ const removeOnce = Effect.fnUntraced(function* (
       added
     )
   ])
-  const [again, unfenced]: [Array<string>, Array<string>] = [[], []]
+  const [toReread, toDelete]: [Array<string>, Array<string>] = [[], []]
   for (const { key } of due) {
     const answer = answers.get(key)
     const written = answer && Result.getOrUndefined(answer)
@@ -132,14 +133,14 @@ const removeOnce = Effect.fnUntraced(function* (
       (written === "NOT_STORED" && !fill.isFenced(key)) ||
       (answer === undefined && !fill.isWanted(key))
     )
-      again.push(key)
-    else unfenced.push(key)
+      toReread.push(key)
+    else toDelete.push(key)
   }
-  yield* removeAll(backend, unfenced, results)
-  return again
+  yield* deletePlainly(backend, toDelete, results)
+  return toReread
 })
 
-const removeAll = (backend: Backend, keys: ReadonlyArray<string>, results: Results): Effect.Effect<void> =>
+const deletePlainly = (backend: Backend, keys: ReadonlyArray<string>, results: Results): Effect.Effect<void> =>
   keys.length === 0
     ? Effect.void
     : Effect.map(backend.delete(keys, { strict: true }), (answers) => {
@@ -152,10 +153,10 @@ export const watch = Effect.fnUntraced(function* (backend: Backend, keys: Readon
   const fenced = [...Batch.zip(keys, yield* backend.fences(located, false, { isWatch: true }))].flatMap(
     ([key, fence]) => (fence === undefined || isBroken(fence) ? [] : { key, fence })
   )
-  // A watch on Redis goes by a flag on loaded values, and so needs no empty key.
+  // On Redis, which takes leases, loaded values are flagged, so a watch needs no empty key.
   if (backend.takesLeases?.() === true) return fenced
-  const open = fenced.map(({ key }) => key)
-  const reads = yield* backend.getMany(open, { fresh: true, strict: true, holdFor: 0 })
+  const remaining = fenced.map(({ key }) => key)
+  const reads = yield* backend.getMany(remaining, { fresh: true, strict: true, holdFor: 0 })
   const isEmpty = reads.map((read) => Result.isSuccess(read) && read.success._tag === "Miss")
   yield* Fill.release(
     backend,
@@ -168,7 +169,7 @@ export const watch = Effect.fnUntraced(function* (backend: Backend, keys: Readon
 const removeUnwritten = (backend: Backend, watched: ReadonlyArray<Fill.Target>) => {
   const [keys, entries] = [watched.map(({ key }) => key), watched.map(({ key }) => ({ key, value: null, ttl: 0 }))]
   return announce(backend.context, keys, undefined, () =>
-    Fill.resume(backend, watched, "replace", (fill) => fill.store(entries, ofLoads, { holdsWrites: false }))
+    Fill.resume(backend, watched, "replace", (fill) => fill.store(entries, onlyLoadsOptions, { holdsWrites: false }))
   )
 }
 
@@ -183,24 +184,23 @@ export const remove = Effect.fnUntraced(function* (
   const endsOnlyLoads = (key: string) => spares.get(key)?.since === allWritten
   const isOwnPut = (key: string) => spares.has(key) && LaterPuts.has(backend, key)
   const plain = keys.filter((key) => !hasEnvelope(key) && !endsOnlyLoads(key) && !isOwnPut(key))
-  yield* removeAll(backend, plain, results)
+  yield* deletePlainly(backend, plain, results)
   const watched = keys.map((key) => ({ key, fence: spares.get(key)?.fence })).filter(({ fence }) => fence !== undefined)
   if (watched.length > 0) for (const [key, result] of yield* removeUnwritten(backend, watched)) results.set(key, result)
-  let open: ReadonlyArray<string> = keys.filter(hasEnvelope)
-  for (let attempt = 0; attempt < attempts && open.length > 0; attempt++) {
-    const [asked, targets] = [open, open.map((key) => ({ key }))]
+  let remaining: ReadonlyArray<string> = keys.filter(hasEnvelope)
+  for (let attempt = 0; attempt < attempts && remaining.length > 0; attempt++) {
+    const [asked, targets] = [remaining, remaining.map((key) => ({ key }))]
     const once = (fill: Fill.Fill) => removeOnce(backend, fill, asked, spares, results)
-    // A user's wrapper of the client may count or forward removals, so it gets a plain one unless that must be
-    // conditional.
-    open = yield* announce(backend.context, asked, undefined, () =>
+    // A user's wrapper gets no fences, and thus a real `delete`, unless the removal must be conditional.
+    remaining = yield* announce(backend.context, asked, undefined, () =>
       backend.wrapper === undefined || asked.some(endsOnlyLoads)
         ? Fill.run(backend, targets, { kind: "replace", isExact: true }, once)
         : Fill.resume(backend, targets, "replace", once)
     )
   }
-  yield* removeAll(
+  yield* deletePlainly(
     backend,
-    open.filter((key) => !endsOnlyLoads(key)),
+    remaining.filter((key) => !endsOnlyLoads(key)),
     results
   )
   return keys.map((key) => results.get(key) ?? Result.succeed(undefined))

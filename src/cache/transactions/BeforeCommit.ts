@@ -19,15 +19,12 @@ export type AfterEnd = (isCommitted: boolean) => Effect.Effect<void>
  */
 export type Step = Effect.Effect<AfterEnd | undefined, unknown>
 
-/**
- * The steps of each SQL client. All copies of the package share them, since one copy may track a client and another
- * copy add its steps.
- */
+/** The steps of each SQL client, for all copies of the package: one may track a client, and another add steps. */
 const steps = perProcess("Transaction/steps", () => new WeakMap<object, ReadonlyArray<Step>>())
 
 /** The steps of an SQL client, whether they were added to it or to its proxy. */
 export const of = (client: object): ReadonlyArray<Step> =>
-  Statements.namesOf(client).flatMap((name) => steps.get(name) ?? [])
+  Statements.aliasesOf(client).flatMap((alias) => steps.get(alias) ?? [])
 
 /** Adds a step until the scope closes. It never runs for a client without `Transactions.track`. */
 export const add = (client: object, step: Step): Effect.Effect<void, never, Scope.Scope> => {

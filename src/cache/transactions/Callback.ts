@@ -15,36 +15,37 @@ export const run = <Tx, A, E, R>(
 ): Effect.Effect<A, E | Cause.UnknownError, R> => {
   const transaction = (onSuccess: () => void) =>
     Effect.uninterruptibleMask((restore) =>
-      Effect.flatMap(Effect.context<R>(), (runtime) => {
+      Effect.flatMap(Effect.context<R>(), (services) => {
         // The body runs with this fiber's services, through which its stores learn of the transaction.
-        const runPromiseExit = Effect.runPromiseExitWith(runtime)
+        const runPromiseExit = Effect.runPromiseExitWith(services)
         const interruption = new AbortController()
         const { signal } = interruption
-        let ofBody: Promise<Exit.Exit<A, E>> | undefined
-        let rollBack: Error | undefined
+        let bodyExit: Promise<Exit.Exit<A, E>> | undefined
+        let rollbackError: Error | undefined
         const callback = async (tx: Tx) => {
           signal.throwIfAborted()
           const effect = Effect.suspend(() => misuse.effect("a transaction's body returns an effect", body(tx)))
-          ofBody = runPromiseExit(restore(effect), { signal })
-          const exit = await ofBody
+          bodyExit = runPromiseExit(restore(effect), { signal })
+          const exit = await bodyExit
           if (Exit.isFailure(exit)) {
-            rollBack ??= new Error("the transaction's effect has failed")
-            throw rollBack
+            rollbackError ??= new Error("the transaction's effect has failed")
+            throw rollbackError
           }
           onSuccess()
           return exit.value
         }
         const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownError>> => {
-          // Most libraries hide the connection. By this flag, `Outbox.driver` knows that the transaction's end is seen.
-          const flag = new Flag(true)
+          // Most libraries hide the connection, so this flag tells `Outbox.driver` that the transaction is tracked.
+          const isOfHelper = true
+          const flag = new Flag(isOfHelper)
           try {
             return Exit.succeed(await flag.run(() => begin(callback)))
           } catch (error) {
             // A library may give up while the body still runs, as Prisma does at its timeout.
             interruption.abort()
-            const exit = await ofBody
+            const exit = await bodyExit
             const hasFailed = exit !== undefined && Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause)
-            return exit !== undefined && (hasFailed || (rollBack !== undefined && error === rollBack))
+            return exit !== undefined && (hasFailed || (rollbackError !== undefined && error === rollbackError))
               ? exit
               : Exit.fail(new Cause.UnknownError(error))
           } finally {

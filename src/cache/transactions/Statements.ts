@@ -35,27 +35,24 @@ export const isClient = (client: unknown): client is Client =>
 const pairs = perProcess("Transaction/proxies", () => new WeakMap<object, readonly [client: object, proxy: object]>())
 
 /** A client and its proxy, if it has one. Other code may hold either of the two. */
-export const namesOf = (client: object): ReadonlyArray<object> => pairs.get(client) ?? [client]
+export const aliasesOf = (client: object): ReadonlyArray<object> => pairs.get(client) ?? [client]
 
 export const isHooked = (client: object): boolean => pairs.has(client)
 
 /** The key under which a statement with a hook keeps the original statement. */
-const bare = Symbol.for("effect-ghostdb/Transaction/1/statement")
+const originalKey = Symbol.for("effect-ghostdb/Transaction/1/statement")
 
 /** The members of a statement that run it as an effect. */
-const ways: ReadonlyArray<unknown> = ["raw", "unprepared", "values", "valuesUnprepared", "withoutTransform"]
+const runningMembers: ReadonlyArray<unknown> = ["raw", "unprepared", "values", "valuesUnprepared", "withoutTransform"]
 
-const followed = (hook: Hook, statements: ReadonlyArray<Statement>, query: Query): Query =>
+const withFinalizer = (hook: Hook, statements: ReadonlyArray<Statement>, query: Query): Query =>
   Effect.withFiber((fiber) => {
     const after = hook(statements, fiber.context)
     return after === undefined ? query : Effect.onExit(query, after)
   })
 
-/**
- * Runs the hook's finalizer after a stream of rows, when their connection is back in the pool. `Stream.onExit` would run
- * it while the stream still has its resources.
- */
-const followedStream = (hook: Hook, statement: Statement, rows: Stream.Stream<unknown, unknown>) =>
+/** Runs the finalizer once the stream's connection is back in the pool. `Stream.onExit` would run it before that. */
+const streamWithFinalizer = (hook: Hook, statement: Statement, rows: Stream.Stream<unknown, unknown>) =>
   Stream.unwrap(
     Effect.withFiber((fiber) => {
       const after = hook([statement], fiber.context)
@@ -64,22 +61,22 @@ const followedStream = (hook: Hook, statement: Statement, rows: Stream.Stream<un
   )
 
 /**
- * Wraps a statement in a proxy that calls the hook however it is run: as an effect, through one of its `ways`, or as a
+ * Wraps a statement in a proxy that calls the hook however it is run: as an effect, through `runningMembers`, or as a
  * stream. The proxy still works as a fragment of other statements. Any other value is returned as it is.
  */
-const withHook = (hook: Hook, made: unknown): unknown => {
-  if (!Effect.isEffect(made) || bare in made) return made
+const withHook = (hook: Hook, value: unknown): unknown => {
+  if (!Effect.isEffect(value) || originalKey in value) return value
   // Every effect that an SQL client returns from a template or from `unsafe` is a statement.
-  const statement = made as unknown as Statement & { readonly stream: Stream.Stream<unknown, unknown> }
-  return new Proxy(followed(hook, [statement], made), {
-    has: (effect, key) => key === bare || key in effect || key in statement,
+  const statement = value as unknown as Statement & { readonly stream: Stream.Stream<unknown, unknown> }
+  return new Proxy(withFinalizer(hook, [statement], value), {
+    has: (effect, key) => key === originalKey || key in effect || key in statement,
     get: (effect, key) => {
-      if (key === bare) return statement
-      if (key === "stream") return followedStream(hook, statement, statement.stream)
+      if (key === originalKey) return statement
+      if (key === "stream") return streamWithFinalizer(hook, statement, statement.stream)
       if (key in effect && key !== "toJSON") return Reflect.get(effect, key)
       const member: unknown = Reflect.get(statement, key)
       if (typeof member === "function") return member.bind(statement)
-      return ways.includes(key) && Effect.isEffect(member) ? followed(hook, [statement], member) : member
+      return runningMembers.includes(key) && Effect.isEffect(member) ? withFinalizer(hook, [statement], member) : member
     }
   })
 }
@@ -92,9 +89,9 @@ const proxyOf = (hook: Hook, client: Client): Client => {
       const plain = client.withoutTransforms()
       return plain === client ? proxy : proxyOf(hook, plain)
     },
-    batch: (given: ReadonlyArray<Statement>) => {
-      const statements = given.map((statement): Statement => Reflect.get(statement, bare) ?? statement)
-      return followed(hook, statements, batch(statements))
+    batch: (passed: ReadonlyArray<Statement>) => {
+      const statements = passed.map((statement): Statement => Reflect.get(statement, originalKey) ?? statement)
+      return withFinalizer(hook, statements, batch(statements))
     }
   }
   const proxy: Client = new Proxy(client, {

@@ -7,12 +7,12 @@ import { shown } from "../../core/model/shown.ts"
 const logged = ClientContext.slot(() => new Set<string>())
 
 /** The most distinct warnings of a client. They name stores, and a program may have a store for each of its users. */
-const mostMessages = 100
+const maxMessages = 100
 
 const once = ({ context }: Backend, message: string): Effect.Effect<void> =>
   Effect.suspend(() => {
     const messages = logged(context)
-    if (messages.has(message) || messages.size === mostMessages) return Effect.void
+    if (messages.has(message) || messages.size === maxMessages) return Effect.void
     messages.add(message)
     return Effect.logWarning(message)
   })

@@ -21,7 +21,7 @@ import { random } from "../tags/TagIds.ts"
 export interface Around {
   /** The `id` of its innermost transaction or savepoint of Effect SQL. */
   readonly sql: object | undefined
-  /** The transaction of a driver inside `Outbox.driver` that it is in, or may be in. */
+  /** The transaction of a driver wrapped in `Outbox.driver` that the caller is in, or may be in. */
   readonly driver: DriverTransactions.Open | undefined
 }
 
@@ -36,11 +36,11 @@ export interface Puts extends Around {
   isCommitted: boolean
 }
 
-const ofOwner = perOwner<object, { all: ReadonlyArray<Puts> }>("Uncommitted/puts", () => ({ all: [] }))
+const putsOfOwner = perOwner<object, { all: ReadonlyArray<Puts> }>("Uncommitted/puts", () => ({ all: [] }))
 
 /** The puts of a transaction and its savepoints, which in Effect SQL share only their connection. */
-const putsBeside = ({ driver, sql }: Around) =>
-  ofOwner(sql === undefined ? Object(driver) : SqlTransaction.levelOf(sql).connection)
+const putsOnConnection = ({ driver, sql }: Around) =>
+  putsOfOwner(sql === undefined ? Object(driver) : SqlTransaction.levelOf(sql).connection)
 
 const isOpen = ({ driver, sql }: Around): boolean =>
   (sql === undefined || EffectInternals.isOpen(sql)) && (driver === undefined || DriverTransactions.open.has(driver))
@@ -48,13 +48,10 @@ const isOpen = ({ driver, sql }: Around): boolean =>
 /** The latest flags whose transactions are known to have committed. Entries that still have them are served. */
 const committed = perProcess("Uncommitted/committed", () => new Lru<string, true>(10_000))
 
-/**
- * The flags that wait only for drivers' transactions. The code after such a commit may run before this file hears of
- * it.
- */
+/** The flags that wait only for drivers' transactions. Code after such a commit may run before it is recorded. */
 const awaited = perProcess("Uncommitted/awaited", () => new Map<string, ReadonlyArray<DriverTransactions.Open>>())
 
-/** The drivers' transactions that the calling code may be in, given that it may be in this one. */
+/** The drivers' transactions that the caller may be in. If it is unknown whose code is in `driver`, all such count. */
 const candidatesOf = (driver: Around["driver"]): ReadonlyArray<DriverTransactions.Open> => {
   if (driver === undefined) return []
   if (!driver.isOfAll || driver.hasCaller) return [driver]
@@ -73,10 +70,10 @@ export const putsOf = (
 ): Effect.Effect<Puts> =>
   Effect.withFiber((fiber) => {
     const { driver, sql } = around
-    const [beside, drivers] = [putsBeside(around), candidatesOf(driver)]
+    const [onConnection, drivers] = [putsOnConnection(around), candidatesOf(driver)]
     const isSame = (one: Puts) =>
       one.sql === sql && one.driver === driver && one.backend === backend && one.place === place
-    const known = drivers.length > 1 ? undefined : beside.all.find(isSame)
+    const known = drivers.length > 1 ? undefined : onConnection.all.find(isSame)
     if (known !== undefined) return Effect.succeed(known)
     const puts: Puts = { sql, driver, backend, place, flag: random(), keys: new Map(), isCommitted: false }
     const commit = Effect.suspend(() => {
@@ -85,19 +82,21 @@ export const putsOf = (
       return onCommit(puts)
     })
     const transactions = sql === undefined ? [] : SqlTransaction.allIn(fiber.context)
-    const last = drivers.length === 0 ? commit : afterDrivers(drivers, puts, commit)
+    const afterSqlCommits = drivers.length === 0 ? commit : afterDrivers(drivers, puts, commit)
     let open = transactions.length
-    const counted = Effect.suspend(() => (--open > 0 ? Effect.void : last))
-    const waiting = open === 0 ? last : Effect.forEach(transactions, ({ afterCommit }) => afterCommit(counted))
+    const afterOneCommit = Effect.suspend(() => (--open > 0 ? Effect.void : afterSqlCommits))
+    const waiting =
+      open === 0 ? afterSqlCommits : Effect.forEach(transactions, ({ afterCommit }) => afterCommit(afterOneCommit))
     return Effect.map(waiting, () => {
-      if (drivers.length < 2) beside.all = [...beside.all.filter((one) => !one.isCommitted && isOpen(one)), puts]
+      if (drivers.length < 2)
+        onConnection.all = [...onConnection.all.filter((one) => !one.isCommitted && isOpen(one)), puts]
       return puts
     })
   })
 
 /**
- * Runs `commit` in the background if the transactions commit. Only then is it a task of the client, since a caller
- * inside them may wait for those tasks. A client that closes lets it finish.
+ * Runs `commit` in the background if the transactions commit. It becomes a background task of the client only after
+ * that, since a caller inside the transactions may wait for those tasks. A closing client lets it finish.
  */
 const afterDrivers = (
   drivers: ReadonlyArray<DriverTransactions.Open>,
@@ -129,5 +128,5 @@ export const isCommitted = (flag: string): boolean =>
 export const isOwn = (around: Around, flag: string): boolean => {
   const { driver, sql } = around
   if ((sql ?? driver) === undefined || !isOpen(around) || driver?.isOfAll || driver?.mayLoseWrites) return false
-  return putsBeside(around).all.some((one) => one.flag === flag && one.driver === driver && isOpen(one))
+  return putsOnConnection(around).all.some((one) => one.flag === flag && one.driver === driver && isOpen(one))
 }

@@ -26,8 +26,8 @@ interface Removed {
 const removedOn = perProcess("Untracked/removed", () => new WeakMap<object, Removed>())
 
 /**
- * The keys and tags that a transaction has removed so far. After a rollback, they stay with the connection until another
- * transaction is recognized there, which only costs loads.
+ * The keys and tags that a transaction has removed so far. After a rollback, they stay with the connection until
+ * another transaction is recognized there, which only costs loads.
  */
 export const changesOf = ({ id }: Pick<Untracked, "id">): Changes | undefined => {
   const { connection, isOutermost } = SqlTransaction.levelOf(id)
@@ -50,8 +50,8 @@ const recordChanges = (id: object, removals: ReadonlyArray<Removal>): void => {
 const repeatsOf = perOwner<object, Array<Removal>>("Untracked/repeats", () => [])
 
 /**
- * Has removals that were just sent repeated after the commit of each SQL transaction that the caller is in, since the
- * write may have gone to any of their databases.
+ * Repeats removals that were just sent, after the commit of each SQL transaction that the caller is in, since the write
+ * may have gone to any of their databases.
  */
 export const repeatAfterCommit = (removals: ReadonlyArray<Removal>): Effect.Effect<void> =>
   Effect.withFiber((fiber) => {

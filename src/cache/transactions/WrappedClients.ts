@@ -1,7 +1,7 @@
 /**
- * The objects through which transactions run on a driver that is wrapped in `Outbox.driver`. Its hook makes a commit
- * wait for the invalidations of its writes, so a helper of `Transactions` need not look for them again. Each copy of
- * the package knows only the drivers that it has wrapped, and waits a second time on the others.
+ * The objects through which transactions run on a driver that is wrapped in `Outbox.driver`. Such a driver makes a
+ * commit wait for its writes' invalidations, so a helper of `Transactions` need not wait again. Each copy of the
+ * package knows only the drivers that it has wrapped, and waits a second time on the others.
  */
 import type { Outbox } from "./Outboxes.ts"
 
@@ -24,7 +24,7 @@ export const add = <Client extends object>(client: Client, hook: Hook): Client =
   return client
 }
 
-/** Learns which transaction of a hook a library's body runs in. */
+/** Finds out in which transaction of a wrapped driver the callback of a library's transaction runs. */
 export class Observer {
   readonly #seen = new Set<HookedTransaction | undefined>()
 
