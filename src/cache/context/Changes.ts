@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
-/** The keys of entries, or those under which the server keeps tags. */
+/** The keys of entries, or those of tags' versions. */
 interface Changed {
   readonly kind: "entries" | "tags"
   readonly keys: ReadonlyArray<string>
@@ -18,7 +18,7 @@ export class Changes {
   isRunning = true
   hasTags = false
   readonly keys = new Set<string>()
-  /** The keys of tenants, without the prefix of the tenant's namespace. */
+  /** The same keys outside namespaces, for those of `keys` that are in a tenant's namespace. */
   readonly outside = new Set<string>()
 
   add({ keys, kind }: Changed): void {
@@ -51,9 +51,10 @@ export const during = <A, E, R>(changed: Changed, write: Effect.Effect<A, E, R>)
     )
   })
 
-/** Where a reader is, if writes on the other side invalidate its entries too: in a tenant's namespace, or outside. */
+/** Whether a reader is in a tenant's namespace or outside, if writes on the other side invalidate its entries too. */
 export type Side = "outside" | "tenant" | undefined
 
+/** Whether a write that is still running changes the data of a key. */
 export const include = (all: Around, key: string, side: Side): boolean =>
   all.some(
     ({ isRunning, keys, outside }) =>

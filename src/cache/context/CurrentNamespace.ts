@@ -17,10 +17,7 @@ export const outside: Namespace = { owner: Owners.nobody, loads: [] }
 /** The fiber may work for several tenants. */
 export const ambiguous: Namespace = { owner: Owners.everybody, loads: [] }
 
-/**
- * The namespace of the current fiber. A fiber that is given a context from another namespace is in both
- * namespaces, and counts as `ambiguous` if their owners differ.
- */
+/** A fiber that is given a context from another tenant's namespace is in both, and so counts as `ambiguous`. */
 export const local = Fibers.inherited<Namespace | undefined>("effect-ghostdb/Namespace/1", undefined, (all) =>
   all.every(({ owner }) => owner === all[0]?.owner) ? all[0] : ambiguous
 )

@@ -1,6 +1,7 @@
 /**
  * A frame represents one run of the user's loading effect, perhaps nested in another such run. User code runs between a
- * load and the reads inside it, so a read finds its enclosing load through the frame that its fiber inherits.
+ * load and the reads inside it, so a read finds its enclosing load through the frame that its fiber inherits. Frames
+ * also show when waiting for a shared load would deadlock.
  */
 import type * as Context from "effect/Context"
 import { version } from "../../core/backend/Backend.ts"
@@ -10,10 +11,7 @@ export interface Frame {
   /** The loads whose effect runs in this frame. `tags/EnclosingLoads.ts` has their type. */
   readonly loads: ReadonlyArray<unknown>
   readonly outer: Frame | undefined
-  /**
-   * The frames that this frame merely combines. A fiber that is given a context from another frame is in
-   * both its own frame and that other frame.
-   */
+  /** The frames that this one only combines, as when a fiber is given a context from another frame. */
   readonly joins?: ReadonlyArray<Frame>
   /**
    * For each waiting caller inside this frame, the flights (shared lookups or loads) that it waits for. The frame

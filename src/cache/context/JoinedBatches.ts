@@ -12,26 +12,28 @@ import * as Resolvers from "./Resolvers.ts"
 import type { AnyFiber } from "./Watched.ts"
 import * as Watched from "./Watched.ts"
 
-const close = (batch: AnyFiber): void => {
+const flagIfTenantJoined = (batch: AnyFiber): void => {
   if (Resolvers.isTenantAsking()) batch.setContext(Context.add(batch.context, Watched.ForOtherTenants, true))
 }
 
-/** A caller who fills a batch interrupts the fiber of its delay, and starts another in the same step. */
-let filler: { readonly id: number; readonly step: number } | undefined
+/** The last caller that filled a batch. Effect then ends the batch's delay, and starts a new fiber in the same step. */
+let lastFiller: { readonly id: number; readonly step: number } | undefined
 
+/** Runs whenever another fiber becomes current. Only a batch has a scheduler in its context. */
 const onSwitch = (fiber: AnyFiber | undefined, previous: AnyFiber | undefined): void => {
   if (fiber === undefined || !Watched.hasScheduler(fiber.context)) return
   if (fiber.currentOpCount === 0) {
-    if (previous !== undefined && previous.id === filler?.id && previous.currentOpCount === filler.step) close(fiber)
-  } else if (EffectInternals.afterDelayOfBatch(fiber, close) && previous !== undefined) {
-    filler = { id: previous.id, step: previous.currentOpCount }
+    if (previous !== undefined && previous.id === lastFiller?.id && previous.currentOpCount === lastFiller.step)
+      flagIfTenantJoined(fiber)
+  } else if (EffectInternals.afterDelayOfBatch(fiber, flagIfTenantJoined) && previous !== undefined) {
+    lastFiller = { id: previous.id, step: previous.currentOpCount }
   }
 }
 
 /** Whether this version of Effect lets batches be flagged. It is undefined until there is a tenant. */
 let canFlag: boolean | undefined
 
-/** Begins to watch for good. This must be called in a fiber. */
+/** Starts to watch, for the rest of the process. This must be called in a fiber. */
 export const watch = (): void => {
   if (canFlag !== undefined) return
   canFlag = EffectInternals.showsBatches() && EffectInternals.showsRunningFiber()

@@ -34,9 +34,9 @@ export const isLeft = ({ isChosen }: Namespace): boolean => isChosen === true
 export const tenants = perProcess("Namespaces/tenants", () => ({ exist: false }))
 
 /**
- * Whether a caller may have lost its namespace, as the body of a streamed response and a `runPromise` do. It is outside
- * any without having said so, in a process with tenants. Its loads may give any tenant's data. A store with the option
- * `namespace`, which is `rule`, has said what such callers mean.
+ * Whether a caller may have lost its namespace, as the body of a streamed response and a `runPromise` do. That is so if
+ * the process has tenants, and the caller is in no namespace without having chosen that. Its loads may give any
+ * tenant's data. `rule` is the store's option `namespace`, which settles what such callers mean.
  */
 export const mayBeLost = (namespace: Namespace, rule?: string): boolean =>
   tenants.exist && rule === undefined && namespace.owner === Owners.nobody && !isLeft(namespace)
@@ -48,10 +48,7 @@ export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E
     Watched.ForOtherTenants
   )
 
-/**
- * Runs an effect in the namespace of `owner`, which is a tenant or `Owners.nobody` (no namespace). That replaces the
- * caller's own namespace.
- */
+/** Runs an effect in the namespace of a tenant, or in none for `Owners.nobody`, in place of the caller's own. */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
     if (owner !== Owners.nobody) {

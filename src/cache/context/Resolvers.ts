@@ -15,9 +15,9 @@ import type { AnyFiber } from "./Watched.ts"
 import * as Watched from "./Watched.ts"
 
 /**
- * Whether a fiber may run a batch that has begun outside the load or the namespace that it has `entered`, if any. A
- * batch has no flags if its first caller is not watched. The only sign then is the scheduler that Effect puts into a
- * batch's context.
+ * Whether a fiber may run a batch that has begun outside the load or the namespace that it has `entered`, if any.
+ * `Watched.ts` cannot flag a batch whose first caller it does not watch. The only sign then is the scheduler that
+ * Effect puts into a batch's context.
  */
 export const looksLikeBatch = (fiber: AnyFiber, entered: object | undefined): boolean =>
   Watched.hasScheduler(fiber.context) && (entered === undefined || !Watched.isWatched(fiber))
@@ -41,7 +41,7 @@ const callersOf = (requesters: ReadonlyArray<AnyFiber>): Callers =>
     }
   })
 
-/** Whether a tenant has joined some batch, or may be filling one in this very step. */
+/** Whether a tenant's fiber waits for some batch, or is running now and so may be adding the last request to one. */
 export const isTenantAsking = (): boolean =>
   callersOf(Watched.requesters()).hasTenant || Watched.runsInside(CurrentNamespace.hasTenant)
 
@@ -55,7 +55,7 @@ export const frameOf = (fiber: AnyFiber): Frames.Frame | undefined => {
 }
 
 /**
- * Whether a fiber must yield before it asks which loads it works for. A batch that is full, or has no delay, starts inside the
+ * Whether a fiber must yield before it asks for its loads. A batch that is full, or has no delay, starts inside the
  * step of its last caller, who does not count as waiting until that step has ended.
  */
 const mustYield = (fiber: AnyFiber): boolean => {
@@ -73,7 +73,7 @@ export const withFiber = <A, E, R>(f: (fiber: AnyFiber) => Effect.Effect<A, E, R
  * store as the resolver's caller is probably itself waiting for this resolver, which is a deadlock. A load of another
  * store is probably just slow.
  */
-const patience = { sameStore: 100, otherStore: 2000 }
+const maxWait = { sameStore: 100, otherStore: 2000 }
 
 /**
  * Runs `wait`, which waits for running loads, and returns true. A resolver that was called from a load gives up after a
@@ -90,7 +90,7 @@ export const waitUnlessAsked = (wait: Effect.Effect<void>, isRecursive: boolean)
       waited,
       Effect.as(
         Effect.provideService(
-          Effect.sleep(isRecursive ? patience.sameStore : patience.otherStore),
+          Effect.sleep(isRecursive ? maxWait.sameStore : maxWait.otherStore),
           Clock.Clock,
           realClock
         ),

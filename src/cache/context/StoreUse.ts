@@ -14,21 +14,21 @@ export class StoreUse {
   hasWrittenValues = false
   /** Whether a removal outside namespaces has looked for such a marker. */
   isChecked = false
-  /** Whether the log has said that a tenant's write has left a written entry outside. */
+  /** Whether the log has warned that a tenant's write could not remove a value that was put outside namespaces. */
   isWarned = false
 }
 
 const storesOf = ClientContext.slot(() => new Map<string, StoreUse>())
 
 /** The most stores that a client remembers, since a program may make a store for each of its users. */
-const mostStores = 1000
+const maxStores = 1000
 
 export const of = (context: ClientContext.ClientContext, store: string): StoreUse => {
   const stores = storesOf(context)
   let use = stores.get(store)
   if (use === undefined) {
     use = new StoreUse()
-    if (stores.size < mostStores) stores.set(store, use)
+    if (stores.size < maxStores) stores.set(store, use)
   }
   return use
 }

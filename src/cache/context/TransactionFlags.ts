@@ -45,7 +45,7 @@ export class Flag {
     return storage === undefined ? f() : storage.run(this, f)
   }
 
-  /** A context may keep the flag for good, so this lets go of all that has ended. */
+  /** An async context may keep the flag for ever, so this drops its references to what has ended. */
   end(): void {
     this.isOver = true
     this.transaction = undefined

@@ -13,7 +13,7 @@ import { perOwner, perProcess } from "../../core/model/perProcess.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import { checksumOf } from "../partitions/PlainCopies.ts"
 
-/** A value that was put. Two values with one checksum only cost loads. */
+/** A value that was put. A collision of checksums only causes needless loads. */
 interface Put {
   readonly checksum: number
   readonly flag: string
@@ -26,7 +26,7 @@ const maxPutsOfKey = 8
 
 const ofClient = perOwner<ClientContext, { puts?: Lru<string, ReadonlyArray<Put>> }>("UncommittedJson", () => ({}))
 
-/** Whether any client has such puts. It spares the hits of other programs a lookup. */
+/** Whether any client in this process has such puts. If none has, hits need no lookup here. */
 const inProcess = perProcess("UncommittedJson/inProcess", () => ({ exist: false }))
 
 const putsOf = (context: ClientContext) => (inProcess.exist ? ofClient(context).puts : undefined)

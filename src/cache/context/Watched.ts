@@ -20,7 +20,7 @@ export type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 export type Flag = Context.Reference<boolean>
 
-/** The flags of a batch, which all that it forks inherits. This one stays for good. */
+/** Set in a batch, and inherited by its forks. Unlike the next two flags, it is never cleared. */
 export const InBatch: Flag = Fibers.reference("effect-ghostdb/InBatch", false)
 
 /** The loads that the context names are only those of the batch's first caller. */
@@ -29,21 +29,21 @@ export const ForOtherLoads: Flag = Fibers.reference("effect-ghostdb/ForOtherLoad
 /** The namespace of the context is only that of the batch's first caller. */
 export const ForOtherTenants: Flag = Fibers.reference("effect-ghostdb/ForOtherTenants", false)
 
-/** The context of a batch with its flags. If it has no tenant, `JoinedBatches.ts` decides on the last of them. */
-const flagged = (batch: AnyFiber) =>
+/** The context of a batch with its flags. Without a tenant, `JoinedBatches.ts` decides on `ForOtherTenants`. */
+const withBatchFlags = (batch: AnyFiber) =>
   [InBatch, ForOtherLoads, ...(CurrentNamespace.hasTenant(batch) ? [ForOtherTenants] : [])].reduce(
     (context, flag) => Context.add(context, flag, true),
     batch.context
   )
 
 const haveSameServices = (first: Context.Context<never>, second: Context.Context<never>) => {
-  // That tells a load whose statements are observed from its starter, without a copy of either context.
+  // A load whose SQL statements are observed has its own supervisor. Checking that first saves copying both contexts.
   if (Context.get(first, Supervisor.Supervisor) !== Context.get(second, Supervisor.Supervisor)) return false
   const [one, other] = [Fibers.mapOf(first), Fibers.mapOf(second)]
   return one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
 }
 
-/** Whether a context names its scheduler. That of a batch always does, and any other seldom. In doubt, it does. */
+/** Whether a context has a `Scheduler`, as a batch's always does and others seldom do. In doubt, it is true. */
 export const hasScheduler = (context: Context.Context<never>): boolean =>
   Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined || !EffectInternals.namesSchedulers()
 
@@ -58,13 +58,13 @@ class Watcher implements Supervisor.Supervisor {
   onAnswer: OnAnswer | undefined = undefined
   /** The context of the fiber that {@link fork} is starting. */
   forked: Context.Context<never> | undefined = undefined
-  /** The fibers that wait for something without a name, as a request is. They are examined only when somebody asks. */
+  /** The fibers that are blocked on something unknown, which may be a request. `requesters` examines them lazily. */
   readonly #unexamined = new Set<AnyFiber>()
   readonly #requesters = new Set<AnyFiber>()
-  #listed: ReadonlyArray<AnyFiber> | undefined = undefined
-  /** The step of each fiber in which it last made a request that its batch knows of, as it does of its first. */
+  #requesterList: ReadonlyArray<AnyFiber> | undefined = undefined
+  /** For each fiber, the op count of its last **announced** request: one whose batch knows that the fiber has asked. */
   readonly #announced = new WeakMap<AnyFiber, number>()
-  /** The context of a batch's fiber that has just been cut short. */
+  /** The context of a batch's fiber that has just been interrupted. */
   #interrupted: Context.Context<never> | undefined = undefined
 
   get isIdle(): boolean {
@@ -78,12 +78,12 @@ class Watcher implements Supervisor.Supervisor {
       for (const fiber of this.#unexamined) {
         if (!EffectInternals.awaitsRequest(fiber)) continue
         this.#requesters.add(fiber)
-        this.#listed = undefined
+        this.#requesterList = undefined
       }
       this.#unexamined.clear()
     }
-    this.#listed ??= [...this.#requesters]
-    return this.#listed
+    this.#requesterList ??= [...this.#requesters]
+    return this.#requesterList
   }
 
   /**
@@ -99,7 +99,7 @@ class Watcher implements Supervisor.Supervisor {
       this.announce(starter)
       return true
     }
-    return this.#interrupted !== undefined && haveSameServices(flagged(fiber), this.#interrupted)
+    return this.#interrupted !== undefined && haveSameServices(withBatchFlags(fiber), this.#interrupted)
   }
 
   announce(fiber: AnyFiber): void {
@@ -108,7 +108,7 @@ class Watcher implements Supervisor.Supervisor {
 
   onStart(fiber: AnyFiber, parent: AnyFiber | undefined): void {
     if (parent === undefined && fiber.context !== this.forked && this.#beginsBatch(fiber)) {
-      fiber.setContext(flagged(fiber))
+      fiber.setContext(withBatchFlags(fiber))
       this.batches.add(fiber)
     }
     this.#interrupted = undefined
@@ -130,7 +130,7 @@ class Watcher implements Supervisor.Supervisor {
 
   onUnblock(fiber: AnyFiber): void {
     const [wasUnexamined, wasRequester] = [this.#unexamined.delete(fiber), this.#requesters.delete(fiber)]
-    if (wasRequester) this.#listed = undefined
+    if (wasRequester) this.#requesterList = undefined
     this.awake.add(fiber)
     if (this.onAnswer === undefined) return
     // If Effect does not show requests, any wait that a fiber ends may be one.
@@ -185,7 +185,7 @@ export const run = <A, E, R>(
     })
   })
 
-/** Starts the fiber of a load. It has no parent, and may have just its starter's services, so it would pass for a batch. */
+/** Starts a load's fiber. Having no parent and perhaps its starter's services, it would otherwise pass for a batch. */
 export const fork = <A, E, R>(context: Context.Context<R>, effect: Effect.Effect<A, E, R>): Fiber.Fiber<A, E> => {
   watcher.forked = context
   const fiber = Effect.runForkWith(context)(effect)

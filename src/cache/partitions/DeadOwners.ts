@@ -11,6 +11,7 @@ import * as Ring from "../../core/ring/Ring.ts"
  * dead node counts.
  */
 export const outageOf = ({ context, wrapper }: Backend, key: string): NoMoreServers | undefined => {
+  // A user's own service has no nodes itself, so this takes those of the client behind it.
   const view = (context.behind ?? context).nodes?.state.current
   // Each raft member and each gateway has all keys.
   if (view === undefined || view.nodes.states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey))

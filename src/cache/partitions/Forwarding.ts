@@ -18,17 +18,15 @@ import * as Membership from "./Membership.ts"
 /** Keys, and when the last write of each began by the monotonic clock. */
 type Writes = ReadonlyMap<string, number>
 
-/** So many keys wait for an exchange at most. On Workers, none follows a plain command. */
+/** At most this many keys wait for an exchange. On Cloudflare Workers, no exchange follows a plain command. */
 const maxKeys = 100_000
 
 export class Forwarding {
   readonly #nodes: Nodes
   readonly #clock: Clock.Clock
   #writes = new Map<string, number>()
-  /**
-   * The nodes that hold nothing for others. Before that changes, a client makes a report, which gives another record.
-   */
-  readonly #idle = new WeakMap<Membership.Membership, Set<string>>()
+  /** The nodes that stand in for no owner. A client reports an owner before that changes, which makes a new record. */
+  readonly #withoutCopies = new WeakMap<Membership.Membership, Set<string>>()
 
   constructor(nodes: Nodes, clock: Clock.Clock) {
     this.#nodes = nodes
@@ -51,21 +49,21 @@ export class Forwarding {
     return writes
   }
 
-  /** Sends these nodes the writes that have gone to another one, if some client has ever missed that. */
+  /** Tells each `reached` node of the writes that went to another node, if any client has ever reported that one. */
   send(writes: Writes, record: Membership.Membership, reached: Iterable<string>): Effect.Effect<void> {
-    const idle = this.#idle.getOrInsertComputed(record, () => new Set())
-    const targets = [...reached].filter((node) => !idle.has(node))
+    const withoutCopies = this.#withoutCopies.getOrInsertComputed(record, () => new Set())
+    const targets = [...reached].filter((node) => !withoutCopies.has(node))
     if (targets.length === 0) return Effect.void
     const { nodes, ring } = this.#nodes.state.current
     const live = nodes.states.map(({ death, node }) => (death === undefined ? node : undefined))
-    const disputed = [...writes].flatMap(([key, at]) => {
+    const toForward = [...writes].flatMap(([key, at]) => {
       const server = Ring.find(ring, key, (position) => live[position])
       return server !== undefined && Membership.absenceOf(record, server) !== undefined ? { key, at, server } : []
     })
     const sendTo = (node: string) => {
-      const own = new Map(disputed.flatMap(({ at, key, server }) => (server === node ? [] : [[key, at]])))
+      const own = new Map(toForward.flatMap(({ at, key, server }) => (server === node ? [] : [[key, at]])))
       if (own.size === 0) return Effect.void
-      return Effect.map(this.#nodes.overtake(node, own), (standsIn) => standsIn || idle.add(node))
+      return Effect.map(this.#nodes.overtake(node, own), (standsIn) => standsIn || withoutCopies.add(node))
     }
     return Effect.forEach(targets, (node) => Effect.ignore(sendTo(node)), { concurrency: "unbounded", discard: true })
   }

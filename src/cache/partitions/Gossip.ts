@@ -1,8 +1,8 @@
 /**
  * Gossip between the clients of one set of nodes. If a client cannot reach a node that others still use, it takes that
  * node's keys to another, the **fallback node**, and the two sides miss each other's writes. So clients **report** to
- * each other whom they miss, through a record that every node holds (`Membership.ts`). In an **exchange**, a client
- * reads and updates those records (`NodeReports.ts`).
+ * each other which nodes they cannot reach, through a record that every node holds (`Membership.ts`). In an
+ * **exchange**, a client reads and updates those records (`NodeReports.ts`).
  *
  * This file says when an exchange starts, and who waits for it. Times are milliseconds of the monotonic clock.
  */
@@ -19,19 +19,19 @@ import { warn } from "../../core/backend/WarningLog.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
 import * as Membership from "./Membership.ts"
-import { NodeReports, patience } from "./NodeReports.ts"
+import { maxWait, NodeReports } from "./NodeReports.ts"
 
 /**
- * A client in use begins an exchange every `interval`, and its reads wait if none has begun within the `maxAge`. One
- * that uses a fallback node does so more often, since its delay adds to that of the writer.
+ * A client in use begins an exchange every `interval`, and its reads wait if none has begun within the `maxAge`. A
+ * client that uses a fallback node exchanges more often, since its delay adds to the writer's.
  */
-const usual = { interval: 750, maxAge: 1000 }
-const onFallback = { interval: 250, maxAge: 400 }
+const usualPace = { interval: 750, maxAge: 1000 }
+const fallbackPace = { interval: 250, maxAge: 400 }
 
 /** A write is followed by an exchange at least this much later, when any report that was made during it is stored. */
-const afterRaces = 100
+const delayAfterWrite = 100
 
-const cutOff =
+const partitionWarning =
   "GhostDB: other processes reach a node that is dead for this one, which therefore loads the node's keys again " +
   "every second. Restore its connection to the node"
 
@@ -48,9 +48,10 @@ export class Gossip {
   private readonly context: ClientContext
   readonly #upkeep: Upkeep
   readonly #clock: Clock.Clock
+  /** From `#dueAt` on, a read starts an exchange. From `#validUntil` on, it also waits for that. */
   #dueAt = -Infinity
   #validUntil = -Infinity
-  /** When the latest exchange began, and when the latest complete one did by the wall clock. */
+  /** When the latest exchange began. `#exchangedAt` is the start of the latest complete one, by the wall clock. */
   #startedAt = -Infinity
   #exchangedAt = -Infinity
   /** The exchange that is running. Callers go on when `ready` is done. */
@@ -59,9 +60,9 @@ export class Gossip {
   #changes = 0
   /** True if no exchange has begun since the last write. */
   #isOwed = false
-  /** An exchange must begin at this time or later, which the `follower` sees to. */
+  /** An exchange must begin at this time or later, which the `scheduler` sees to. */
   #owedAt = -Infinity
-  #follower: Fiber.Fiber<void> | undefined
+  #scheduler: Fiber.Fiber<void> | undefined
   #isClosing = false
 
   constructor(context: ClientContext, nodes: Nodes) {
@@ -74,12 +75,12 @@ export class Gossip {
       clock: this.#clock,
       absent: () => this.absent,
       fork: (work) => void this.#upkeep.fork(work),
-      onReport: () => this.#expire(),
+      onReport: () => this.#requireExchange(),
       onLateNews: () => this.scheduleExchange(),
-      onPartition: (node) => warn(context, cutOff, "a partial partition", { subject: ["node", node] })
+      onPartition: (node) => warn(context, partitionWarning, "a partial partition", { subject: ["node", node] })
     })
-    this.#look()
-    nodes.state.onChange(() => this.#look())
+    this.#onNodesChanged()
+    nodes.state.onChange(() => this.#onNodesChanged())
     context.writeListeners.push({
       beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.scheduleExchange()),
       beforeReplace: (...write) => void (this.isNeeded && this.reports.forwarding.add(...write)),
@@ -93,7 +94,7 @@ export class Gossip {
     return Math.max(this.#exchangedAt, this.reports.learnedAt, 0)
   }
 
-  /** Whether any client is known to have missed a node. Until then, no entry can have missed a write. */
+  /** Whether any client is known to have lost a node. Until then, no entry can have missed a write. */
   get hasNews(): boolean {
     return this.reports.record !== Membership.blank || this.absent.length > 0
   }
@@ -103,17 +104,14 @@ export class Gossip {
     return this.#now >= this.#validUntil
   }
 
-  /**
-   * Starts an exchange if one is due. If the last one is too old to trust entries by, it returns the wait for the new
-   * one.
-   */
+  /** Starts an exchange if one is due. If the last one is too old to trust entries, it gives an effect to wait on. */
   catchUp(): Effect.Effect<void> | undefined {
     // A hit goes by the wall clock, which is cheaper to read.
     const age = this.#clock.currentTimeMillisUnsafe() - this.#exchangedAt
     if (age >= 0 && age < this.#pace.interval && this.#dueAt !== -Infinity) return undefined
     const now = this.#now
     if (now < this.#dueAt || this.context.tasks.isClosed) return undefined
-    if (this.context.isolatesCallers) return now < this.#validUntil ? undefined : this.#alone()
+    if (this.context.isolatesCallers) return now < this.#validUntil ? undefined : this.#exchangeAlone()
     const { ready } = this.#running ?? this.#start()
     return now < this.#validUntil || Deferred.isDoneUnsafe(ready) ? undefined : Deferred.await(ready)
   }
@@ -123,14 +121,14 @@ export class Gossip {
     if (!this.isNeeded) return
     this.#isOwed = true
     if (this.context.isolatesCallers) return
-    this.#owedAt = this.#now + afterRaces
-    this.#follow()
+    this.#owedAt = this.#now + delayAfterWrite
+    this.#startScheduler()
   }
 
   /** Follows a write. On Workers no timer may outlive its caller, so the exchange is made at once. */
   wrote(): Effect.Effect<void> | undefined {
     this.scheduleExchange()
-    return this.context.isolatesCallers ? this.#alone() : this.catchUp()
+    return this.context.isolatesCallers ? this.#exchangeAlone() : this.catchUp()
   }
 
   get #now(): number {
@@ -138,25 +136,26 @@ export class Gossip {
   }
 
   get #pace() {
-    return this.absent.length === 0 ? usual : onFallback
+    return this.absent.length === 0 ? usualPace : fallbackPace
   }
 
-  #look(): void {
+  #onNodesChanged(): void {
     const { failover, state } = this.nodes
     const { states } = state.current.nodes
     this.isNeeded = isNeededIn(state.current)
     const before = this.absent
+    // With `failover: "whenDown"`, keys move only if their node refuses connections, and not if it is just silent.
     this.absent = states.flatMap(({ death, node }) =>
       death === undefined || (failover === "whenDown" && death.reason !== "Refused") ? [] : node
     )
     if (this.absent.join() === before.join()) return
     this.#changes++
-    if (this.absent.some((node) => !before.includes(node))) this.#expire()
+    if (this.absent.some((node) => !before.includes(node))) this.#requireExchange()
     this.#dueAt = this.#startedAt = -Infinity
     this.scheduleExchange()
   }
 
-  #expire(): void {
+  #requireExchange(): void {
     this.#dueAt = this.#validUntil = -Infinity
   }
 
@@ -171,8 +170,8 @@ export class Gossip {
       if (seen !== this.#changes) continue
       this.#exchangedAt = exchangedAt
       this.#dueAt = startedAt + this.#pace.interval
-      // Distant nodes leave the next exchange as much time to end before reads wait for it.
-      this.#validUntil = startedAt + this.#pace.maxAge + Math.min(this.#now - startedAt, patience)
+      // The time that this exchange took is added, so that with distant nodes the next one ends before reads wait.
+      this.#validUntil = startedAt + this.#pace.maxAge + Math.min(this.#now - startedAt, maxWait)
     }
   })
 
@@ -180,8 +179,8 @@ export class Gossip {
   #start() {
     const running = { ready: Deferred.makeUnsafe<void>(), done: Deferred.makeUnsafe<void>() }
     this.#running = running
-    const impatient = Effect.map(Effect.sleep(patience), () => Later.complete(running.ready, Effect.void))
-    this.#upkeep.fork(Effect.andThen(Effect.forkChild(impatient), this.#exchange())).addObserver(() => {
+    const timeout = Effect.map(Effect.sleep(maxWait), () => Later.complete(running.ready, Effect.void))
+    this.#upkeep.fork(Effect.andThen(Effect.forkChild(timeout), this.#exchange())).addObserver(() => {
       this.#running = undefined
       Later.complete(running.ready, Effect.void)
       Later.complete(running.done, Effect.void)
@@ -189,16 +188,16 @@ export class Gossip {
     return running
   }
 
-  /** An exchange of the caller's own, for a transport that isolates callers. */
-  #alone(): Effect.Effect<void> {
+  /** An exchange that is not shared, for runtimes such as Workers, where work ends with its caller. */
+  #exchangeAlone(): Effect.Effect<void> {
     return Effect.suspend(() =>
-      Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#upkeep.fork(this.#exchange())), patience))
+      Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#upkeep.fork(this.#exchange())), maxWait))
     )
   }
 
   /** Starts the fiber that makes the scheduled exchanges. A closing client waits for it, and it does not pause then. */
-  #follow(): void {
-    if (this.#follower !== undefined || this.context.tasks.isClosed) return
+  #startScheduler(): void {
+    if (this.#scheduler !== undefined || this.context.tasks.isClosed) return
     const isOwed = () => this.#isOwed || (!this.#isClosing && this.#startedAt < this.#owedAt)
     const exchanges = Effect.gen({ self: this }, function* () {
       for (;;) {
@@ -210,28 +209,28 @@ export class Gossip {
         if (this.#running === undefined && this.#startedAt <= before) this.#start()
       }
     })
-    const follower = this.#upkeep.fork(exchanges)
-    this.#follower = follower
-    follower.addObserver(() => {
-      if (this.#follower === follower) this.#follower = undefined
+    const scheduler = this.#upkeep.fork(exchanges)
+    this.#scheduler = scheduler
+    scheduler.addObserver(() => {
+      if (this.#scheduler === scheduler) this.#scheduler = undefined
     })
-    if (this.#isClosing) this.#upkeep.run(this.context.forkWrite(Effect.asVoid(Fiber.await(follower))))
+    if (this.#isClosing) this.#upkeep.run(this.context.forkWrite(Effect.asVoid(Fiber.await(scheduler))))
   }
 
   #close(): void {
     this.#isClosing = true
-    if (this.#follower === undefined && !this.#isOwed) return
-    this.#follower?.interruptUnsafe()
-    this.#follower = undefined
-    this.#follow()
+    if (this.#scheduler === undefined && !this.#isOwed) return
+    this.#scheduler?.interruptUnsafe()
+    this.#scheduler = undefined
+    this.#startScheduler()
   }
 }
 
 const ofClients = new WeakMap<ClientContext, Gossip>()
 
 /** The gossip of a client, if it needs any. A user's own service gets that of the client that it has called last. */
-export const of = (given: ClientContext): Gossip | undefined => {
-  const context = given.behind ?? given
+export const of = (own: ClientContext): Gossip | undefined => {
+  const context = own.behind ?? own
   // No partition divides the clients of nodes in this process, or those that never fail over.
   if (context.nodes === undefined || context.isInProcess === true || context.nodes.failover === "none") return undefined
   let gossip = ofClients.get(context)
@@ -245,27 +244,22 @@ export const of = (given: ClientContext): Gossip | undefined => {
 /** What a read has to wait for before it asks the cache, if anything. `readTimeout` is in milliseconds. */
 export const beforeRead = (context: ClientContext, readTimeout = Infinity): Effect.Effect<unknown> | undefined => {
   const wait = of(context)?.catchUp()
-  return wait === undefined || readTimeout >= patience ? wait : Effect.timeoutOption(wait, readTimeout)
+  return wait === undefined || readTimeout >= maxWait ? wait : Effect.timeoutOption(wait, readTimeout)
 }
 
-/**
- * Runs a load once this client has reported the nodes that it misses, since others trust only a value loaded after
- * that.
- */
+/** Runs a load once this client has reported its unreachable nodes. Only a value loaded after that is trusted. */
 export const beforeLoad = <A, E, R>(context: ClientContext, load: () => Effect.Effect<A, E, R>) => {
   const gossip = of(context)
   if (gossip === undefined || gossip.absent.length === 0) return load()
   // The load may use an old copy, which only a later exchange can tell.
-  const owing = () => Effect.onExit(load(), () => Effect.sync(() => gossip.scheduleExchange()))
+  const loadAndSchedule = () => Effect.onExit(load(), () => Effect.sync(() => gossip.scheduleExchange()))
   const wait = gossip.catchUp()
-  return wait === undefined ? owing() : Effect.flatMap(wait, owing)
+  return wait === undefined ? loadAndSchedule() : Effect.flatMap(wait, loadAndSchedule)
 }
 
-/**
- * Runs an invalidation, which an exchange must follow. After a pause it waits for that, since the process may end at
- * once.
- */
+/** Runs an invalidation, which an exchange must follow. After a pause it waits for one, since the process may exit. */
 export const aroundWrite = <A, E, R>(context: ClientContext, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  // A client that is not of nodes has no gossip. A user's own service, which has no scope, may wrap one that has.
   context.nodes === undefined && context.scope !== undefined
     ? write
     : Effect.suspend(() => {

@@ -7,7 +7,7 @@
  */
 import * as Schema from "effect/Schema"
 
-/** What is known of a node that some client has missed. */
+/** What is known of a node that some client could not reach. */
 const Absence = Schema.Struct({
   node: Schema.String,
   /** It is odd while a report stands that the node is missing, and even once that is withdrawn. */
@@ -29,7 +29,7 @@ export type Span = typeof Span.Type
 
 const Membership = Schema.Struct({
   absences: Schema.Array(Absence),
-  /** The times of ended reports, in which a load may have used an old entry. */
+  /** The periods during which reports stood that have since ended. A load in one may have used an old entry. */
   spans: Schema.Array(Span)
 })
 export type Membership = typeof Membership.Type
@@ -97,7 +97,7 @@ export const report = (record: Membership, node: string, now: number): Membershi
 }
 
 /** Records that a client with this list of nodes avoids the reported node. */
-export const held = (report: Absence, list: number): Membership => ({
+export const withNodeList = (report: Absence, list: number): Membership => ({
   absences: [{ ...report, lists: [list] }],
   spans: []
 })

@@ -12,7 +12,7 @@ import * as Membership from "./Membership.ts"
 /** What an entry records of its load, in milliseconds since 1970. */
 export interface Loaded {
   readonly loadedAt: number
-  /** If it is made of other cached values: how current the client's gossip was when it took the first, and its end. */
+  /** For a value built from cached values: from the last gossip before it used the first, to the end of its load. */
   readonly composed?: Membership.Span | undefined
 }
 
@@ -23,13 +23,14 @@ export const mayAffect = (
   tagKeys: ReadonlyArray<string> | undefined,
   loaded: Loaded
 ): boolean => {
+  // Only a read through a user's own service has an `origin`: the clients and keys that it has really reached.
   if (origin === undefined)
-    return Gossip.of(context)?.hasNews === true && onClient(context, loaded, () => [key, ...(tagKeys ?? [])])
+    return Gossip.of(context)?.hasNews === true && mayAffectOn(context, loaded, () => [key, ...(tagKeys ?? [])])
   // A user's own service may be around several clients, whose gossip nothing else would bring up to date.
   for (const { backend } of origin.places) Gossip.of(backend.context)?.catchUp()
-  // It renames all keys alike. If it hashes them, the tags may be on any node.
+  // Such a service renames all keys alike. If it hashes them, the tags may be on any node.
   return origin.places.some((place) =>
-    onClient(place.backend.context, loaded, () =>
+    mayAffectOn(place.backend.context, loaded, () =>
       place.key.includes(key) || tagKeys === undefined || tagKeys.length === 0
         ? [place.key, ...(tagKeys ?? []).map((tagKey) => place.key.replace(key, () => tagKey))]
         : undefined
@@ -37,7 +38,7 @@ export const mayAffect = (
   )
 }
 
-const onClient = (
+const mayAffectOn = (
   context: ClientContext,
   { composed, loadedAt }: Loaded,
   keys: () => ReadonlyArray<string> | undefined
@@ -46,6 +47,7 @@ const onClient = (
   if (gossip?.hasNews !== true) return false
   const { absent, reports } = gossip
   const { learnedAt, record, repairing } = reports
+  // An event counts as no later than when this client learned of it, since another client's clock may be ahead.
   const precedes = (time: number, event = -Infinity) => time < Math.min(event, learnedAt)
   if (
     composed !== undefined &&
@@ -63,7 +65,7 @@ const onClient = (
   ]
   if (affected.length === 0) return false
   const { nodes, ring } = gossip.nodes.state.current
-  // A key concerns its dead owners, and the node that serves it.
+  // Walk the ring from the key's owner to the first live node. `undefined` goes on to the next.
   const isAffected = (key: string) =>
     Ring.find(ring, key, (position) => {
       const { death, node = "" } = nodes.states[position] ?? {}

@@ -21,17 +21,15 @@ import * as Membership from "./Membership.ts"
 
 /**
  * Once two nodes have been heard, the others get so many milliseconds, since a silent one must not hold reads up. One
- * is not enough: it may be the very node that another client misses, and so lack that client's report.
+ * is not enough: it may be the very node that another client cannot reach, and so lack that client's report.
  */
 const grace = 100
 
 /** No read waits longer for an exchange, and no exchange for two answers, in milliseconds. */
-export const patience = 500
+export const maxWait = 500
 
-/**
- * An answer that comes too late for its exchange counts for the next one, if that begins within so many milliseconds.
- */
-const memory = 1000
+/** An answer that is too late for its exchange counts for the next, if that begins within so many milliseconds. */
+const answerLifetime = 1000
 
 /** How a node has answered. Times are of the monotonic clock. */
 interface Peer {
@@ -70,7 +68,7 @@ export class NodeReports {
   private readonly host: Host
   readonly #peers = new Map<string, Peer>()
   /** The reports under which this client uses fallback nodes. */
-  readonly #held = new Map<string, Membership.Absence>()
+  readonly #adopted = new Map<string, Membership.Absence>()
   /** The absent nodes whose reports another client has withdrawn. */
   readonly #contested = new Set<string>()
   /** When the last exchange stopped waiting for answers. */
@@ -87,12 +85,12 @@ export class NodeReports {
     const reached = yield* this.#read()
     if (reached.size === 0 || (this.record === Membership.blank && this.host.absent().length === 0)) return
     yield* this.forwarding.send(writes, this.record, reached.keys())
-    yield* this.#release([...reached.values()])
+    yield* this.#dropLapsedReports([...reached.values()])
     const found = this.record.absences.flatMap(
       ({ node }) => (reached.has(node) && Membership.reportOf(this.record, node)) || []
     )
     yield* Effect.forEach(found, (report) => this.#withdraw(report), { concurrency: "unbounded", discard: true })
-    for (const node of this.host.absent()) this.#hold(node)
+    for (const node of this.host.absent()) this.#adoptReport(node)
     yield* Effect.forEach(reached, ([node, peer]) => this.#write(node, peer), {
       concurrency: "unbounded",
       discard: true
@@ -104,21 +102,21 @@ export class NodeReports {
   }
 
   /** A checksum of this client's list of nodes. */
-  get #list(): number {
+  get #listChecksum(): number {
     return Ring.crc32(Ring.nodes(this.#view.ring).toSorted().join(" "))
   }
 
-  get #time(): number {
+  get #wallTime(): number {
     return this.host.clock.currentTimeMillisUnsafe()
   }
 
   /** Merges a record into this client's, and says whether it has brought news. */
-  #learn(news: Membership.Membership): boolean {
+  #merge(news: Membership.Membership): boolean {
     if (news === Membership.blank) return false
     const merged = Membership.merge(Ring.nodes(this.#view.ring), this.record, news)
     if (Membership.isSame(merged, this.record)) return false
     this.record = merged
-    this.learnedAt = this.#time
+    this.learnedAt = this.#wallTime
     return true
   }
 
@@ -126,12 +124,12 @@ export class NodeReports {
   #read = Effect.fnUntraced(function* (this: NodeReports) {
     const { clock, fork, nodes } = this.host
     const startedAt = Fibers.now(clock)
-    const lateFrom = Math.max(this.#readUntil, startedAt - memory)
+    const lateFrom = Math.max(this.#readUntil, startedAt - answerLifetime)
     const live = new Set(this.#view.nodes.states.flatMap(({ death, node }) => (death === undefined ? node : [])))
     for (const node of this.#peers.keys()) if (!live.has(node)) this.#peers.delete(node)
     const awaited = new Set<Peer>()
     const [enough, all] = [Deferred.makeUnsafe<void>(), Deferred.makeUnsafe<void>()]
-    const isHeard = ({ answeredAt }: Peer) => answeredAt > startedAt - memory
+    const isHeard = ({ answeredAt }: Peer) => answeredAt > startedAt - answerLifetime
     let isOver = false
 
     const requests = [...live].flatMap((node) => {
@@ -143,16 +141,16 @@ export class NodeReports {
       }
       this.#peers.set(node, peer)
       // On Workers, a request may vanish with its caller, so it holds the next one back only for a while.
-      if (peer.isLate && startedAt < (peer.askedAt ?? -Infinity) + 10 * memory) return []
+      if (peer.isLate && startedAt < (peer.askedAt ?? -Infinity) + 10 * answerLifetime) return []
       if (!peer.isLate) awaited.add(peer)
       peer.askedAt = startedAt
       const end = (record: Membership.Membership | undefined) => {
         const now = Fibers.now(clock)
         peer.askedAt = undefined
         peer.answeredAt = record === undefined ? -Infinity : now
-        peer.isLate = now >= startedAt + patience
+        peer.isLate = now >= startedAt + maxWait
         peer.record = record ?? peer.record
-        if (record !== undefined && this.#learn(record) && isOver) this.host.onLateNews()
+        if (record !== undefined && this.#merge(record) && isOver) this.host.onLateNews()
         awaited.delete(peer)
         const hasTwo = record !== undefined && this.#peers.values().some((other) => other !== peer && isHeard(other))
         if (hasTwo || awaited.size === 0) Later.complete(enough, Effect.void)
@@ -164,7 +162,7 @@ export class NodeReports {
     for (const request of requests) fork(request)
     if (awaited.size > 0) {
       const inTime = Effect.andThen(Deferred.await(enough), Effect.timeoutOption(Deferred.await(all), grace))
-      yield* Effect.timeoutOption(inTime, patience)
+      yield* Effect.timeoutOption(inTime, maxWait)
     }
     for (const peer of awaited) peer.isLate = true
     isOver = true
@@ -173,16 +171,16 @@ export class NodeReports {
   })
 
   /** Lets go of the reports that no longer cover this client: those that are withdrawn, or that no node holds. */
-  #release = Effect.fnUntraced(function* (this: NodeReports, reached: ReadonlyArray<Peer>) {
+  #dropLapsedReports = Effect.fnUntraced(function* (this: NodeReports, reached: ReadonlyArray<Peer>) {
     const { absent, clock, nodes, onPartition } = this.host
     for (const node of this.#contested) if (!absent().includes(node)) this.#contested.delete(node)
-    for (const [node, held] of [...this.#held]) {
+    for (const [node, held] of [...this.#adopted]) {
       const isAbsent = absent().includes(node)
       const stands = Membership.reportOf(this.record, node)?.round === held.round
       if (isAbsent && stands && reached.some(({ record }) => Membership.reportOf(record, node)?.round === held.round))
         continue
-      this.#held.delete(node)
-      this.#learn(Membership.ended(held, this.#time))
+      this.#adopted.delete(node)
+      this.#merge(Membership.ended(held, this.#wallTime))
       if (!isAbsent) continue
       if (stands) this.#report(node)
       else if (this.#contested.has(node)) yield* onPartition(node)
@@ -197,11 +195,12 @@ export class NodeReports {
   /** Withdraws the report on a node that answers, once it has the hints of all nodes that may have taken its writes. */
   #withdraw = Effect.fnUntraced(function* (this: NodeReports, report: Membership.Absence) {
     const { states } = this.#view.nodes
-    const age = this.#time - report.since
+    const age = this.#wallTime - report.since
+    // Go servers (`fences: false`) neither keep nor take hints.
     const takesHints = states.find(({ node }) => node === report.node)?.fences !== false
     const deliveries = states.flatMap(({ death, fences, node }) => {
       if (node === report.node) return []
-      // Whoever has made the report has not used a node that it was missing already.
+      // The reporting client cannot have left hints on a node that was reported as unreachable before.
       const isUnused = (Membership.reportOf(this.record, node)?.since ?? Infinity) <= report.since
       const hasHints = takesHints && death === undefined && fences !== false
       const delivered = hasHints ? this.host.nodes.deliver(node, report.node) : Effect.undefined
@@ -211,21 +210,21 @@ export class NodeReports {
     const delivered = yield* Effect.all(deliveries, { concurrency: "unbounded" })
     this.repairing.delete(report.node)
     // A client with another list may have left hints on a node that this one lacks.
-    const isWhole = !delivered.includes(false) && (report.lists ?? []).every((list) => list === this.#list)
-    this.#learn(Membership.withdrawal(report, isWhole, this.#time))
+    const hasAllWrites = !delivered.includes(false) && (report.lists ?? []).every((list) => list === this.#listChecksum)
+    this.#merge(Membership.withdrawal(report, hasAllWrites, this.#wallTime))
   })
 
   #report(node: string): void {
     this.host.onReport()
-    this.#learn(Membership.report(this.record, node, this.#time))
+    this.#merge(Membership.report(this.record, node, this.#wallTime))
   }
 
-  #hold(node: string): void {
+  #adoptReport(node: string): void {
     if (Membership.reportOf(this.record, node) === undefined) this.#report(node)
     const report = Membership.reportOf(this.record, node)
     if (report === undefined) return
-    this.#held.set(node, report)
-    this.#learn(Membership.held(report, this.#list))
+    this.#adopted.set(node, report)
+    this.#merge(Membership.withNodeList(report, this.#listChecksum))
   }
 
   #write(node: string, peer: Peer): Effect.Effect<void> {

@@ -23,8 +23,8 @@ interface Copy extends Loaded {
 
 type Copies = ReadonlyMap<string, Copy | undefined>
 
-/** The copies that running removals are ending. Their first command has taken them out of the others. */
-const endingOf = ClientContext.slot(() => new Set<Copies>())
+/** The copies of keys that are being removed. A removal's first command has already dropped them from `copiesOf`. */
+const beingRemovedOf = ClientContext.slot(() => new Set<Copies>())
 
 const copiesOf = ClientContext.slot((context) => {
   const copies = new Lru<string, Copy>(maxKeys)
@@ -38,7 +38,7 @@ const copiesOf = ClientContext.slot((context) => {
   return copies
 })
 
-const missesNode = (context: ClientContext.ClientContext) => (Gossip.of(context)?.absent.length ?? 0) > 0
+const usesFallback = (context: ClientContext.ClientContext) => (Gossip.of(context)?.absent.length ?? 0) > 0
 
 /** A checksum of JSON. It leaves out the order of members, which GhostDB's Go servers change. */
 export const checksumOf = (json: unknown): number =>
@@ -48,15 +48,16 @@ export const checksumOf = (json: unknown): number =>
     )
   )
 
-/** Records that a load, which began at `loadedAt`, has stored this JSON. `isInReach` if a tenant's write may end it. */
+/** Records that a load, which began at `loadedAt`, has stored this JSON. */
 export const stored = (
   context: ClientContext.ClientContext,
   { key, value }: { readonly key: string; readonly value: unknown },
   loadedAt: number,
-  isInReach: boolean
+  tenantsMayRemove: boolean
 ): void => {
-  const mayBeAffected = missesNode(context) || ReservedKeys.outOfNamespace(key).name !== undefined
-  if (mayBeAffected || isInReach) copiesOf(context).set(key, { loadedAt, checksum: checksumOf(value), mayBeAffected })
+  const mayBeAffected = usesFallback(context) || ReservedKeys.outOfNamespace(key).name !== undefined
+  if (mayBeAffected || tenantsMayRemove)
+    copiesOf(context).set(key, { loadedAt, checksum: checksumOf(value), mayBeAffected })
 }
 
 /** Whether this JSON is from a load of this client that `isAffected`. */
@@ -66,18 +67,18 @@ export const isOfLoad = (
   json: unknown,
   isAffected: (loaded: Loaded) => boolean
 ): boolean => {
-  const copy = missesNode(context) ? copiesOf(context).use(key) : undefined
+  const copy = usesFallback(context) ? copiesOf(context).use(key) : undefined
   return copy?.mayBeAffected === true && isAffected(copy) && copy.checksum === checksumOf(json)
 }
 
 const among = (context: ClientContext.ClientContext, keys: ReadonlyArray<string>): Copies => {
-  const [copies, ending] = [copiesOf(context), [...endingOf(context)]]
+  const [copies, ending] = [copiesOf(context), [...beingRemovedOf(context)]]
   return new Map(keys.map((key) => [key, copies.get(key) ?? ending.find((one) => one.get(key))?.get(key)]))
 }
 
 const hasCopy = (copies: Copies, key: string, json: unknown) => copies.get(key)?.checksum === checksumOf(json)
 
-/** Precedes a read of these keys. Its result says which JSON is from a load that this client knew of then, or knows. */
+/** Call before a read. The result tells whether a key's JSON is from a load of this client, known then or now. */
 export const beforeRead = (context: ClientContext.ClientContext, keys: ReadonlyArray<string>) => {
   const known = among(context, keys)
   return (key: string, json: unknown): boolean => hasCopy(known, key, json) || hasCopy(among(context, [key]), key, json)
@@ -92,11 +93,11 @@ export const ending = (
   Effect.suspend(() => {
     const copies = copiesOf(context)
     const known = among(context, keys)
-    if (known.values().some((copy) => copy !== undefined)) endingOf(context).add(known)
+    if (known.values().some((copy) => copy !== undefined)) beingRemovedOf(context).add(known)
     const removed = remove((key, json) => hasCopy(known, key, json))
     return Effect.onExit(removed, (exit) =>
       Effect.sync(() => {
-        endingOf(context).delete(known)
+        beingRemovedOf(context).delete(known)
         if (exit._tag === "Success" && exit.value.every(({ _tag }) => _tag === "Success")) return
         for (const [key, copy] of known) if (copy !== undefined && copies.get(key) === undefined) copies.set(key, copy)
       })
