@@ -30,22 +30,22 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext
         if (Exit.isSuccess(exit)) for (const one of Audited.clientsOf(test)) yield* LeftoverEntries.afterTest(test, one)
         findings.unshift(...test.verdicts.flatMap((verdict) => verdict()))
         for (const context of test.missed) {
-          if (test.clients.size === 0 || test.clients.has(context)) yield* warnOnce(context, unaudited)
+          if (test.clients.size === 0 || test.clients.has(context)) yield* warnOnce(context, unauditedWarning)
         }
         return yield* findings[0] === undefined ? exit : Effect.die(joined(findings[0], findings))
       }),
     (test) => Effect.sync(() => Audited.end(test))
   )
 
-const unaudited =
+const unauditedWarning =
   "GhostDB auditAll: hits outside the test's own fibers were not audited, such as those of a server that tests share; wrap the cache's layer in GhostDB.audited"
 
 /** The message of a test's defect lists at most this many findings. */
-const shownFindings = 10
+const maxFindingsShown = 10
 
 const joined = (first: Error, findings: ReadonlyArray<Error>): Error => {
   const reports = [...new Set(findings.map(({ message }) => message))]
-  return reports.length === 1 ? first : new Error(reports.slice(0, shownFindings).join("\n"))
+  return reports.length === 1 ? first : new Error(reports.slice(0, maxFindingsShown).join("\n"))
 }
 
 /** Audits a client until the scope closes. */

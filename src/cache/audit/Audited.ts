@@ -28,7 +28,7 @@ export interface Test {
 export interface Read {
   /** The test whose fiber made the call, if any. */
   readonly test: Test | undefined
-  /** Gives the reports of the outdated entries among these keys. */
+  /** Loads these keys again, and gives a finding for each entry that is outdated. */
   readonly check: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Error>>
   /** Returns the keys whose entries exist, equal a fresh load, and must be invalidated by the program itself. */
   readonly confirm: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<string>>
@@ -68,7 +68,7 @@ export const end = (test: Test): void => void running.delete(test.findings)
 export const isRunning = (test: Test | undefined): boolean => test !== undefined && running.has(test.findings)
 
 /** Whether the process has any running `auditAll` or any audited client. Every read that may load calls this. */
-export const areAbout = (): boolean => running.size > 0 || audited.size > 0
+export const isAnyActive = (): boolean => running.size > 0 || audited.size > 0
 
 /** The test that a fiber belongs to. A server that was started in one test has none once that has ended. */
 export const of = (auditing: Auditing | undefined): Test | undefined =>
@@ -113,9 +113,7 @@ export const concerned = (client: Audited, auditing: Auditing | undefined): Read
   return users.length > 0 ? users : innermost()
 }
 
-/**
- * Gives findings to the tests that they concern. If none runs, they are logged, since a server may swallow the defect.
- */
+/** Gives findings to the tests concerned. If none runs, they are logged, since a server may swallow the defect. */
 export const report = (
   client: Audited,
   auditing: Auditing | undefined,
@@ -129,6 +127,6 @@ export const report = (
 }
 
 /** Records in all running tests that a fiber outside them has got a hit from a client that is not audited. */
-export const miss = (context: ClientContext): void => {
+export const recordUnauditedHit = (context: ClientContext): void => {
   for (const { missed } of running.values()) missed.add(context)
 }

@@ -1,6 +1,7 @@
 /**
  * Audits in production, which compare a sample of cache hits with fresh loads to find a forgotten invalidation. They
- * run in the background, a few at a time, and give an invalidation time to arrive.
+ * run in the background, a few at a time. A **round** loads the audited entries' keys again. An entry is reported only
+ * if it differs in three rounds, the last after the option `grace`, which gives an invalidation time to arrive.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -19,11 +20,8 @@ import * as Alarm from "./Alarm.ts"
 import type { Candidate } from "./Candidate.ts"
 import * as Round from "./Round.ts"
 
-/**
- * A client's limits. At most `loads` audits reload their keys at a time, and at most `audits` exist, including those
- * that pause between two reloads.
- */
-const most = { loads: 4, audits: 256 }
+/** A client has at most so many `audits`, and at most `reloading` of them are in a round, and not in a pause. */
+const limits = { reloading: 4, audits: 256 }
 
 /** How long audits pause, in milliseconds. */
 const pauses = {
@@ -45,21 +43,18 @@ const pauses = {
 class Audits {
   count = 0
   /** How many audits are reloading their keys, or waiting for their turn to do so. */
-  rounds = 0
-  readonly inTurn = Semaphore.makeUnsafe(most.loads).withPermits(1)
+  reloading = 0
+  readonly withPermit = Semaphore.makeUnsafe(limits.reloading).withPermits(1)
   /** The entries that are being audited, so that a popular one has a single audit at a time. */
-  readonly places = new Set<string>()
+  readonly entryIds = new Set<string>()
   readonly keysStoppedUntil = new Lru<string, number>(1000)
   readonly storesStoppedUntil = new WeakMap<StoreStats.Recorder, number>()
 }
 
 const auditsOf = ClientContext.slot(() => new Audits())
 
-/**
- * Identifies a candidate's entry by its origin and key, since behind a user's wrapper of the client one key may stand
- * for several entries.
- */
-const placeOf = ({ found, key }: Candidate): string => `${found.origin?.name ?? ""}${key}`
+/** Includes the client that the read has reached, since behind a user's wrapper one key may mean several entries. */
+const entryIdOf = ({ found, key }: Candidate): string => `${found.origin?.name ?? ""}${key}`
 
 const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Round.Subject<A, E, R>): boolean => {
   const store = StoreStats.of(context, entries.name)
@@ -67,8 +62,8 @@ const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Roun
 }
 
 /**
- * Starts an audit of these hits, unless the client is at one of its limits in `most`. `visited` has the keys that are
- * already audited for the same call, so that a recursive load does not audit them again.
+ * Starts an audit of these hits, unless the client is at one of its `limits`. `visited` has the keys that are already
+ * audited for the same call, so that a recursive load does not audit them again.
  */
 export const start = <A, E, R>(
   subject: Round.Subject<A, E, R>,
@@ -81,10 +76,11 @@ export const start = <A, E, R>(
       clock
     } = subject
     const audits = auditsOf(context)
-    if (audits.rounds >= most.loads || audits.count >= most.audits || areLoadsFailing(subject)) return Effect.void
+    if (audits.reloading >= limits.reloading || audits.count >= limits.audits || areLoadsFailing(subject))
+      return Effect.void
     const now = Fibers.now(clock)
     const candidates = hits.filter(
-      (hit) => !audits.places.has(placeOf(hit)) && now >= (audits.keysStoppedUntil.get(hit.key) ?? now)
+      (hit) => !audits.entryIds.has(entryIdOf(hit)) && now >= (audits.keysStoppedUntil.get(hit.key) ?? now)
     )
     return candidates.length === 0 ? Effect.void : new Audit(subject, audits, candidates, visited).start()
   }).pipe(Effect.uninterruptible)
@@ -120,9 +116,9 @@ class Audit<A, E, R> {
     const { audits, subject } = this
     const { scope } = subject.backend.context
     audits.count++
-    for (const candidate of this.candidates) audits.places.add(placeOf(candidate))
+    for (const candidate of this.candidates) audits.entryIds.add(entryIdOf(candidate))
     return Effect.flatMap(this.#forkRounds(), (first) => {
-      const rest = Effect.interruptible(this.#goOnAfter(first))
+      const rest = Effect.interruptible(this.#continueAfter(first))
       return Effect.map(scope === undefined ? Effect.forkDetach(rest) : Effect.forkIn(rest, scope), (fiber) => {
         fiber.addObserver(() => {
           this.#keep([])
@@ -136,12 +132,12 @@ class Audit<A, E, R> {
    * Waits for `task`, which runs the current rounds, then sleeps until the next round is due and starts it. This
    * repeats for as long as some entries still differ from their loads.
    */
-  #goOnAfter(task: Fiber.Fiber<void>): Effect.Effect<void, never, R> {
+  #continueAfter(task: Fiber.Fiber<void>): Effect.Effect<void, never, R> {
     return Effect.flatMap(Fiber.await(task), (exit) => {
       const due = this.#due?.[0]
       if (exit._tag === "Failure" || due === undefined || this.candidates.length === 0) return Effect.void
       const next = Effect.flatMap(Fibers.sleepUntil(this.subject.clock, due), () => this.#forkRounds())
-      return Effect.flatMap(next, (task) => this.#goOnAfter(task))
+      return Effect.flatMap(next, (task) => this.#continueAfter(task))
     })
   }
 
@@ -156,17 +152,17 @@ class Audit<A, E, R> {
       while (this.candidates.length > 0 && (this.#due?.[0] ?? Infinity) <= Fibers.now(subject.clock))
     })
     const giveUp = (cause: Cause.Cause<unknown> | undefined) => {
-      const left = this.candidates
+      const differing = this.candidates
       this.#keep([])
       if (cause !== undefined && Cause.hasInterruptsOnly(cause)) return Effect.void
-      return Effect.forEach(left, () => Alarm.failed(subject, cause), { discard: true })
+      return Effect.forEach(differing, () => Alarm.failed(subject, cause), { discard: true })
     }
     const limited = Effect.matchCauseEffect(Effect.timeoutOption(Later.endInBackground(rounds), backgroundLimit), {
       onFailure: giveUp,
       onSuccess: (ended) => (Option.isSome(ended) ? Effect.void : giveUp(undefined))
     })
-    audits.rounds++
-    return ClientContext.fork(subject.backend.context, audits.inTurn(limited), () => audits.rounds--)
+    audits.reloading++
+    return ClientContext.fork(subject.backend.context, audits.withPermit(limited), () => audits.reloading--)
   }
 
   #round(): Effect.Effect<ReadonlyArray<Candidate>, never, R> {
@@ -175,8 +171,9 @@ class Audit<A, E, R> {
       this.#due?.shift()
       const isLast = this.#due?.length === 0
       if (areLoadsFailing(subject) || (yield* hasDeadServer(subject))) return []
+      // Before the verdict, wait for the outboxes, which may still have to invalidate these entries after a commit.
       const candidates = isLast ? yield* Round.afterOutboxes(subject, this.candidates) : this.candidates
-      const left = yield* Round.run(subject, candidates, {
+      const differing = yield* Round.run(subject, candidates, {
         findings: undefined,
         reloadsNewer: isLast,
         visited,
@@ -184,16 +181,17 @@ class Audit<A, E, R> {
       })
       const { grace } = subject.settings.audit
       this.#due ??= [Math.min(pauses.beforeSecondRound, grace), grace].map((pause) => Fibers.now(subject.clock) + pause)
-      if (!isLast) return left
-      for (const report of yield* Alarm.raise(subject, left, true, subject.backend.context.keysInLogs === true))
+      if (!isLast) return differing
+      const [isServed, showsKeys] = [true, subject.backend.context.keysInLogs === true]
+      for (const report of yield* Alarm.removeAndDescribe(subject, differing, isServed, showsKeys))
         yield* Redaction.fromSpans(Effect.logWarning(report))
       return []
     })
   }
 
   /**
-   * Pauses the audits of the store and of the key after a load has failed. In production, such a failure says that the
-   * source is in trouble, and nothing about the entry.
+   * Pauses the audits of the store and of the key after a load has failed. It gives false: in production, a failure
+   * shows that the source is in trouble, and does not count as a difference from the entry.
    */
   #stopAfterFailure(key: string, cause: Cause.Cause<unknown>): Effect.Effect<false> {
     const {
@@ -206,10 +204,10 @@ class Audit<A, E, R> {
     return Effect.as(Alarm.failed(this.subject, cause), false)
   }
 
-  /** Keeps only the candidates in `left`. The next hits on the other entries may then start new audits. */
-  #keep(left: ReadonlyArray<Candidate>): void {
-    const kept = new Set(left)
-    for (const candidate of this.candidates) if (!kept.has(candidate)) this.audits.places.delete(placeOf(candidate))
+  /** Keeps only the candidates in `differing`. The next hits on the other entries may then start new audits. */
+  #keep(differing: ReadonlyArray<Candidate>): void {
+    const kept = new Set(differing)
+    for (const candidate of this.candidates) if (!kept.has(candidate)) this.audits.entryIds.delete(entryIdOf(candidate))
     this.candidates = this.candidates.filter((candidate) => kept.has(candidate))
   }
 }

@@ -14,10 +14,7 @@ import * as KeyOrder from "../keys/KeyOrder.ts"
 import type { Call } from "../lookup/Call.ts"
 import * as Compare from "./Compare.ts"
 
-/**
- * The result of an audit's load for one key. `"Failure"` is an error that the store would cache, and `"Error"` any
- * other.
- */
+/** One key's result of an audit's load. `"Failure"` is an error that the store would cache, and `"Error"` any other. */
 export interface Content {
   readonly _tag: StoredEntry["_tag"] | "Error"
   readonly json: unknown
@@ -86,7 +83,7 @@ const contentOf = <A, E, R>(
   )
 }
 
-const whole: ReadonlyArray<Compare.Path> = [[]]
+const wholeValue: ReadonlyArray<Compare.Path> = [[]]
 
 /** The parts in which the entry differs from all loads so far. */
 const pathsOf = <A, E, R>(
@@ -97,7 +94,7 @@ const pathsOf = <A, E, R>(
   const kind = loads[0]?._tag
   if (loads.some(({ _tag }) => _tag !== kind)) return Effect.succeed([])
   // Different kinds of result count only if one is a value, since a failure and an absence both mean "no value".
-  if (kind !== entry._tag) return Effect.succeed(kind === "Value" || entry._tag === "Value" ? whole : [])
+  if (kind !== entry._tag) return Effect.succeed(kind === "Value" || entry._tag === "Value" ? wholeValue : [])
   const paths = Compare.differences(
     entry.json,
     loads.map(({ json }) => json)
@@ -129,5 +126,5 @@ const pathsOfDecoded = Effect.fnUntraced(function* <A, E, R>(
   // user's `equivalence` finds the fresh values equal to each other, and none equal to the cached value (checked
   // above), the whole entry is reported.
   const loadsAgree = equivalence !== undefined && fresh.every((one) => fresh.every((other) => equivalence(one, other)))
-  return loadsAgree ? whole : []
+  return loadsAgree ? wholeValue : []
 })

@@ -5,7 +5,7 @@ import * as KeyText from "../keys/KeyText.ts"
 export type Path = ReadonlyArray<string | number>
 
 /** The search ends after this many paths, which are enough to find the cause. */
-const mostPaths = 10
+const maxPaths = 10
 
 const kindOf = (json: unknown) => (Array.isArray(json) ? "array" : json === null ? "null" : typeof json)
 
@@ -13,12 +13,12 @@ const memberOf = (json: unknown, name: string | number): unknown =>
   typeof json === "object" && json !== null && Object.hasOwn(json, name) ? Reflect.get(json, name) : undefined
 
 /** A text that is equal for lists with the same items in any order. */
-const asBag = (list: ReadonlyArray<unknown>): string => list.map(KeyText.json).sort().join()
+const asMultiset = (list: ReadonlyArray<unknown>): string => list.map(KeyText.json).sort().join()
 
 /** Whether a difference at this path lies in a list that has the same items in both values. */
 export const isReordered = (cached: unknown, loaded: unknown, [name, ...rest]: Path): boolean =>
   name !== undefined &&
-  ((Array.isArray(cached) && Array.isArray(loaded) && asBag(cached) === asBag(loaded)) ||
+  ((Array.isArray(cached) && Array.isArray(loaded) && asMultiset(cached) === asMultiset(loaded)) ||
     isReordered(memberOf(cached, name), memberOf(loaded, name), rest))
 
 /**
@@ -30,9 +30,9 @@ export const differences = (cached: unknown, loads: ReadonlyArray<unknown>): Rea
   const visit = (cached: unknown, loads: ReadonlyArray<unknown>, path: Path): void => {
     const [first] = loads
     const kind = kindOf(first)
-    if (paths.length === mostPaths || loads.some((load) => kindOf(load) !== kind || JsonValue.isSame(cached, load)))
+    if (paths.length === maxPaths || loads.some((load) => kindOf(load) !== kind || JsonValue.isSame(cached, load)))
       return
-    const isSteady = loads.every((load) => JsonValue.isSame(first, load))
+    const loadsAgree = loads.every((load) => JsonValue.isSame(first, load))
     const visitAll = (names: Iterable<string | number>) => {
       for (const name of names)
         visit(
@@ -46,12 +46,11 @@ export const differences = (cached: unknown, loads: ReadonlyArray<unknown>): Rea
     else if (Array.isArray(cached) && Array.isArray(first)) {
       const lists = loads.filter(Array.isArray)
       if (lists.some(({ length }) => length !== first.length)) return
-      // A query without `ORDER BY` may return the same rows in a different order each time, so the order is then
-      // ignored.
-      const isShuffled = !isSteady && lists.every((list) => asBag(list) === asBag(first))
-      if (isShuffled ? asBag(cached) !== asBag(first) : cached.length !== first.length) paths.push(path)
+      // A query without `ORDER BY` may return its rows in another order each time. The order is then ignored.
+      const isShuffled = !loadsAgree && lists.every((list) => asMultiset(list) === asMultiset(first))
+      if (isShuffled ? asMultiset(cached) !== asMultiset(first) : cached.length !== first.length) paths.push(path)
       else if (!isShuffled) visitAll(cached.keys())
-    } else if (isSteady) paths.push(path)
+    } else if (loadsAgree) paths.push(path)
   }
   visit(cached, loads, [])
   return paths

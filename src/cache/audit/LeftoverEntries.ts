@@ -29,7 +29,7 @@ import * as Round from "./Round.ts"
  * How many entries from earlier tests a test also checks. They are the latest ones that the program must invalidate by
  * hand, and not only through a declared table. Checking all would make a suite's time quadratic.
  */
-const inherited = 50
+const maxFromEarlierTests = 50
 
 /** Time limits in milliseconds of real time, since a test may end with a hanging node and a clock that stands still. */
 const limits = { lookup: 2000, loads: 10_000 }
@@ -44,19 +44,19 @@ export const remember = <A, E, R>(
   subject: Round.Subject<A, E, R>,
   keys: ReadonlyArray<Wanted>
 ): Effect.Effect<void, never, R> =>
-  Effect.map(Effect.context<R>(), (runtime) => {
+  Effect.map(Effect.context<R>(), (context) => {
     const inContext = AsyncContext.bind((start: () => unknown) => start())
     const asCaller = <B>(effect: Effect.Effect<B, never, R>): Effect.Effect<B> =>
       Effect.acquireUseRelease(
         // `inContext` returns what the function does.
-        Effect.sync(() => inContext(() => Effect.runForkWith(runtime)(Effect.interruptible(effect))) as Fiber.Fiber<B>),
+        Effect.sync(() => inContext(() => Effect.runForkWith(context)(Effect.interruptible(effect))) as Fiber.Fiber<B>),
         Fiber.join,
         Later.interrupt
       )
     /** Finds the entries of some keys, and forgets the keys that no later test has to check. */
     const find = (keys: ReadonlyArray<string>) =>
       Effect.map(within(limits.lookup, Round.find(subject, keys)), (all = []) => {
-        const byHand = all.filter((entry) => !isLeftToTables(client, subject, entry))
+        const byHand = all.filter((entry) => !isInvalidatedByTables(client, subject, entry))
         const kept = new Set(byHand.map(({ key }) => key))
         for (const key of keys) if (!kept.has(key) && client.reads.get(key) === read) client.reads.delete(key)
         return { all, byHand }
@@ -74,7 +74,7 @@ export const remember = <A, E, R>(
  * not so if it has any other tag, if the program has written a key of its store, or if the store need not declare all
  * its tables.
  */
-const isLeftToTables = <A, E, R>(
+const isInvalidatedByTables = <A, E, R>(
   { written }: Audited.Audited,
   { entries, settings }: Round.Subject<A, E, R>,
   { found }: Candidate
@@ -152,8 +152,8 @@ export const beforeTest = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void> {
   if (!isAlone(test, client)) return
   const all = [...client.reads]
-  const right = new Set(yield* byCall(all.slice(-inherited), ({ confirm }, keys) => confirm(keys)))
-  for (const [key, read] of all) if (!right.has(key) && client.reads.get(key) === read) client.reads.delete(key)
+  const correct = new Set(yield* byCall(all.slice(-maxFromEarlierTests), ({ confirm }, keys) => confirm(keys)))
+  for (const [key, read] of all) if (!correct.has(key) && client.reads.get(key) === read) client.reads.delete(key)
 })
 
 /**

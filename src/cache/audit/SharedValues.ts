@@ -1,7 +1,7 @@
 /**
  * For tests with `GhostDB.audited`: finds a caller who changes a value that a near cache with `shareValues` gives to
- * all callers. The first reads of a key get copies, and few tests read more often. So the plain data of each copy is
- * frozen, and its instances are compared at the end of the test.
+ * all callers. The first reads of a key still get copies, and few tests read more often. So the plain data of each copy
+ * is frozen, and its class instances, which cannot be frozen, are checked for changes at the end of the test.
  */
 
 import * as Effect from "effect/Effect"
@@ -24,7 +24,7 @@ import * as ValueSnapshot from "./ValueSnapshot.ts"
 /** Gives the report of one value, if it has changed. */
 type Check = () => ReadonlyArray<Error>
 
-/** The checks of the last values that a test has got. A client has those that were read while no test ran. */
+/** The checks of the latest values that each test has read. Those read while no test ran are under their client. */
 const checksOf = perOwner("Auditing/shared values", () => new Lru<object, Check>(10_000))
 
 const findingsOf = (owner: Audited.Test | Audited.Audited) => [...checksOf(owner)].flatMap(([, check]) => check())
@@ -32,7 +32,7 @@ const findingsOf = (owner: Audited.Test | Audited.Audited) => [...checksOf(owner
 /** For each call, and by key, the functions that wait for an audit to run its load again. */
 const awaitingReload = new WeakMap<Asked, Map<string, (fresh: unknown) => void>>()
 
-/** What a call must tell of its values. It is undefined unless the client shares values and is audited. */
+/** The function that a call must tell of each value it delivers, if the client shares values and is audited. */
 export const watcherOf = (backend: Backend): OnValue | undefined =>
   backend.sharesValues === true && Audited.auditedOf(backend.context) !== undefined ? watch : undefined
 
@@ -51,13 +51,13 @@ const watch: OnValue = (call, delivery) => {
   if (client === undefined || typeof value !== "object" || value === null) return
   if (json === undefined || !mayBeShared(call, delivery)) return
   // A schema that runs effects decodes for each caller.
-  const original = atOnce(() => entries.decode(JsonValue.copy(json as Json)))
+  const original = syncResultOf(() => entries.decode(JsonValue.copy(json as Json)))
   if (original === undefined) return
 
   let changes = changesOf(entries, value, original)
   if (isLoaders === true) {
-    // The source may have kept this object, and may change it. So it is not frozen, and a change counts only if a fresh
-    // load lacks it.
+    // This is the very object that the load returned, which its source may keep and change. So it is not frozen, and a
+    // change counts only if a fresh load lacks it.
     const compare = changes
     let confirmed: ReadonlyArray<string> = []
     const confirm = (fresh: unknown) => {
@@ -91,7 +91,7 @@ export const checkOutsideTests = (client: Audited.Audited): Effect.Effect<void> 
 }
 
 /** The result of a schema, unless that fails, throws or runs effects. */
-const atOnce = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefined => {
+const syncResultOf = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefined => {
   try {
     return Eager.valueOf(run())
   } catch {
@@ -100,13 +100,13 @@ const atOnce = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefined =>
 }
 
 /**
- * Records a value, and gives the function that finds the paths at which it has changed since. A snapshot shows the members
- * of plain objects that the schema lacks, and the encoded form shows the data of instances. A part counts only if
- * `original`, which no caller has, and the `others` agree with the record. That leaves out a part that is encrypted anew
- * each time.
+ * Takes a snapshot of a value, and gives the function that finds the paths at which it has changed since.
+ * `ValueSnapshot` shows the members that the schema lacks, and the encoded form shows the data of instances. A part
+ * counts only if `original`, which no caller has, and the `others` agree with the snapshot. That leaves out a part that
+ * is encrypted anew each time.
  */
 const changesOf = <A, R>(entries: Entries<A, R>, value: A, original: A) => {
-  const encoded = (one: A): Json => JsonValue.copy(atOnce(() => entries.encode("", one)) ?? null)
+  const encoded = (one: A): Json => JsonValue.copy(syncResultOf(() => entries.encode("", one)) ?? null)
   const records = [ValueSnapshot.of, encoded].map((formOf) => ({ formOf, before: formOf(value) }))
   return (...others: ReadonlyArray<A>): ReadonlyArray<string> => {
     for (const { before, formOf } of records) {

@@ -27,7 +27,7 @@ export const of = (value: unknown): Json => {
   return copy(value)
 }
 
-/** The names of an object's data. Any member of an instance may be a cache, except for the fields of a `Schema.Class`. */
+/** The names of an object's data. Any member of an instance may be a cache, except the fields of a `Schema.Class`. */
 const dataMembers = (part: object): ReadonlyArray<string> => {
   if (isPlain(part) || isWrapper(part)) return Object.keys(part)
   const ownClass: unknown = Object.getPrototypeOf(part).constructor

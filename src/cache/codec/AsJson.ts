@@ -5,7 +5,7 @@
  * `Schema.toCodecJson` is applied only to the parts that JSON cannot hold. On a whole schema it would write `null` for
  * an optional member that is undefined, and a string for `NaN`.
  *
- * COMPAT(0.12.0, data): Stored entries and keys have neither.
+ * COMPAT(0.12.0, data): Stored entries and keys have neither that `null` nor that string.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -22,10 +22,10 @@ const isDefined = Schema.makeFilter((value) => value !== undefined, { expected: 
  * Makes `Unknown` and `Any` refuse `undefined`. JSON leaves out a member that is undefined, and a schema that requires
  * the member could then not read the value.
  */
-const present = (ast: SchemaAST.AST): SchemaAST.AST =>
+const refusingUndefined = (ast: SchemaAST.AST): SchemaAST.AST =>
   ast._tag === "Unknown" || ast._tag === "Any" ? Schema.make<Schema.Top>(ast).check(isDefined).ast : ast
 
-/** Undoes {@link present}. */
+/** Undoes {@link refusingUndefined}. */
 export const withUndefined = (ast: SchemaAST.AST): SchemaAST.AST =>
   ast.checks?.[0] === isDefined ? changed<SchemaAST.AST>(ast, { checks: undefined }) : ast
 
@@ -33,7 +33,7 @@ export const withUndefined = (ast: SchemaAST.AST): SchemaAST.AST =>
  * Makes the function that converts schema nodes to their JSON form. With `keepsUndefined`, `undefined` stays unencoded
  * everywhere, and not only as an optional member.
  */
-const converter = (keepsUndefined: boolean): ((ast: SchemaAST.AST) => SchemaAST.AST) => {
+const converter = ({ keepsUndefined = false }): ((ast: SchemaAST.AST) => SchemaAST.AST) => {
   // A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
   const known = { required: new WeakMap<object, SchemaAST.AST>(), optional: new WeakMap<object, SchemaAST.AST>() }
 
@@ -59,7 +59,7 @@ const converter = (keepsUndefined: boolean): ((ast: SchemaAST.AST) => SchemaAST.
             const mayBeAbsent = SchemaAST.isOptional(SchemaAST.toEncoded(member.type))
             const type = convert(member.type, mayBeAbsent)
             const mayBeUndefined = keepsUndefined || mayBeAbsent || type.encoding !== undefined
-            return changed(member, { type: mayBeUndefined ? type : present(type) })
+            return changed(member, { type: mayBeUndefined ? type : refusingUndefined(type) })
           }),
           indexSignatures: mapped(ast.indexSignatures, (members) => changed(members, { type: convert(members.type) }))
         })
@@ -91,7 +91,7 @@ const converter = (keepsUndefined: boolean): ((ast: SchemaAST.AST) => SchemaAST.
   return convert
 }
 
-const by =
+const onSchema =
   (convert: (ast: SchemaAST.AST) => SchemaAST.AST) =>
   <S extends Schema.Top>(
     schema: S
@@ -102,7 +102,7 @@ const by =
   }
 
 /** The schema by which values are stored. */
-export const ofValue = by(converter(false))
+export const ofValue = onSchema(converter({ keepsUndefined: false }))
 
 /** The schema by which keys become text. A key's text tells `undefined` from `null`. */
-export const ofKey = by(converter(true))
+export const ofKey = onSchema(converter({ keepsUndefined: true }))

@@ -6,10 +6,13 @@ import * as Option from "effect/Option"
 import { maxDepth } from "../../core/model/JsonLosses.ts"
 import * as ValueKinds from "./ValueKinds.ts"
 
-/** Whether a part of a sealed value is the same for all callers. All of a process share `None` anyway. */
+/** Whether a part of a sealed value is the same for all callers. `None` is a singleton anyway. */
 const isShared = (part: unknown): boolean => Object.isFrozen(part) || part === Option.none()
 
-/** Freezes what is only plain data in a decoded value, and says whether {@link handOut} can copy all the rest. */
+/**
+ * Freezes the parts of a decoded value that hold only plain data, and says whether {@link handOut} can copy all the
+ * rest.
+ */
 export const seal = (value: unknown, depth = 0): boolean => {
   if (!ValueKinds.isObject(value) || value === Option.none()) return true
   // A transformation may have made a cycle.

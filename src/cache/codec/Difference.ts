@@ -20,53 +20,54 @@ export const namesOf = (part: object): ReadonlyArray<string | symbol> => Reflect
 type Exact = Set<object> | undefined
 
 /** As {@link find}, but an instance also differs from a struct with the same members. */
-export const findExactly = (given: unknown, copy: unknown): Path | undefined => find(given, copy, new Set())
+export const findExactly = (original: unknown, copy: unknown): Path | undefined => find(original, copy, new Set())
 
 /**
  * The first part in which a value differs from its decoded copy; undefined if there is none. As in JSON, the order of
  * members does not count, a member that is `undefined` is absent, and -0 is 0.
  */
-export const find = (given: unknown, copy: unknown, exact?: Exact): Path | undefined => {
-  if (given === copy || Object.is(given, copy)) return undefined
+export const find = (original: unknown, copy: unknown, exact?: Exact): Path | undefined => {
+  if (original === copy || Object.is(original, copy)) return undefined
   // Functions count as equal, because each instance of a class has its own copy of an arrow-function method.
-  if (typeof given === "function" && typeof copy === "function") return undefined
-  if (typeof given !== "object" || typeof copy !== "object" || given === null || copy === null) return []
-  if (exact?.has(given) === true) return undefined
-  exact?.add(given)
-  const path = inObject(given, copy, exact)
-  exact?.delete(given)
+  if (typeof original === "function" && typeof copy === "function") return undefined
+  if (typeof original !== "object" || typeof copy !== "object" || original === null || copy === null) return []
+  if (exact?.has(original) === true) return undefined
+  exact?.add(original)
+  const path = inObject(original, copy, exact)
+  exact?.delete(original)
   return path
 }
 
-const inObject = (given: object, copy: object, exact: Exact): Path | undefined => {
-  if (isBareDate(given) && isBareDate(copy)) return Object.is(given.getTime(), copy.getTime()) ? undefined : []
+const inObject = (original: object, copy: object, exact: Exact): Path | undefined => {
+  if (isBareDate(original) && isBareDate(copy)) return Object.is(original.getTime(), copy.getTime()) ? undefined : []
   // The schema of an error describes only these members.
-  if (exact !== undefined && given instanceof Error && copy instanceof Error)
-    return given.name === copy.name && given.message === copy.message ? undefined : []
-  if (isList(given)) return isList(copy) ? inList(given, copy, exact) : []
-  if (isUnordered(given)) return isUnordered(copy) ? inAnyOrder(roughlySorted(given), roughlySorted(copy), exact) : []
+  if (exact !== undefined && original instanceof Error && copy instanceof Error)
+    return original.name === copy.name && original.message === copy.message ? undefined : []
+  if (isList(original)) return isList(copy) ? inList(original, copy, exact) : []
+  if (isUnordered(original))
+    return isUnordered(copy) ? inAnyOrder(roughlySorted(original), roughlySorted(copy), exact) : []
   // The path ends here, since a secret may be the name of a member.
-  if (Redacted.isRedacted(given) && Redacted.isRedacted(copy)) {
-    return find(Redacted.value(given), Redacted.value(copy), exact) && []
+  if (Redacted.isRedacted(original) && Redacted.isRedacted(copy)) {
+    return find(Redacted.value(original), Redacted.value(copy), exact) && []
   }
-  if (Object.getPrototypeOf(given) !== Object.getPrototypeOf(copy)) {
+  if (Object.getPrototypeOf(original) !== Object.getPrototypeOf(copy)) {
     // A struct whose members are all optional accepts a Date too, and keeps nothing of it.
-    if (hasJson(given) && namesOf(given).length + namesOf(copy).length === 0) return []
-    if (exact !== undefined && (hasClass(given) || hasClass(copy))) return []
+    if (hasJson(original) && namesOf(original).length + namesOf(copy).length === 0) return []
+    if (exact !== undefined && (hasClass(original) || hasClass(copy))) return []
     // Schemas accept an instance for a struct and a struct for an instance. Two classes may behave differently.
-    return hasClass(given) && hasClass(copy) ? [] : inMembers(given, copy, exact)
+    return hasClass(original) && hasClass(copy) ? [] : inMembers(original, copy, exact)
   }
   // `Equal.equals` would compare hashes first, which differ for equal Durations in different units.
-  if (Equal.isEqual(given) && Equal.isEqual(copy) && given[Equal.symbol](copy)) return undefined
+  if (Equal.isEqual(original) && Equal.isEqual(copy) && original[Equal.symbol](copy)) return undefined
   // An Option or a Result is compared by its members, since its JSON would hide any `Redacted` inside it, and make the
   // order of a Set matter.
-  if (Option.isOption(given) || Result.isResult(given)) return inMembers(given, copy, exact)
-  if (Chunk.isChunk(given) && Chunk.isChunk(copy)) return inList([...given], [...copy], exact)
+  if (Option.isOption(original) || Result.isResult(original)) return inMembers(original, copy, exact)
+  if (Chunk.isChunk(original) && Chunk.isChunk(copy)) return inList([...original], [...copy], exact)
   // The members of a Date or a URL do not show its content.
-  const isOpaque = Equal.isEqual(given) || namesOf(given).length === 0
-  return isOpaque && hasJson(given) && hasJson(copy)
-    ? find(given.toJSON(), copy.toJSON(), exact)
-    : inMembers(given, copy, exact)
+  const isOpaque = Equal.isEqual(original) || namesOf(original).length === 0
+  return isOpaque && hasJson(original) && hasJson(copy)
+    ? find(original.toJSON(), copy.toJSON(), exact)
+    : inMembers(original, copy, exact)
 }
 
 const isBareDate = (part: object): part is Date =>
@@ -84,10 +85,10 @@ const hasClass = (part: object): boolean => (Object.getPrototypeOf(part)?.constr
 const hasJson = (part: object): part is { readonly toJSON: () => unknown } =>
   Predicate.hasProperty(part, "toJSON") && typeof part.toJSON === "function"
 
-const inList = (given: ArrayLike<unknown>, copy: ArrayLike<unknown>, exact: Exact): Path | undefined => {
-  if (given.length !== copy.length) return []
-  for (let at = 0; at < given.length; at++) {
-    const path = find(given[at], copy[at], exact)
+const inList = (original: ArrayLike<unknown>, copy: ArrayLike<unknown>, exact: Exact): Path | undefined => {
+  if (original.length !== copy.length) return []
+  for (let at = 0; at < original.length; at++) {
+    const path = find(original[at], copy[at], exact)
     if (path !== undefined) return [String(at), ...path]
   }
   return undefined
@@ -103,9 +104,9 @@ const roughlySorted = (items: Iterable<unknown>): Array<unknown> => {
   return hinted.sort((one, other) => Order.String(one.hint, other.hint)).map(({ item }) => item)
 }
 
-const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>, exact: Exact): Path | undefined => {
+const inAnyOrder = (original: Array<unknown>, unmatched: Array<unknown>, exact: Exact): Path | undefined => {
   // Both lists are searched from the end, so that items in the same order take one step each.
-  for (const item of given.reverse()) {
+  for (const item of original.reverse()) {
     let at = unmatched.length - 1
     while (at >= 0 && find(item, unmatched[at], exact) !== undefined) at--
     if (at < 0) return []
@@ -114,13 +115,13 @@ const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>, exact: Exa
   return unmatched.length === 0 ? undefined : []
 }
 
-const inMembers = (given: object, copy: object, exact: Exact): Path | undefined => {
+const inMembers = (original: object, copy: object, exact: Exact): Path | undefined => {
   // The tag of an Option or a Result is a member of its prototype.
   const tag = "_tag" in copy ? ["_tag"] : []
-  for (const name of new Set([...tag, ...namesOf(given), ...namesOf(copy)])) {
+  for (const name of new Set([...tag, ...namesOf(original), ...namesOf(copy)])) {
     // A member that an instance's own transformation leaves out, such as a cached result, is as good as undeclared.
     if (exact !== undefined && hasClass(copy) && Reflect.get(copy, name) === undefined) continue
-    const path = find(Reflect.get(given, name), Reflect.get(copy, name), exact)
+    const path = find(Reflect.get(original, name), Reflect.get(copy, name), exact)
     if (path !== undefined) return [String(name), ...path]
   }
   return undefined

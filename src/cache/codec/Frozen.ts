@@ -14,7 +14,7 @@ const refuse = (): never => {
   throw new TypeError("Cannot change a value that a near cache with shareValues gives to all callers: change a copy")
 }
 
-/** `Object.freeze` does not stop the methods of a `Date`, a `Map` or a `Set`, so own members hide these. */
+/** `Object.freeze` does not stop the methods of a `Date`, a `Map` or a `Set`, so own members that throw hide them. */
 const guards = new Map<unknown, PropertyDescriptorMap>(
   [Date, Map, Set].map(({ prototype }) => {
     const names = Object.getOwnPropertyNames(prototype).filter((name) =>
@@ -37,16 +37,16 @@ const fieldsOf = (part: object): ReadonlyArray<string> | undefined =>
     ? Object.keys(Object(part.constructor.fields)).filter((name) => Object.hasOwn(part, name))
     : undefined
 
-/** Freezes a value, and says whether it could. Bytes and instances of other classes than `Schema.Class` prevent that. */
+/** Freezes a value, and says whether it could. Bytes, and instances of any class but a `Schema.Class`, prevent it. */
 export const freeze = (value: unknown): boolean => {
   const parts = new Set([value])
-  const open: Array<object> = []
+  const toFreeze: Array<object> = []
   const instances = new Map<object, ReadonlyArray<string>>()
   // The loop also visits what it adds.
   for (const part of parts) {
     if (!ValueKinds.isObject(part)) continue
     if (isRecord(part)) {
-      open.push(part)
+      toFreeze.push(part)
       for (const member of Object.values(part)) if (ValueKinds.isObject(member)) parts.add(member)
       continue
     }
@@ -57,12 +57,13 @@ export const freeze = (value: unknown): boolean => {
       continue
     }
     // Effect's own values offer no way to change them, and some fill in members lazily.
-    if (guards.has(Object.getPrototypeOf(part)) && Object.isExtensible(part)) open.push(part)
+    if (guards.has(Object.getPrototypeOf(part)) && Object.isExtensible(part)) toFreeze.push(part)
     else if (!Equal.isEqual(part)) return false
     if (Redacted.isRedacted(part)) parts.add(Redacted.value(part))
     else if (Predicate.isIterable(part)) for (const item of part) parts.add(item)
   }
-  for (const part of open) Object.freeze(Object.defineProperties(part, guards.get(Object.getPrototypeOf(part)) ?? {}))
+  for (const part of toFreeze)
+    Object.freeze(Object.defineProperties(part, guards.get(Object.getPrototypeOf(part)) ?? {}))
   for (const [part, fields] of instances) {
     for (const name of fields) Object.defineProperty(part, name, { writable: false, configurable: false })
   }

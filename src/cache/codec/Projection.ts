@@ -38,13 +38,13 @@ class Walk {
   readonly #ancestors = new Map<object, object>()
 
   copy(types: Types, value: unknown): unknown {
-    if (!ValueKinds.isObject(value)) return this.#whole(value)
-    const members = meantMembers(types, value)
+    if (!ValueKinds.isObject(value)) return this.#copyWhole(value)
+    const members = matchingMembers(types, value)
     const shapes = members.map(SchemaNodes.shape)
     const declared = shapes.filter((shape) => shape._tag === "Declared")
     if (value instanceof Date || members.length === 0 || members.some(SchemaNodes.isWhole)) {
       // Effect's own values, such as a `Duration`, cannot be changed.
-      return declared.length > 0 && Equal.isEqual(value) ? value : this.#whole(value)
+      return declared.length > 0 && Equal.isEqual(value) ? value : this.#copyWhole(value)
     }
     const structs = members.flatMap((member) => SchemaNodes.struct(member) ?? [])
     if (declared.length > 0) return this.#declared(declared, structs, value)
@@ -54,15 +54,16 @@ class Walk {
     return Array.isArray(value) ? Array.from(value, (item) => this.copy(members, item)) : this.#struct(structs, value)
   }
 
-  #whole(value: unknown): unknown {
+  /** Copies a part that the schema says nothing about. */
+  #copyWhole(value: unknown): unknown {
     // A function may close over its first caller.
     this.isSeparate &&= typeof value !== "function"
     if (!ValueKinds.isObject(value)) return value
     let copy: object | undefined
     if (!this.#ancestors.has(value)) {
       this.#ancestors.set(value, value)
-      copy = ValueKinds.withParts(value, (part) => this.#whole(part))
-      // That leaves out the members of a plain object that are no objects.
+      copy = ValueKinds.withParts(value, (part) => this.#copyWhole(part))
+      // `withParts` does not visit a plain object's members that are functions.
       if (copy !== undefined && !ArrayBuffer.isView(copy))
         this.isSeparate &&= !Object.values(copy).some(Predicate.isFunction)
       this.#ancestors.delete(value)
@@ -102,12 +103,13 @@ class Walk {
     const mapped = declared[0]?.map(value, (type, part) => this.copy(declared.length > 1 ? parameters : [type], part))
     // The value is a plain object where the schema expects an instance or a container.
     if (mapped === undefined) return this.copy(parameters.slice(0, 1), value)
-    const own: unknown = value.constructor
-    if (!Schema.isSchema(own) || typeof own !== "function") return mapped === value ? this.#whole(value) : mapped
+    const itsClass: unknown = value.constructor
+    if (!Schema.isSchema(itsClass) || typeof itsClass !== "function")
+      return mapped === value ? this.#copyWhole(value) : mapped
     const fields = this.#struct(structs, value)
     try {
       // Only the constructor sets private fields.
-      return Reflect.construct(own, [fields, { disableChecks: true }])
+      return Reflect.construct(itsClass, [fields, { disableChecks: true }])
     } catch {
       return Object.setPrototypeOf(fields, Object.getPrototypeOf(value))
     }
@@ -115,7 +117,7 @@ class Walk {
 }
 
 /** The members of a union that accept an object, or else the member that the object resembles most. */
-const meantMembers = (types: Types, value: object): Types => {
+const matchingMembers = (types: Types, value: object): Types => {
   const members = [...new Set(types.flatMap(SchemaNodes.members))]
   if (members.length < 2) return members
   const accepting = members.filter((member) => SchemaNodes.accepts(member, value))

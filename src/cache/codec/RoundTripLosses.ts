@@ -21,11 +21,11 @@ export type Path = ReadonlyArray<PropertyKey>
 
 type Types = ReadonlyArray<SchemaAST.AST>
 
-/** The kind of node around a part that may have changed it. */
-type Suspect = "union" | "other"
+/** Why a part may have changed: it is inside an ambiguous union, or inside some other lossy node. */
+type LossKind = "union" | "other"
 
 /** Whether a node is a union whose members may be taken for each other. Discriminants rule out such a mistake. */
-const overlaps = SchemaNodes.memoized((ast) => {
+const isAmbiguousUnion = SchemaNodes.memoized((ast) => {
   const all = SchemaNodes.members(ast)
   if (all.length < 2) return false
   // JSON has `null` for both.
@@ -75,14 +75,14 @@ const isLossy = (ast: SchemaAST.AST): boolean => {
   return hasOddNames || SchemaNodes.isWhole(ast)
 }
 
-const isSuspect = SchemaNodes.memoized((ast) => isLossy(ast) || overlaps(ast))
+const mayLose = SchemaNodes.memoized((ast) => isLossy(ast) || isAmbiguousUnion(ast))
 
-const hasSuspect = SchemaNodes.memoized((ast) => SchemaMessages.nodesOf(ast, SchemaNodes.parts).some(isSuspect))
+const containsLossy = SchemaNodes.memoized((ast) => SchemaMessages.nodesOf(ast, SchemaNodes.parts).some(mayLose))
 
 /** Whether a schema may change any of its values. Those of other schemas need no comparison. */
 export const arePossible = (ast: SchemaAST.AST): boolean => {
   try {
-    return hasSuspect(ast)
+    return containsLossy(ast)
   } catch {
     // A suspended schema is not declared yet, and the value at hand may not need it.
     return true
@@ -90,7 +90,7 @@ export const arePossible = (ast: SchemaAST.AST): boolean => {
 }
 
 /** The fields that may change, if a node is a struct or a class that changes nothing itself. */
-const suspectFields = SchemaNodes.memoized((ast) => {
+const lossyFields = SchemaNodes.memoized((ast) => {
   const isClass = ast._tag === "Declaration" && ast.encoding !== undefined
   const struct = (isClass || SchemaNodes.shape(ast)._tag === "Struct") && SchemaNodes.struct(ast)
   if (!struct || struct.records.length > 0) return null
@@ -102,15 +102,18 @@ const suspectFields = SchemaNodes.memoized((ast) => {
  * `runsEffects` may decode a text or a number for its reader, so only a union is blamed if one becomes another.
  */
 export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffects: boolean): Path | undefined => {
-  // It follows all members of a union at once, because trying one after the other takes exponential time in a recursive
-  // schema.
-  const compare = (types: Types, value: unknown, copy: unknown, within?: Suspect): Path | undefined => {
+  // This follows all members of a union at once, because trying one after the other takes exponential time in a
+  // recursive schema.
+  // An empty path means that this very part has changed, and undefined that nothing has.
+  const compare = (types: Types, value: unknown, copy: unknown, enclosingLoss?: LossKind): Path | undefined => {
     if (value === copy || Object.is(value, copy)) return undefined
-    if (within === undefined && !types.some(arePossible)) return undefined
-    const suspect = types.some(overlaps) ? "union" : (within ?? (types.some(isSuspect) ? "other" : undefined))
+    if (enclosingLoss === undefined && !types.some(arePossible)) return undefined
+    const lossKind = types.some(isAmbiguousUnion)
+      ? "union"
+      : (enclosingLoss ?? (types.some(mayLose) ? "other" : undefined))
     const only = types.length === 1 ? types[0] : undefined
-    if (only !== undefined && suspect === undefined && ValueKinds.isObject(value) && ValueKinds.isObject(copy)) {
-      const [shape, fields] = [SchemaNodes.shape(only), suspectFields(only)]
+    if (only !== undefined && lossKind === undefined && ValueKinds.isObject(value) && ValueKinds.isObject(copy)) {
+      const [shape, fields] = [SchemaNodes.shape(only), lossyFields(only)]
       if (fields !== null) return inFields(fields, value, copy)
       if (shape._tag === "List" && Array.isArray(value) && Array.isArray(copy)) return inItems(shape, value, copy)
     }
@@ -118,12 +121,12 @@ export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffe
       only ? SchemaNodes.members(only) : [...new Set(types.flatMap(SchemaNodes.members))],
       value,
       copy,
-      suspect
+      lossKind
     )
   }
 
   // Most of a schema can change nothing, so these two only lead to the parts that can.
-  const inFields = (fields: NonNullable<ReturnType<typeof suspectFields>>, value: object, copy: object) => {
+  const inFields = (fields: NonNullable<ReturnType<typeof lossyFields>>, value: object, copy: object) => {
     for (const { name, types } of fields) {
       const other: unknown = Reflect.get(copy, name)
       const path =
@@ -146,13 +149,13 @@ export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffe
     members: Types,
     value: unknown,
     copy: unknown,
-    suspect: Suspect | undefined
+    lossKind: LossKind | undefined
   ): Path | undefined => {
     const accepted = (part: unknown) => members.filter((member) => SchemaNodes.accepts(member, part))
     if (!ValueKinds.isObject(value) || !ValueKinds.isObject(copy)) {
       // A lost part that does not fit belongs to no member which could have been meant. `Void` keeps nothing.
       if (copy === undefined) return accepted(value).some(({ _tag }) => _tag !== "Void") ? [] : undefined
-      return runsEffects && suspect !== "union" && typeof value === typeof copy ? undefined : []
+      return runsEffects && lossKind !== "union" && typeof value === typeof copy ? undefined : []
     }
     const isOnly = members.length === 1
     if (members.some((member) => SchemaNodes.isWhole(member) && (isOnly || SchemaNodes.accepts(member, value))))
@@ -164,11 +167,11 @@ export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffe
     const [own, others] = [partsOf(members, value), partsOf(members, copy)]
     for (const [name, { part, types }] of own) {
       if (typeof name === "number" && !others.has(name)) return [name]
-      const path = compare(types, part, others.has(name) ? others.get(name)?.part : Reflect.get(copy, name), suspect)
+      const path = compare(types, part, others.has(name) ? others.get(name)?.part : Reflect.get(copy, name), lossKind)
       if (path === undefined) continue
       // A hash depends on undeclared properties too, so the copy may have another order.
       const isHashed = HashSet.isHashSet(value) || HashMap.isHashMap(value)
-      const isMoved = isHashed && others.values().some((other) => !compare(types, part, other.part, suspect))
+      const isMoved = isHashed && others.values().some((other) => !compare(types, part, other.part, lossKind))
       if (!isMoved) return [name, ...path]
     }
     for (const [name, { part }] of others) {
@@ -179,9 +182,7 @@ export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffe
   return compare([ast], value, copy)
 }
 
-/**
- * The properties or items of an object, each with its types in those members of the union that the object may match.
- */
+/** An object's properties or items, each with its types in the members of the union that the object may match. */
 const partsOf = (members: Types, value: object) => {
   const parts = new Map<PropertyKey, { readonly part: unknown; readonly types: Types }>()
   const add = (name: PropertyKey, part: unknown, type: SchemaAST.AST | undefined) => {

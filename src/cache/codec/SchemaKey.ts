@@ -34,7 +34,7 @@ interface Shape {
  * The shape that stands in for a part that is not hashed where it occurs: the target of a reference, or an annotation
  * that contains itself.
  */
-const elsewhere: Shape = { hash: 1, references: [] }
+const placeholder: Shape = { hash: 1, references: [] }
 
 /**
  * Makes a function that gives the shape of a part, from the members that `counts` accepts. It calls no function of the
@@ -44,11 +44,11 @@ const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unk
   const known = new WeakMap<object, Shape>()
   const shapeOf = (part: unknown): Shape => {
     if (typeof part !== "object" || part === null || part instanceof RegExp) {
-      return { hash: ofText(`${typeof part}:${String(part)}`), references: elsewhere.references }
+      return { hash: ofText(`${typeof part}:${String(part)}`), references: placeholder.references }
     }
     const memo = known.get(part)
     if (memo !== undefined) return memo
-    known.set(part, elsewhere)
+    known.set(part, placeholder)
     let hash = ofText(Array.isArray(part) ? "[]" : "{}")
     const references = new Map<Reference, number>()
     for (const name of Reflect.ownKeys(part)) {
@@ -56,7 +56,7 @@ const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unk
       const isThunk = typeof member === "function" && Reflect.get(part, "_tag") === "Suspend"
       if (isThunk) references.set({ target: () => member(), origin: Reflect.get(part, "annotations") ?? part }, 0)
       else if (!counts(String(name), member)) continue
-      const inner = isThunk ? elsewhere : shapeOf(member)
+      const inner = isThunk ? placeholder : shapeOf(member)
       hash = mix(mix(hash, ofText(String(name))), inner.hash)
       for (const reference of inner.references) {
         if (!references.has(reference)) references.set(reference, references.size)
@@ -76,14 +76,14 @@ const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unk
  * Effect does that for the type side of a class that contains itself: those references are recognised by their origin,
  * and the original is met before its copies.
  */
-const mostCopies = 8
+const maxCopies = 8
 
 /**
  * A function of the user's may also make each level of a recursive schema anew, and only a limit tells such a schema
  * from a long chain of similar schemas. So the references of a shape that was met before are followed at most this
  * often: `ofOne` times for one shape, and `ofAll` times for all shapes together.
  */
-const mostRepeats = { ofOne: 256, ofAll: 2048 }
+const maxRepeats = { ofOne: 256, ofAll: 2048 }
 
 /** Counts a thing, and returns how often it has been counted. */
 const counted = (counts: Map<unknown, number>, thing: unknown): number => {
@@ -93,11 +93,11 @@ const counted = (counts: Map<unknown, number>, thing: unknown): number => {
 }
 
 /**
- * Hashes a schema and up to `most` schemas that it refers to, the nearest first. The schemas are numbered as they are
- * met, and each reference adds its target's number to the hash, so that cycles to different targets give different
+ * Hashes a schema and up to `maxSchemas` schemas that it refers to, the nearest first. The schemas are numbered as they
+ * are met, and each reference adds its target's number to the hash, so that cycles to different targets give different
  * hashes.
  */
-const hashOf = (ast: SchemaAST.AST, shapeOf: (part: unknown) => Shape, most: number): number => {
+const hashOf = (ast: SchemaAST.AST, shapeOf: (part: unknown) => Shape, maxSchemas: number): number => {
   const root = shapeOf(ast)
   const numbers = new Map<unknown, number>([[ast, 0]])
   const [copies, alike] = [new Map<unknown, number>(), new Map<unknown, number>()]
@@ -107,15 +107,15 @@ const hashOf = (ast: SchemaAST.AST, shapeOf: (part: unknown) => Shape, most: num
   // The loop also visits the references that are added while it runs.
   const references = [...root.references]
   for (const reference of references) {
-    if (numbers.size > most) break
-    if (!followed.has(reference) && counted(copies, reference.origin) > mostCopies) continue
+    if (numbers.size > maxSchemas) break
+    if (!followed.has(reference) && counted(copies, reference.origin) > maxCopies) continue
     followed.add(reference)
     const schema = reference.target()
     const shape = shapeOf(schema)
     if (!numbers.has(schema)) {
       numbers.set(schema, numbers.size)
       const count = shape.references.length === 0 ? 1 : counted(alike, shape.hash)
-      const isFollowed = count === 1 || (count <= mostRepeats.ofOne && ++repeats <= mostRepeats.ofAll)
+      const isFollowed = count === 1 || (count <= maxRepeats.ofOne && ++repeats <= maxRepeats.ofAll)
       if (isFollowed) references.push(...shape.references)
     }
     hash = mix(mix(hash, numbers.get(schema) ?? 0), shape.hash)

@@ -1,7 +1,7 @@
 /**
  * Keeps `undefined` apart from `null`, where a schema allows both. Each is stored as `null`, and an entry lists in its
- * member `"undefined"` the paths of those that stand for `undefined`. A reader that ignores the list gets the first
- * of the two that its schema has.
+ * member `"undefined"` the paths of those that stand for `undefined`. A reader that ignores the list gets whichever of
+ * the two comes first in its schema.
  *
  * Inside a process, such JSON and its list travel together as one marked value.
  */

@@ -30,7 +30,7 @@ export const isPlain = (value: object): boolean => {
   return kind === "struct" || kind === "dictionary"
 }
 
-/** Whether it is of a kind that `JSON.parse` makes. An instance may fill in members lazily, and so must not be frozen. */
+/** Whether `JSON.parse` makes objects of this kind. An instance may fill in members lazily, so it is never frozen. */
 export const isOfJson = (value: object): boolean => {
   const kind = of(value)
   return kind === "struct" || kind === "array"
@@ -38,13 +38,13 @@ export const isOfJson = (value: object): boolean => {
 
 // Copies
 
-/** A shallow copy. With objects of many shapes, `assign` is several times as fast as a spread, but it would set a prototype. */
+/** A shallow copy. On many shapes `assign` is much faster than a spread, but `__proto__` would set the prototype. */
 export const membersOf = (whole: object): Record<string, unknown> =>
   Object.hasOwn(whole, "__proto__") ? { ...whole } : Object.assign<Record<string, unknown>, object>({}, whole)
 
 /**
- * A new object of the same kind, with `f` applied to its parts. Of a plain object, those are the members that are objects.
- * It is undefined for an instance of any other class, which may have private fields.
+ * A new object of the same kind, with `f` applied to its parts. A plain object's parts are its members that are
+ * objects. It is undefined for an instance of any other class, which may have private fields.
  */
 export const withParts = (whole: object, f: (part: unknown) => unknown): object | undefined => {
   if (Array.isArray(whole)) {
@@ -96,7 +96,7 @@ const hasPrivateMembers = (constructor: unknown): boolean =>
 
 const hidingClasses = new WeakMap<object, boolean>()
 
-/** Whether an object that is not plain may have state which its members do not show. Without any, it is elsewhere. */
+/** Whether an object that is not plain may have state which its members do not show. One without members does. */
 export const hidesState = (value: object): boolean =>
   isProxy(value) ||
   Reflect.ownKeys(value).length === 0 ||

@@ -11,8 +11,8 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import { isUnordered } from "../codec/Difference.ts"
 import { isObject, isPlain } from "../codec/ValueKinds.ts"
 
-/** The places of the names that a schema declares. */
-type Places = ReadonlyMap<PropertyKey, number>
+/** The position of each name that a schema declares. */
+type Positions = ReadonlyMap<PropertyKey, number>
 
 /** The names of an object's members. One that is `undefined` counts as missing. */
 const namesOf = (part: object) => Object.keys(part).filter((name) => Reflect.get(part, name) !== undefined)
@@ -25,7 +25,7 @@ const partsOf = (part: object): ReadonlyArray<unknown> => {
 
 const isCollection = (part: object) => part instanceof Set || part instanceof Map
 
-/** Spells out the order. Properties are known by their names, and the items of a Set or Map only by their `contents`. */
+/** Spells out the order: properties by their names, and the items of a Set or Map by their `contents`. */
 const textOf = (part: unknown, contents: boolean): string => {
   if (!isObject(part)) return contents ? `${typeof part}${JSON.stringify(String(part))}` : ""
   const parts = partsOf(part)
@@ -42,28 +42,28 @@ const isAscending = <A>(items: ReadonlyArray<A>, precedes: (one: A, other: A) =>
   items.slice(1).every((item, at) => precedes(items[at] as A, item))
 
 /** Whether properties come as the schema has them, and all others and the items of Sets and Maps are sorted. */
-const isUsual = (part: unknown, places: Places): boolean => {
+const isUsual = (part: unknown, positions: Positions): boolean => {
   if (!isObject(part)) return true
   const parts = partsOf(part)
-  const placeOf = (name: string) => places.get(name) ?? Infinity
+  const positionOf = (name: string) => positions.get(name) ?? Infinity
   const isInOrder = isCollection(part)
     ? isAscending(parts, (one, other) => textOf(one, true) <= textOf(other, true))
     : !isPlain(part) ||
-      isAscending(namesOf(part), (a, b) => (placeOf(a) === placeOf(b) ? a < b : placeOf(a) < placeOf(b)))
-  return isInOrder && parts.every((one) => isUsual(one, places))
+      isAscending(namesOf(part), (a, b) => (positionOf(a) === positionOf(b) ? a < b : positionOf(a) < positionOf(b)))
+  return isInOrder && parts.every((one) => isUsual(one, positions))
 }
 
-/** Most programs have a few orders, whose texts are short, and a digest costs more than a hit. */
-const kept = { orders: 64, length: 1000 }
+/** The names of orders are cached, since a digest costs more than a hit. Most programs have a few short ones. */
+const cacheLimits = { orders: 64, length: 1000 }
 
 /** Makes the function that names the order of arguments. The usual order has the empty name, and none shows a value. */
-export const make = (places: () => Places): ((args: unknown) => string) => {
-  const names = new Lru<string, string>(kept.orders)
+export const make = (positions: () => Positions): ((args: unknown) => string) => {
+  const names = new Lru<string, string>(cacheLimits.orders)
   return (args) => {
-    if (!isObject(args) || isUsual(args, places())) return ""
+    if (!isObject(args) || isUsual(args, positions())) return ""
     const text = textOf(args, false)
     const name = names.use(text) ?? `~${Sha256.hex(text).slice(0, 32)}`
-    if (text.length <= kept.length) names.set(text, name)
+    if (text.length <= cacheLimits.length) names.set(text, name)
     return name
   }
 }
@@ -72,15 +72,15 @@ export const make = (places: () => Places): ((args: unknown) => string) => {
 export const isSibling = (one: string, other: string): boolean => one.split("~")[0] === other.split("~")[0]
 
 /** Gives the objects in a decoded key the order of the original's properties. A struct is decoded in its own order. */
-export const restore = (given: unknown, copy: unknown): void => {
-  if (given === copy || !isObject(given) || !isObject(copy)) return
+export const restore = (original: unknown, copy: unknown): void => {
+  if (original === copy || !isObject(original) || !isObject(copy)) return
   if (!isPlain(copy)) {
-    const originals = partsOf(given)
+    const originals = partsOf(original)
     for (const [at, part] of partsOf(copy).entries()) restore(originals[at], part)
     return
   }
-  const [wanted, own] = [Object.keys(given).filter((name) => Object.hasOwn(copy, name)), Object.keys(copy)]
-  for (const name of wanted) restore(Reflect.get(given, name), Reflect.get(copy, name))
+  const [wanted, own] = [Object.keys(original).filter((name) => Object.hasOwn(copy, name)), Object.keys(copy)]
+  for (const name of wanted) restore(Reflect.get(original, name), Reflect.get(copy, name))
   if (wanted.every((name, at) => name === own[at])) return
   for (const name of wanted) {
     const member = Object.getOwnPropertyDescriptor(copy, name) ?? {}

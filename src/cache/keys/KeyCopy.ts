@@ -25,9 +25,9 @@ export const withoutUndefined = <A>(part: A): A => {
 }
 
 /** Gives a decoded key the methods of the original: the schema of a struct decodes an instance to a plain object. */
-export const restoreClasses = (given: unknown, copy: unknown): void => {
-  if (given === copy || typeof given !== "object" || typeof copy !== "object" || given === null || copy === null) return
+export const restoreClasses = (original: unknown, copy: unknown): void => {
+  if (original === copy || !isObject(original) || !isObject(copy)) return
   if (!Array.isArray(copy) && !isPlain(copy)) return
-  for (const [name, member] of Object.entries(copy)) restoreClasses(Reflect.get(given, name), member)
-  if (!Array.isArray(copy) && !isPlain(given)) Reflect.setPrototypeOf(copy, Object.getPrototypeOf(given))
+  for (const [name, member] of Object.entries(copy)) restoreClasses(Reflect.get(original, name), member)
+  if (!Array.isArray(copy) && !isPlain(original)) Reflect.setPrototypeOf(copy, Object.getPrototypeOf(original))
 }

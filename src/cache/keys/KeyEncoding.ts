@@ -32,14 +32,12 @@ type OnExcess = "ignore" | "error"
 const asInText = (part: unknown): unknown =>
   typeof part === "bigint" && String(Number(part)) === String(part) ? Number(part) : part
 
-/**
- * Makes the encoder of keys. It throws if a key does not fit the schema, or if its encoded form has lost a part of it.
- */
-export const make = <K, I>(given: Schema.Codec<K, I>): ((id: K) => Encoded<K>) => {
+/** Makes the encoder of keys, which throws if a key does not fit the schema, or its encoding loses a part of it. */
+export const make = <K, I>(keySchema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) => {
   let encode: ((id: K) => Encoded<K>) | undefined
   return (id) => {
     // A suspended schema may not be declared yet when a store is made.
-    encode ??= encoderOf(OptionalElements.orUndefined(AsJson.ofKey(given)))
+    encode ??= encoderOf(OptionalElements.orUndefined(AsJson.ofKey(keySchema)))
     return encode(id)
   }
 }
@@ -62,7 +60,7 @@ const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) =>
   }
 
   /** Whether a text also stands for another key, which is encoded as that string. */
-  const isOfString = (id: K, text: string) => {
+  const collidesWithString = (id: K, text: string) => {
     const other = decode(text, "ignore")
     return Exit.isSuccess(other) && Difference.find(id, other.value) !== undefined && encodesTo(other.value, text)
   }
@@ -82,6 +80,7 @@ const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) =>
         const again = encode(own.value, onExcess)
         return Exit.isSuccess(again) && isDecodedFrom(again.value) ? again.value : encoded
       }
+      // `lost` is the path of the part that the encoding loses. An empty path is the whole key.
       const result = (copy: K, lost?: Difference.Path) => ({
         encoded,
         text,
@@ -91,7 +90,7 @@ const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) =>
         lost
       })
       const isNumeral = typeof encoded === "bigint" || (typeof encoded === "number" && typeof id !== "number")
-      if (isNumeral && isOfString(id, text)) return result(id, [])
+      if (isNumeral && collidesWithString(id, text)) return result(id, [])
       const decoded = decode(encoded, onExcess)
       // A schema that only encodes is the user's own function for keys, and cannot be checked.
       if (Exit.isFailure(decoded)) return result(KeyCopy.plain(id), onExcess === "ignore" ? undefined : [])

@@ -12,18 +12,18 @@ const alternatives = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>
   SchemaAST.isUnion(ast) ? ast.types.flatMap(alternatives) : [ast]
 
 /**
- * Gives the text of a key, or else of the one key that `id` contains. It throws as `fix` does if there is none, or if
- * several members of a union fit.
+ * Gives the text of a key, or else of the one key that `id` contains. It throws as `encode` does if there is none,
+ * or if several members of a union fit.
  */
-export const textOf = <K>(schema: Schema.Codec<K, unknown> | undefined, fix: (id: K) => Fixed<K>, id: K): string => {
+export const textOf = <K>(schema: Schema.Codec<K, unknown> | undefined, encode: (id: K) => Fixed<K>, id: K): string => {
   try {
-    return fix(id).key
+    return encode(id).key
   } catch (refusal) {
     if (schema === undefined) throw refusal
     const found = alternatives(SchemaAST.toType(schema.ast)).flatMap((ast) =>
       Option.toArray(Schema.decodeUnknownOption(Schema.make<Schema.Codec<K>>(ast))(id))
     )
-    const [key, ...others] = new Set(found.map((one) => fix(one).key))
+    const [key, ...others] = new Set(found.map((one) => encode(one).key))
     if (key === undefined || others.length > 0) throw refusal
     return key
   }

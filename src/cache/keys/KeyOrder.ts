@@ -23,14 +23,14 @@ const listsByLevel = (encoded: unknown): ReadonlyArray<ReadonlyArray<List>> => {
 
 interface Trial {
   readonly list: List
-  readonly given: List
+  readonly original: List
   readonly sorted: List
 }
 
 const trialOf = (list: List): Trial => {
   const texts = list.map((item) => ({ item, text: KeyText.json(item) }))
   texts.sort((one, other) => Order.String(one.text, other.text))
-  return { list, given: list.slice(), sorted: texts.map(({ item }) => item) }
+  return { list, original: list.slice(), sorted: texts.map(({ item }) => item) }
 }
 
 const fill = (list: List, items: List): void => {
@@ -42,25 +42,25 @@ const fill = (list: List, items: List): void => {
  * `isSameKey` tells whether an encoded form decodes to the key.
  */
 export const sorted = (
-  given: unknown,
+  original: unknown,
   sizes: ReadonlySet<number>,
   isSameKey: (encoded: unknown) => boolean
 ): unknown => {
-  if (sizes.size === 0) return given
+  if (sizes.size === 0) return original
   // A schema may pass the caller's own lists through, which must not be sorted.
-  const encoded = KeyCopy.plain(given)
+  const encoded = KeyCopy.plain(original)
   // Each attempt decodes the whole key, so lists are tried together, and in halves if the order of one of them matters.
   const attempt = (trials: ReadonlyArray<Trial>): void => {
     for (const { list, sorted } of trials) fill(list, sorted)
     if (trials.length === 0 || isSameKey(encoded)) return
-    for (const { given, list } of trials) fill(list, given)
+    for (const { original, list } of trials) fill(list, original)
     if (trials.length === 1) return
     attempt(trials.slice(0, trials.length >> 1))
     attempt(trials.slice(trials.length >> 1))
   }
   for (const lists of listsByLevel(encoded)) {
     const trials = lists.filter((list) => sizes.has(list.length)).map(trialOf)
-    attempt(trials.filter(({ given, sorted }) => given.some((item, at) => !Object.is(item, sorted[at]))))
+    attempt(trials.filter(({ original, sorted }) => original.some((item, at) => !Object.is(item, sorted[at]))))
   }
   return encoded
 }

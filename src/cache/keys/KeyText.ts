@@ -6,11 +6,11 @@ import * as Difference from "../codec/Difference.ts"
 import { isPlain } from "../codec/ValueKinds.ts"
 
 /** A string is quoted if it is empty, or looks like the JSON of another kind of key. */
-const taken = /^(?:["[{]|(?:true|false|null|undefined)?$)/
+const needsQuotes = /^(?:["[{]|(?:true|false|null|undefined)?$)/
 
 /** The text of a key. A string is used as it is where that is unambiguous. Anything else is written as {@link json}. */
 export const of = (key: unknown): string =>
-  typeof key === "string" && key.isWellFormed() && !taken.test(key) ? key : json(key)
+  typeof key === "string" && key.isWellFormed() && !needsQuotes.test(key) ? key : json(key)
 
 /** JSON with its members in order, in which `NaN` and `undefined` do not become `null`. */
 export const json = (part: unknown): string => {

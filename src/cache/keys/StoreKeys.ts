@@ -51,7 +51,7 @@ export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
  */
 export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K) => Fixed<K>) => {
   const encode = KeyEncoding.make(schema)
-  const hasKinds = SchemaAST.isUnion(schema.ast)
+  const isUnion = SchemaAST.isUnion(schema.ast)
   const isPlainList = isListOfPlain(schema.ast)
   const start = prefix.toWellFormed()
   const inCluster = (text: string) => ReservedKeys.ofUser(`${start}${text}`)
@@ -62,9 +62,7 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
     return is(id)
   }
 
-  /**
-   * Whether `part` is a string such as "7" whose number also fits the key schema, so that the two could share a text.
-   */
+  /** Whether `part` is a string such as "7" whose number also fits the schema, so that both could share a text. */
   const isNumberText = (part: unknown): boolean =>
     typeof part === "string" && part.length <= longestNumber && String(Number(part)) === part && fits(Number(part))
 
@@ -73,7 +71,8 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
    * or, in a union, of another kind of key.
    */
   const textOfPlain = (id: K & (string | number)): string => {
-    if (hasKinds && fits(id)) encode(id)
+    // `encode` throws if another member of the union would get this text.
+    if (isUnion && fits(id)) encode(id)
     return isNumberText(id) && fits(id) ? KeyText.json(id) : KeyText.of(id)
   }
 
@@ -92,12 +91,12 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
       const copy = KeyCopy.plain(id)
       return { key: inCluster(JSON.stringify(copy)), id: copy }
     }
-    const { copy, encoded, isDecodedFrom, text: given, withoutUndefined } = encode(id)
+    const { copy, encoded, isDecodedFrom, text: encodedText, withoutUndefined } = encode(id)
     const { hasSecret, sizes, undefinedMembers } = KeyContents.of(id)
-    const defined = undefinedMembers.length > 0 && given.includes('":null') ? withoutUndefined() : encoded
+    const defined = undefinedMembers.length > 0 && encodedText.includes('":null') ? withoutUndefined() : encoded
     const normal = trimmed(id, KeyOrder.sorted(defined, sizes, isDecodedFrom))
     // In a union with numbers, the bigint 5n is encoded as "5", and must not get the entry of 5.
-    const text = isNumberText(normal) ? KeyText.json(normal) : normal === encoded ? given : KeyText.of(normal)
+    const text = isNumberText(normal) ? KeyText.json(normal) : normal === encoded ? encodedText : KeyText.of(normal)
     return { key: inCluster(hasSecret ? KeyText.digest(start, text) : text), id: copy }
   }
 }

@@ -1,7 +1,8 @@
 /**
- * The numbers of stores, left in the cache for operators. Each process has an entry of its own. No server lists its
- * keys, so one more entry lists the processes. A process that is missing from the list writes it anew, without the
- * processes that have ended. If two do so at once, the loser tries again with its next report.
+ * Writes each process's store statistics into the cache, where operators' tools read them. Each process has one entry,
+ * its **report**. No server lists its keys, so one more entry lists the processes. A process that is missing from the
+ * list writes it anew, without the processes that have ended. If two do so at once, the loser tries again with its next
+ * report.
  */
 import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
@@ -20,13 +21,13 @@ import { perOwner } from "../../core/model/perProcess.ts"
 import type { ReadStats } from "./ReadCounts.ts"
 import * as StoreStats from "./StoreStats.ts"
 
-/** The numbers of one store in a report. The reasons are any strings, because a later release may count more of them. */
+/** One store's statistics in a report. The reasons are any strings, since a later release may count more of them. */
 export interface ReportedStore extends StoreStats.StoreStats, StoreStats.AuditStats, ReadStats {
   readonly missReasons: Readonly<Record<string, number>>
   readonly notStored: Readonly<Record<string, number>>
 }
 
-/** The numbers of one process, since its start. */
+/** The statistics of one process, since its start. */
 export interface Report {
   readonly process: string
   /**
@@ -39,7 +40,7 @@ export interface Report {
 
 const Reasons = Schema.Record(Schema.String, Schema.Finite)
 
-const Numbers = Schema.Struct({
+const StoreSchema = Schema.Struct({
   store: Schema.String,
   hits: Schema.Finite,
   misses: Schema.Finite,
@@ -59,7 +60,7 @@ const Numbers = Schema.Struct({
 })
 
 const decodeReport = Schema.decodeUnknownOption(
-  Schema.Struct({ process: Schema.String, until: Schema.Finite, stores: Schema.Array(Numbers) })
+  Schema.Struct({ process: Schema.String, until: Schema.Finite, stores: Schema.Array(StoreSchema) })
 )
 
 const decodeList = Schema.decodeUnknownOption(Schema.Array(Schema.String))
@@ -69,17 +70,18 @@ const listKey = ReservedKeys.report("")
 /** The TTL of the list of processes, in seconds. A list that has expired is made again. */
 const listTtl = 7 * 86_400
 
-const latest = { fresh: true, strict: true }
+/** Bypasses near caches, and fails in an outage even if the client fails open. */
+const readOptions = { fresh: true, strict: true }
 
 const valueOf = (read: Read): unknown => (read._tag === "Hit" ? read.value : undefined)
 
 const listed = (backend: Backend) =>
-  Effect.map(backend.get(listKey, latest), (read) =>
+  Effect.map(backend.get(listKey, readOptions), (read) =>
     Option.getOrElse(decodeList(valueOf(read)), (): ReadonlyArray<string> => [])
   )
 
 const reportsOf = Effect.fnUntraced(function* (backend: Backend, processes: ReadonlyArray<string>) {
-  const found = yield* backend.getMany([...new Set(processes)].map(ReservedKeys.report), latest)
+  const found = yield* backend.getMany([...new Set(processes)].map(ReservedKeys.report), readOptions)
   const now = yield* Clock.currentTimeMillis
   const reports = found.map((one) => (Result.isSuccess(one) ? decodeReport(valueOf(one.success)) : Option.none()))
   return Arr.getSomes(reports).filter(({ until }) => now < until)
@@ -91,7 +93,7 @@ export const read = (db: GhostDBService): Effect.Effect<ReadonlyArray<Report>, N
   return Effect.flatMap(listed(backend), (processes) => reportsOf(backend, processes))
 }
 
-/** Leaves the client's numbers for `lifetime` milliseconds, if it has any. */
+/** Stores the client's report, valid for `lifetime` milliseconds, if it has used a store. */
 const write = Effect.fnUntraced(function* (
   db: GhostDBService,
   process: string,
@@ -110,17 +112,15 @@ const write = Effect.fnUntraced(function* (
   yield* put(listKey, [...others.map((other) => other.process), process], listTtl)
 })
 
-/**
- * The reporter of each client. All writers report a client's numbers under one name, or the numbers would count twice.
- */
+/** Each client has one report name, which all copies of the package share, or its statistics would count twice. */
 const reporters = perOwner("reporters", () => ({
   process: crypto.randomUUID().slice(-12),
   writers: new Set<{ readonly lifetime: number }>()
 }))
 
 /**
- * An effect that reports the client's numbers. Until the scope closes, each report of the client lasts for at least
- * `lifetime` milliseconds, whichever writer leaves it.
+ * An effect that writes the client's report. Until the scope closes, each report of the client lasts for at least
+ * `lifetime` milliseconds, whichever writer stores it.
  */
 export const writer = (
   db: GhostDBService,
