@@ -1,8 +1,8 @@
 /**
  * Effect's `Persistence`, with reads that also decode what Effect 3 has encoded.
  *
- * COMPAT(0.12.0, data): On Effect 3, that release stored every failure in another form, as it did a few types of
- * values. Effect's own `get` fails for such an entry, and its `getMany` deletes it.
+ * COMPAT(0.12.0, data): Release 0.12.0 of this package also ran on Effect 3, where it stored every failure, and a few
+ * types of values, in another form. Effect's own `get` fails for such an entry, and its `getMany` deletes it.
  */
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
@@ -27,7 +27,7 @@ const decode = <A extends Schema.Constraint, E extends Schema.Constraint>(
 
 export const make = (backing: Persistence.BackingPersistence["Service"]): Persistence.Persistence["Service"] => ({
   make: Effect.fnUntraced(function* (options) {
-    // Reads and writes share one storage, since it remembers the misses that a write may follow.
+    // Reads and writes must share one storage: it remembers each miss, so that the `set` that follows is conditional.
     const storage = yield* backing.make(options.storeId)
     const ofStorage = Layer.succeed(Persistence.BackingPersistence, { make: () => Effect.succeed(storage) })
     // Effect builds a constant layer once in a program. Without `Layer.fresh`, all stores would get the first one's
@@ -36,8 +36,8 @@ export const make = (backing: Persistence.BackingPersistence["Service"]): Persis
     const store: Persistence.PersistenceStore = {
       ...(yield* Context.get(context, Persistence.Persistence).make(options)),
       get: (key) => Effect.flatMap(storage.get(PrimaryKey.value(key)), (json) => decode(key, json)),
-      getMany: (given) => {
-        const keys = Array.from(given)
+      getMany: (iterable) => {
+        const keys = Array.from(iterable)
         if (!Arr.isArrayNonEmpty(keys)) return Effect.succeed([])
         return Effect.flatMap(storage.getMany(Arr.map(keys, PrimaryKey.value)), (found) =>
           Effect.forEach(keys, (key, at) => Effect.catchEager(decode(key, found[at]), () => Effect.undefined))

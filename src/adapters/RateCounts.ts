@@ -33,10 +33,10 @@ export type CountError = NoMoreServers | KeyError | NotCounted
  * A link (the entry that holds a version's successor) stays for at least this many milliseconds, so that the `add` of a
  * process that has just read the older version still fails.
  */
-const linksStay = 5000
+const minLinkLife = 5000
 
 /** After losing the race for this many milliseconds, a process asks the others to pause, for `maxPause` at most. */
-const patience = 100
+const askForPauseAfter = 100
 const maxPause = 500
 
 /** The fewest attempts before a change is given up, even if the process was held up until its deadline. */
@@ -52,7 +52,7 @@ export const headOf = (key: string, number: number) => `${key}:head${number % 2}
 const linkOf = (key: string, from: Version | undefined) => `${key}:after${from?.id ?? ""}`
 const pauseOf = (key: string) => `${key}:pause`
 
-const later = (a: Version | undefined, b: unknown): Version | undefined =>
+const laterOf = (a: Version | undefined, b: unknown): Version | undefined =>
   isVersion(b) && b.number > (a?.number ?? 0) ? b : a
 
 /**
@@ -64,7 +64,7 @@ const read = (backend: Backend, key: string, ...others: ReadonlyArray<string>) =
     Effect.flatMap((results) => Effect.fromResult(Result.all(results))),
     Effect.map((values) => {
       const [even, odd, ...rest] = values.map((read): unknown => (read._tag === "Hit" ? read.value : undefined))
-      return [later(later(undefined, even), odd), ...rest] as const
+      return [laterOf(laterOf(undefined, even), odd), ...rest] as const
     })
   )
 
@@ -75,9 +75,7 @@ interface Link {
   readonly number: number
 }
 
-/**
- * Deletes the links that readers do not need, since a head has the same or a later version. The others expire by TTL.
- */
+/** Deletes the links that no reader needs, since a head has the same or a later version. The others expire by TTL. */
 const sweep = (backend: Backend, links: ReadonlyArray<Link>) =>
   Effect.forEach(
     Object.entries(Arr.groupBy(links, ({ key }) => key)),
@@ -107,7 +105,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
   const links: Array<Link> = []
   let isSweeping = false
   const sweeping = Effect.gen(function* () {
-    while (links.length > 0) yield* Effect.delay(sweep(backend, links.splice(0)), linksStay)
+    while (links.length > 0) yield* Effect.delay(sweep(backend, links.splice(0)), minLinkLife)
     isSweeping = false
   })
   const removeLater = (link: Link) => {
@@ -130,15 +128,15 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
     const [head, link] = yield* read(backend, key, entry)
     const isOwn = isVersion(link) ? link.id === next.id : result === "STORED"
     if (!isOwn) {
-      const latest = later(later(from, link), head)
+      const latest = laterOf(laterOf(from, link), head)
       if (latest !== from) return latest
       return yield* new NotCounted({ message: "the cluster does not store the count: the key may be too long" })
     }
     yield* removeLater({ key, entry, number: next.number })
-    // The `add` may have succeeded only because the link to the true successor had already been removed.
-    const isLate = Fibers.now(clock) - readAt >= linksStay
+    // The `add` may have succeeded only because the true successor's link was removed. `first` identifies the chain.
+    const isLate = Fibers.now(clock) - readAt >= minLinkLife
     if (head !== undefined && head.number >= next.number && (isLate || head.first !== next.first)) return head
-    if (later(next, head) === next) yield* Effect.ignore(write("put", headOf(key, next.number), next, ttl))
+    if (laterOf(next, head) === next) yield* Effect.ignore(write("put", headOf(key, next.number), next, ttl))
     return next
   })
 
@@ -166,7 +164,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
       readAt = triedAt
       const time = Fibers.now(clock)
       // A process that keeps losing asks the others to pause, since it would never win if it is slower than they are.
-      if (tries > 0 && time - tryingSince > patience) {
+      if (tries > 0 && time - tryingSince > askForPauseAfter) {
         const until = (yield* Clock.currentTimeMillis) + Math.min(3 * (time - triedAt), maxPause)
         yield* write("put", pauseOf(key), until, 1)
       }
@@ -177,7 +175,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
     let [version] = yield* read(backend, key)
     for (let links = 0; links < maxLag; links++) {
       const [head, link] = yield* read(backend, key, linkOf(key, version))
-      const next = later(later(version, link), head)
+      const next = laterOf(laterOf(version, link), head)
       if (next === version) break
       version = next
     }

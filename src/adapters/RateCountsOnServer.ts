@@ -22,14 +22,14 @@ export const make = (counter: Counter, { latest }: RateCounts, deadline: number)
   let serial = 0
 
   const takeOver = Effect.fnUntraced(function* (key: string, request: CountRequest, serverTime: number) {
-    const lead = serverTime - (yield* Clock.currentTimeMillis)
+    const clockOffset = serverTime - (yield* Clock.currentTimeMillis)
     const version = yield* latest(key)
     // A count that no server has ever kept has its times by the clients' clocks, so they are shifted to the server's.
     const inherited = version && {
       id: version.id,
       first: version.first,
       number: version.number,
-      count: version.first === onServer ? version.count : shifted(version.count, lead)
+      count: version.first === onServer ? version.count : shifted(version.count, clockOffset)
     }
     const reply = yield* counter(headOf(key, 1), { ...request, inherited })
     return reply?.isForeign === true ? undefined : reply

@@ -54,6 +54,5 @@ export const layerStore = ({
  * @since 0.1.0
  */
 export const layer = (options?: RateLimiterOptions): Layer.Layer<RateLimiter.RateLimiter, never, GhostDB> =>
-  // `Layer.fresh` is needed because Effect memoizes its layer: two calls would share one limiter, with the first
-  // prefix.
+  // Effect memoizes its layer, so without `Layer.fresh` two calls would share one limiter, with the first prefix.
   Layer.provide(Layer.fresh(RateLimiter.layer), layerStore(options))

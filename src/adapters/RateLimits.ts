@@ -23,7 +23,7 @@ interface Request {
 }
 
 /** Says what is wrong with a request that would spoil the count for all processes. */
-const mistakeOf = ({ key, limit, refillRate, tokens }: Request): string | undefined => {
+const invalidReasonOf = ({ key, limit, refillRate, tokens }: Request): string | undefined => {
   if (typeof key !== "string") return "key must be a string"
   if (!Number.isFinite(tokens) || Math.abs(tokens) > RateCount.maxNumber) return "tokens must be a finite number"
   if (limit !== undefined && !(limit > 0)) return "limit must be more than 0"
@@ -67,13 +67,13 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
 
   const serve = Effect.fnUntraced(function* (key: string, calls: Set<Call>) {
     while (calls.size > 0) {
-      const oldest = [...calls]
-      const batch = oldest.slice(0, maxTakes)
+      const queued = [...calls]
+      const batch = queued.slice(0, maxTakes)
       const takes = batch.map(({ take }) => take)
       const exit = yield* Effect.exit(count(key, takes))
       if (Exit.isFailure(exit)) {
         // The calls beyond the batch fail too. Otherwise each further batch would wait for a deadline of its own.
-        for (const call of oldest) if (calls.delete(call)) call.resume(Effect.failCause(exit.cause))
+        for (const call of queued) if (calls.delete(call)) call.resume(Effect.failCause(exit.cause))
         continue
       }
       let found = exit.value.count
@@ -134,7 +134,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
   const consume =
     (space: ReservedKeys.Space, algorithm: RateCount.Algorithm) =>
     (request: Request): Counted => {
-      const message = mistakeOf(request)
+      const message = invalidReasonOf(request)
       if (message !== undefined) return Effect.fail(new RateCounts.NotCounted({ message }))
       const { allowOverflow = false, key, limit = Infinity, refillRate, tokens } = request
       const interval = Duration.toMillis(refillRate)

@@ -11,9 +11,7 @@ import type { Target } from "../cache/flight/Fill.ts"
  * the store's generation.
  */
 export interface Refill extends Target {
-  /**
-   * The store's generation at the time of the miss. The value is stored under it, so a later `clear` invalidates it.
-   */
+  /** The id that `clear` replaces, as of the miss. The value is stored under it, so a later `clear` invalidates it. */
   readonly generation: string
   /** If the miss has found a placeholder that a refused `set` has left: the id that successive ones share. */
   readonly series?: string | undefined
@@ -42,9 +40,7 @@ export class Refills {
     if (earlier !== undefined) this.release([earlier])
   }
 
-  /**
-   * Removes and returns the refill of a key that this fiber has missed, if any. A further `set` is then a plain write.
-   */
+  /** Takes out the refill of a key that this fiber has missed, if any. A further `set` is then a plain write. */
   end(fiber: Owner, key: string): Refill | undefined {
     const own = this.open.get(fiber)
     const refill = own?.get(key)

@@ -22,15 +22,11 @@ import * as ResolverBatch from "./ResolverBatch.ts"
 /** What stores know of the caller that has made a request. */
 export interface Requester
   extends Pick<Caller.Caller, "changes" | "driverTransaction" | "isInside" | "loads" | "namespace" | "transaction"> {
-  /** The cache loads that it runs inside. */
+  /** The cache loads that the caller runs inside. */
   readonly frame: Frames.Frame | undefined
-  /** Whether nothing tells if it is in a transaction that has written. */
+  /** True if the caller may be in a transaction that has written, but nothing shows whether it is. */
   readonly isUnsure: boolean
-  /**
-   * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit that it runs
-   * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit (a check of
-   * cached values against fresh loads) that it runs in, if any.
-   */
+  /** Requests may share a batch only if this text is equal. It names the caller's namespace, and its audit if any. */
   readonly role: string
 }
 
@@ -103,8 +99,8 @@ export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>):
   of(entry).namespace.owner === Owners.everybody
 
 /**
- * The key by which a batch is split: the caller's namespace, audit, transaction and write. Callers whose tenant is unknown are
- * also grouped by their services.
+ * The key by which a batch is split: the caller's namespace, audit, transaction and enclosing `invalidating`. Callers
+ * whose tenant is unknown are also grouped by their services.
  */
 const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => {
   const services = isAmbiguous(entry) ? CallerIdentity.ofContext(entry.context) : ""

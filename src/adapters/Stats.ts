@@ -34,8 +34,7 @@ const start = Effect.fnUntraced(function* (options: StatsOptions) {
   }
   const report = Effect.ignore(yield* StatsReports.writer(yield* tag, Math.max(3 * millis, minute)))
   yield* Effect.addFinalizer(() => Effect.exit(Effect.timeoutOption(report, 1000)))
-  // The delay is random, so that processes which start together do not keep writing the shared list of reports at the
-  // same moment.
+  // The delay is random, so that processes which start together do not keep writing the list of reports at once.
   const next = Effect.flatMap(Random.next, (random) => Effect.delay(report, millis * (1 - random / 2)))
   yield* Fibers.forkScoped(Effect.forever(next))
 })

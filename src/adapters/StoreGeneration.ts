@@ -24,22 +24,23 @@ export const readOrMake = Effect.fnUntraced(function* (
   const current = of(read)
   if (current !== undefined) return current
   const now = yield* Clock.currentTimeMillis
-  let sent = 0
-  const next = (before: TagState.TagState) => {
-    sent++
+  // Each retry of a write sends a new id, so the id that was stored is known only after a single attempt.
+  let attempts = 0
+  const nextVersion = (before: TagState.TagState) => {
+    attempts++
     return TagState.expired(before, now, Infinity)
   }
-  const options = { valueForRetry: TagVersions.retryingWith(next) }
-  const stored = Effect.map(backend.get(key, { fresh: true }), of)
-  const first = next(TagState.unknown)
+  const options = { valueForRetry: TagVersions.retryingWith(nextVersion) }
+  const readStored = Effect.map(backend.get(key, { fresh: true }), of)
+  const first = nextVersion(TagState.unknown)
   const added = yield* Batch.only(backend.add([TagVersions.entryOf(key, first, now)], options))
-  if (added === "STORED" && sent === 1) return first.id
+  if (added === "STORED" && attempts === 1) return first.id
   // Another process has just made a generation, or the server has that of any attempt. If there is still none, the key
   // was cleared or holds some other value, which is overwritten.
-  const other = yield* stored
+  const other = yield* readStored
   if (other !== undefined) return other
-  sent = 0
-  const second = next(first)
+  attempts = 0
+  const second = nextVersion(first)
   yield* Batch.only(backend.put([TagVersions.entryOf(key, second, now)], options))
-  return sent === 1 ? second.id : ((yield* stored) ?? second.id)
+  return attempts === 1 ? second.id : ((yield* readStored) ?? second.id)
 })

@@ -8,12 +8,12 @@ import * as Stream from "effect/Stream"
 import type { Backend } from "../core/backend/Backend.ts"
 import type { Invalidation, Invalidations } from "../core/backend/Channel.ts"
 import { logWarnings } from "../core/model/misuse.ts"
-import { otherwise } from "./NearConfirmations.ts"
+import { remedy } from "./NearConfirmations.ts"
 import * as ThroughNodes from "./ThroughNodes.ts"
 
 /** Warns, and gives a channel that reports and confirms nothing, so that memory neither holds entries nor answers. */
 const none = (reason: string): Effect.Effect<Invalidations> =>
-  Effect.as(logWarnings([`GhostDB: a consistent near cache holds nothing, since ${reason}. ${otherwise}`]), {
+  Effect.as(logWarnings([`GhostDB: a consistent near cache holds nothing, since ${reason}. ${remedy}`]), {
     isImmediate: true,
     publish: () => Effect.void,
     confirm: (_, refuse) => refuse(),

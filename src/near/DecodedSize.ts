@@ -1,4 +1,4 @@
-/** Estimates the memory of a decoded value, which can far exceed that of its JSON, as when a number becomes a `Date`. */
+/** Estimates the memory of a decoded value, which can far exceed its JSON's, as when a number becomes a `Date`. */
 import * as ValueKinds from "../cache/codec/ValueKinds.ts"
 
 /**
@@ -16,28 +16,28 @@ const sizes = {
   opaque: 112
 }
 
-/** A value counts at most this many times its JSON, since it may refer to much that it does not own, such as a service. */
-const mostGrowth = 64
+/** A value counts at most this many times its JSON, since it may refer to things it does not own, such as a service. */
+const maxGrowth = 64
 
 /** V8 keeps an object that gets more members than this, one by one, as a hash table. */
-const mostFastMembers = 19
+const maxFastMembers = 19
 
 /** A copy begins as `{}`, which has room for this many members. */
-const leastMembers = 4
+const minMembers = 4
 
 /** V8 takes two bytes for each character of a text that is not all Latin-1. */
 export const ofText = (text: string): number => (/[\u0100-\uffff]/.test(text) ? 2 * text.length : text.length)
 
-/** An equal text that keeps no other alive. An excerpt would keep its whole string, but V8 makes none of a short one. */
+/** A copy that keeps no other string alive. In V8, a slice of 13 or more characters points into its whole source. */
 export const detached = (text: string): string => (text.length < 13 ? text : [text[0], text.slice(1)].join(""))
 
 /**
- * The bytes that a decoded value counts. `jsonBytes` are those of its entry. All values share the names that their schema
- * has declared, but not others, such as the keys of a record.
+ * The bytes that a decoded value counts. `jsonBytes` are those of its entry, or `Infinity` for a plain copy that has no
+ * JSON. Names that the schema declares are free, since all values share them, unlike the keys of a record.
  */
 export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyKey) => true): number => {
   const ownNames = new Set<PropertyKey>()
-  const limit = mostGrowth * jsonBytes
+  const limit = maxGrowth * jsonBytes
   let bytes = 0
   const visited = new Set<object>()
   const add = (part: unknown) => {
@@ -45,7 +45,7 @@ export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyK
     if (typeof part === "string") bytes += sizes.string + ofText(part)
     else if (typeof part === "bigint") bytes += sizes.object
     else if (typeof part === "function") bytes += sizes.closure
-    // A shared date has members that hide its setters.
+    // A frozen date has own members that hide its setters.
     else if (part instanceof Date) bytes += Object.isFrozen(part) ? 2 * sizes.opaque : sizes.opaque
     else if (typeof part === "object" && part !== null) visited.add(part)
   }
@@ -64,12 +64,12 @@ export const of = (value: unknown, jsonBytes: number, isDeclared = (_: PropertyK
       const isStruct = ValueKinds.of(part) === "struct"
       const names = isStruct ? Object.keys(part) : Reflect.ownKeys(part)
       bytes += names.length === 0 && !isStruct ? sizes.opaque : sizes.object
-      if (jsonBytes === Infinity) bytes += sizes.reference * Math.max(0, leastMembers - names.length)
+      if (jsonBytes === Infinity) bytes += sizes.reference * Math.max(0, minMembers - names.length)
       for (const name of names) {
         const isNew = !isDeclared(name) && ownNames.size < ownNames.add(name).size
         if (isNew) bytes += sizes.hiddenClass + sizes.string + sizes.reference + String(name).length
-        if (isNew || names.length > mostFastMembers) bytes += sizes.slot
-        // A descriptor gives the value without running a getter. A value without JSON is a copy, which has none.
+        if (isNew || names.length > maxFastMembers) bytes += sizes.slot
+        // A descriptor gives the value without running a getter. A plain copy has no getters.
         const member: unknown =
           jsonBytes === Infinity ? Reflect.get(part, name) : Object.getOwnPropertyDescriptor(part, name)?.value
         if (typeof member === "number" && member !== (member | 0)) bytes += sizes.boxedNumber

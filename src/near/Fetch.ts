@@ -20,7 +20,7 @@ import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import { Hit } from "../core/model/Answer.ts"
 import type { Tier } from "./Tier.ts"
 
-/** Reads keys whatever memory has, and counts them as misses. */
+/** Reads keys from the back end, even if memory has them, and counts them as misses. */
 export type Fetch = (keys: ReadonlyArray<string>, options?: ReadManyOptions) => Results<Read>
 
 /** Whether a read takes no answer from memory, nor from an earlier request. */
@@ -28,9 +28,8 @@ export const bypassesMemory = (options: ReadOptions | undefined): boolean =>
   options?.fresh === true || options?.skipsMemory === true
 
 export const make = (backend: Backend, tier: Tier): Fetch => {
-  // A consistent near cache must not take its values from a near cache or a raft follower beneath it, which may be
-  // late.
-  const beneath = tier.confirmations && { fresh: true, trustsMemory: false }
+  // A consistent near cache must not read from a near cache or a raft follower beneath it, which may lag.
+  const freshIfConsistent = tier.confirmations && { fresh: true, trustsMemory: false }
 
   /** Gives a hit its held entry's slot for a decoded value, so that what the caller decodes is kept there. */
   const withSlot = (key: string, read: Read): Read => {
@@ -40,13 +39,13 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
     return Object.assign(new Hit(read.value), { decoded: held.decoded })
   }
 
-  /** `known` has the tag versions that memory holds. It knows when the server ends them, and most are unchanged. */
-  const fetchAndHold = (keys: ReadonlyArray<string>, options: ReadManyOptions, known: ReadonlySet<string>) => {
+  /** `heldVersions` are tag versions in memory. Most are unchanged, so the server need not say their TTLs again. */
+  const fetchAndHold = (keys: ReadonlyArray<string>, options: ReadManyOptions, heldVersions: ReadonlySet<string>) => {
     const { fresh, isGuess, readTimeout, strict, withTimeLeft } = options
     const sentAt = tier.memory.now()
     // A near cache above this one may need the time left even so.
     const knowsTimeLeft = (key: string) =>
-      known.has(key) && (withTimeLeft !== true || options.knowsTimeLeft?.(key) === true)
+      heldVersions.has(key) && (withTimeLeft !== true || options.knowsTimeLeft?.(key) === true)
     const results = tier.requests.get(keys, {
       // A read that bypasses memory shares no request, since that may be older than the read. Other reads share one
       // only if they handle outages and timeouts alike, and agree in having optional keys (`isGuess`), which may be
@@ -54,7 +53,7 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
       variant: bypassesMemory(options)
         ? undefined
         : `${strict === true || !backend.failsOpen} ${readTimeout} ${isGuess !== undefined}`,
-      hold: (key, read) => tier.hold(key, read, options, sentAt, known.has(key)),
+      hold: (key, read) => tier.hold(key, read, options, sentAt, heldVersions.has(key)),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) =>
           onFound(index, Result.match(result, { onFailure: Exit.fail, onSuccess: Exit.succeed }))
@@ -62,13 +61,13 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
         const onResult: typeof report = (index, result) =>
           Result.isSuccess(result) ? report(index, result) : undefined
         return Effect.map(
-          backend.getMany(asked, { ...options, ...beneath, withTimeLeft: true, knowsTimeLeft, onResult }),
+          backend.getMany(asked, { ...options, ...freshIfConsistent, withTimeLeft: true, knowsTimeLeft, onResult }),
           (results) => results.forEach((result, at) => report(at, result))
         )
       }
     })
-    // A read inside a load, and that of a near cache above this one, never gets a shared value. A near cache that is not
-    // consistent shares only what memory answers.
+    // A read inside a load (`fresh`), or by a near cache above this one (`withTimeLeft`), never gets a shared value. A
+    // near cache that is not consistent shares only what memory answers.
     const mayShare = tier.confirmations !== undefined && fresh !== true && withTimeLeft !== true
     return Effect.flatMap(results, (exits) =>
       exits.every(Exit.isSuccess)
@@ -84,26 +83,26 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
     if (options.isGuess !== undefined && keys.every(options.isGuess))
       return Effect.succeed(keys.map(() => Guesses.unread))
     tier.missed(keys.length)
-    const passOn = () => backend.getMany(keys, { ...options, ...beneath })
+    const readWithoutHolding = () => backend.getMany(keys, { ...options, ...freshIfConsistent })
     // An expiry reads versions only to replace them, so they are not held.
-    if (options.holdFor === 0 && options.fresh === true) return passOn()
+    if (options.holdFor === 0 && options.fresh === true) return readWithoutHolding()
     const now = tier.memory.now()
-    const known = new Set<string>()
+    const heldVersions = new Set<string>()
     const lacking: Array<string> = []
     for (const key of keys) {
       const held = tier.peek(key, now)
       if (held === undefined) lacking.push(key)
-      else if (held._tag === "Hit" && ReservedKeys.isTagVersion(key)) known.add(key)
+      else if (held._tag === "Hit" && ReservedKeys.isTagVersion(key)) heldVersions.add(key)
     }
-    if (tier.admission.admits(lacking)) return fetchAndHold(keys, options, known)
-    // Memory that may be late must not serve its old entry after this read has seen a new one.
-    if (tier.confirmations === undefined && lacking.length + known.size < keys.length)
+    if (tier.admission.admits(lacking)) return fetchAndHold(keys, options, heldVersions)
+    // Memory that is not consistent must not serve its old entry after this read has seen a new one.
+    if (tier.confirmations === undefined && lacking.length + heldVersions.size < keys.length)
       keys.filter((key) => !ReservedKeys.isTagVersion(key)).forEach(tier.drop)
-    return passOn()
+    return readWithoutHolding()
   }
 }
 
-/** Turns a request's exit into a key's result: a typed error becomes a `Failure`, and any other failure is passed on. */
+/** Turns a request's exit into a key's result. A typed error becomes a `Failure`, and any other is passed on. */
 const resultOf = <A>(exit: Exit.Exit<A, CommandError>): Effect.Effect<KeyResult<A>> =>
   Exit.match(exit, {
     onSuccess: (value) => Effect.succeed(Result.succeed(value)),

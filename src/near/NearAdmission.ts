@@ -1,19 +1,20 @@
 /**
  * Decides whether a full near cache holds an entry with tags. It must also hold each tag's **version**, the small entry
  * that shows whether the tag was expired. That costs more than reading them, and is wasted if they are evicted before
- * their next use. So if a read lacks several keys, a version among them, they are held only once it has come often.
+ * their next use. So if memory lacks several keys of a read, a version among them, they are held only once that read
+ * has recurred often.
  */
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import type { NearEntries } from "./NearEntries.ts"
 
 /**
- * A read is admitted when it comes for this many times in a window. The window ends when its reads would have filled
- * memory as many times, so a working set that fits is taken in, and one that is far larger changes little.
+ * A read is admitted once it has occurred this many times in a window. The window ends when its refused reads would
+ * have filled memory as many times, so a working set that fits is taken in, and one that is far larger changes little.
  */
 const repetitions = 4
 
 /** A window also ends with this many different reads, which bounds its own memory. */
-const mostReads = 10_000
+const maxReads = 10_000
 
 export class Admission {
   private readonly entries: Pick<NearEntries, "hasRoomFor" | "size">
@@ -42,7 +43,7 @@ export class Admission {
     this.#refusedKeys += lacking.length
     // A few large values can fill memory, and a read with many tags still gets its chance.
     const window = repetitions * Math.max(this.entries.size, lacking.length)
-    if (this.#refusedKeys > window || this.#refusals.size > mostReads) {
+    if (this.#refusedKeys > window || this.#refusals.size > maxReads) {
       this.#refusals.clear()
       this.#refusedKeys = 0
     }

@@ -172,9 +172,10 @@ const makeTier = (
   let misses = 0
   /** False while the channel may miss the writes of other processes. */
   let isNotified = true
-  /** False then too, and while it leaves a server out. The values of queries with `local: true` need all servers. */
+  /** Like `isNotified`, but also false while the channel leaves a server out. Values with `local: true` need this. */
   let isLossless = true
 
+  // A consistent near cache can hold a miss only if its channel reports the creation of a key.
   const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true
 
   const requests = new NearRequests(context)
@@ -188,17 +189,18 @@ const makeTier = (
       else if (holdFor > 0) holdEntry(key, new Miss(), settings.absenceLifetime)
       return
     }
+    // A tag version that is read again keeps its record if it is unchanged. A changed one needs its time left.
     if (wasHeld) {
       const before = entries.find(key, now())
       if (before?._tag === "Hit" && JsonValue.isSame(before.value, read.value)) return entries.renew(key)
       if (read.timeLeft === undefined) return entries.drop(key)
     }
     JsonValue.freeze(read.value)
-    const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
-    const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.currentTimeMillisUnsafe()
+    const leftOnServer = sentAt + (read.timeLeft ?? Infinity) - now()
+    const leftByEntry = (expiryOf?.(read.value) ?? Infinity) - clock.currentTimeMillisUnsafe()
     const decoded = slotFor?.(key)
     const held = Object.assign(new Hit(read.value), { decoded, kept: undefined, isHeld: true as const })
-    holdEntry(key, held, Math.min(holdFor, onServer, byItself))
+    holdEntry(key, held, Math.min(holdFor, leftOnServer, leftByEntry))
   }
   const served = (keys: number) => {
     hits += keys
@@ -238,6 +240,7 @@ const makeTier = (
     if (!settings.consistent) dropVersion(key)
     // A channel of untyped code may report a key that is no string.
     if (!String(key).startsWith(evictedPrefix)) return
+    // A node reports an evicted tag version under this prefix. It stays valid in memory, but no load may use it.
     const tagKey = key.slice(evictedPrefix.length)
     const held = entries.peek(tagKey, now())
     const version = held && TagVersions.stateOfRead(tagKey, held)
@@ -289,9 +292,6 @@ const makeTier = (
     },
     missed,
     local,
-    /**
-     * Drops a key after a write has ended. `result` is the node's answer; without one, a node may still carry it out.
-     */
     written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
       drop(key, true)
       dropVersion(key)
@@ -332,7 +332,7 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
   const [{ local }, memory] = [tier, near.memory]
   if (local !== undefined && memory !== undefined) {
     LocalPath.provide(memory, local.pathOn(memory))
-    // A tag was unusable while its expiry was pending. Another process may have done that, and not be reported yet.
+    // When a tag's expiry stops being pending, its local values end: another process may have sent it, unreported yet.
     yield* PendingRemovals.onRelease(context, local.written)
   }
   return { near, nearCache: tier.nearCache }
@@ -360,7 +360,7 @@ const connect = (
   if (invalidations === undefined) return Effect.succeed({ keys: () => Effect.void, all: Effect.void })
   const from = crypto.randomUUID()
   const receive = (invalidation: Timed) => {
-    // A confirmation proves more than a deadline does.
+    // `until` limits how long memory may answer without news. A consistent near cache confirms each read instead.
     if (invalidation.until !== undefined && confirmations === undefined) answerUntil(invalidation.until)
     if (invalidation.from === from) return
     switch (invalidation._tag) {

@@ -24,7 +24,7 @@ type NearCommands = Commands & NearReads.Reads
 
 export const make = (backend: Backend, tier: Tier): NearCommands =>
   backend.wrapper === undefined
-    ? commands(confirmingBesideFills(backend, tier), NearReads.make(backend, tier), dropping(tier))
+    ? commands(withConfirmationBesidePut(backend, tier), NearReads.make(backend, tier), dropping(tier))
     : onWrapper(backend, tier)
 
 const commands = (
@@ -48,7 +48,7 @@ const commands = (
  * sends that check beside the `put` of the loaded value. The load and the encoding have ended by then, so it covers
  * whatever the user's code has waited for. An inner load gets none, since the outer one goes on.
  */
-const confirmingBesideFills = (backend: Backend, { confirmations }: Tier): Backend => {
+const withConfirmationBesidePut = (backend: Backend, { confirmations }: Tier): Backend => {
   if (confirmations === undefined) return backend
   const put: Backend["put"] = (entries, options) => {
     const write = backend.put(entries, options)
@@ -66,7 +66,7 @@ const dropping =
   (tier: Tier): AroundWrite =>
   (targets, options, write) =>
     Effect.suspend(() => {
-      // A client that fails open makes up the results of an outage. It does not say which, so none of the batch counts.
+      // In an outage, a client that fails open invents results. It does not say which, so all count as unanswered.
       let isMadeUp = false
       const onDropped = () => {
         isMadeUp = true
@@ -110,16 +110,16 @@ const onWrapper = (backend: Backend, tier: Tier): NearCommands => {
    * The context of the only client whose entries are held, since entries are held by key alone. If the wrapper was made
    * as `{ ...client, get }`, it is that client, and otherwise the first client that the wrapper calls.
    */
-  let home = backend.wrapper?.spreads?.context
-  const nears = new WeakMap<Backend, Backend>()
+  let heldClient = backend.wrapper?.spreads?.context
+  const nearBackends = new WeakMap<Backend, Backend>()
   const nearOf = (client: Backend): Backend => {
     // A further wrapper passes the option on to its own client.
     if (client.wrapper !== undefined) return client
-    home ??= client.context
-    const reads = () => (client.context === home ? NearReads.make(client, tier) : client)
+    heldClient ??= client.context
+    const reads = () => (client.context === heldClient ? NearReads.make(client, tier) : client)
     const near =
-      nears.get(client) ?? withMiddleware(client, { ...commands(client, reads(), dropping(tier)), isNear: true })
-    nears.set(client, near)
+      nearBackends.get(client) ?? withMiddleware(client, { ...commands(client, reads(), dropping(tier)), isNear: true })
+    nearBackends.set(client, near)
     return near
   }
   /**
@@ -149,15 +149,15 @@ const onWrapper = (backend: Backend, tier: Tier): NearCommands => {
   }
   return commands(backend, reads, (targets, options, write) =>
     Effect.suspend(() => {
-      let isDropped = false
+      let hasPassedNearCache = false
       const sent = write(
         beneath(options, () => {
-          isDropped = true
+          hasPassedNearCache = true
         })
       )
       // If the write did not pass through the near cache beneath the wrapper, its keys are dropped here. That happens
       // when a wrapper writes in another fiber, which the option `beneathWrapper` does not reach.
-      return Effect.onExit(sent, (exit) => (isDropped ? Effect.void : drop(tier, targets, options, exit)))
+      return Effect.onExit(sent, (exit) => (hasPassedNearCache ? Effect.void : drop(tier, targets, options, exit)))
     })
   )
 }

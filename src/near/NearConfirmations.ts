@@ -28,10 +28,10 @@ const defaultTimeout = 500
 const probePause = 100
 
 /** Ends a warning that memory does not answer. */
-export const otherwise = "To serve from memory all the same, and accept old values, set consistent: false"
+export const remedy = "To serve from memory all the same, and accept old values, set consistent: false"
 
 const cannotConfirm = "GhostDB: a consistent near cache reads from the servers, since they cannot confirm its entries"
-const isSilent = "GhostDB: a consistent near cache reads from the servers until they confirm its entries in time again"
+const tooSlow = "GhostDB: a consistent near cache reads from the servers until they confirm its entries in time again"
 
 export interface Confirmations {
   /** Whether memory may answer this caller at once, because its read group has a confirmation. */
@@ -79,7 +79,8 @@ export const make = Effect.fnUntraced(function* (
   let count = 0
   /** A confirmation would be lost before the channel's first message, and after its end. */
   let isListening = false
-  let lastingReason: string | undefined
+  /** Why the channel has refused to confirm, if that will last. */
+  let refusalReason: string | undefined
   let waiting: Array<Waiter> = []
 
   /** Ends the waits that began before a sequence number. */
@@ -101,7 +102,7 @@ export const make = Effect.fnUntraced(function* (
     asked = sequenceNumber
     if (!isListening) return giveUp(sequenceNumber)
     confirm(sequenceNumber, (reason) => {
-      lastingReason = reason
+      refusalReason = reason
       giveUp(sequenceNumber)
     })
   }
@@ -135,9 +136,7 @@ export const make = Effect.fnUntraced(function* (
       waiting.push(waiter)
       ask(since, readTimeout)
     })
-  /**
-   * Ends with a confirmation, and with nothing else, so that a channel which comes and goes does not pass for quick.
-   */
+  /** Tests a silent channel. Only a confirmation ends it, so that a flapping channel does not count as recovered. */
   const probe = Effect.gen(function* () {
     const since = ReadGroups.tick()
     yield* wait(since)
@@ -152,19 +151,16 @@ export const make = Effect.fnUntraced(function* (
 
   const breakerFor = (readTimeout: number | undefined) => breakerOf(timeoutOf(readTimeout))
 
-  /**
-   * Waits for a confirmation of a read that counts as begun at the sequence number `since`, and says whether it has
-   * come.
-   */
+  /** Waits for a confirmation that was sent after the sequence number `since`, and says whether it has come. */
   const confirmSince = (since: number, readTimeout: number | undefined): Effect.Effect<boolean> => {
     if (since < confirmed) return Effect.succeed(true)
     const breaker = breakerFor(readTimeout)
-    if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)
+    if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, tooSlow), false)
     return Effect.flatMap(wait(since, readTimeout, breaker), () => {
       if (since < confirmed) return Effect.succeed(true)
-      if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)
-      if (lastingReason === undefined) return Effect.succeed(false)
-      return Effect.as(warnOnce(context, `${cannotConfirm}: ${lastingReason}. ${otherwise}`), false)
+      if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, tooSlow), false)
+      if (refusalReason === undefined) return Effect.succeed(false)
+      return Effect.as(warnOnce(context, `${cannotConfirm}: ${refusalReason}. ${remedy}`), false)
     })
   }
 
@@ -200,12 +196,12 @@ export const make = Effect.fnUntraced(function* (
     count: () => count,
     receive: ({ _tag, confirms }) => {
       isListening = true
-      // The confirmations on their way may be lost, and memory is empty anyway.
+      // The channel has dropped all keys. Confirmations on their way may be lost, and memory is empty anyway.
       if (_tag === "All") giveUp(Infinity)
       if (confirms === undefined || confirms <= confirmed) return
       count++
       confirmed = confirms
-      lastingReason = undefined
+      refusalReason = undefined
       release(confirms)
       rounds.confirmed(confirms)
     },

@@ -11,10 +11,7 @@ import { Lru } from "../core/runtime/Lru.ts"
 import * as DecodedSize from "./DecodedSize.ts"
 import { ExpiryIndex } from "./ExpiryIndex.ts"
 
-/**
- * The entries of a near cache, limited in number and bytes; the least recently used is evicted first. Times are in
- * milliseconds.
- */
+/** Limited in number and bytes. The least recently used entry is evicted first. Times are in milliseconds. */
 export interface NearEntries {
   /** What is held for a key at a time of the monotonic clock. */
   readonly find: (key: string, time: number) => HeldRead | undefined
@@ -34,18 +31,16 @@ export interface NearEntries {
   readonly holdLocal: (key: string, value: HeldRead, lifetime: number, extras: Extras) => boolean
   /** Holds a key for the near cache's lifetime again, but no longer than {@link hold} has allowed. */
   readonly renew: (key: string) => void
-  /** Sets the member `kept` of a held hit, and counts its bytes, unless the entry would then not fit. */
+  /** Stores a verdict in the member `kept` of a held hit, and counts its bytes, unless the entry would then not fit. */
   readonly keep: (key: string, kept: object, bytes: number) => void
-  /** Makes the empty member `decoded` for a hit that will be held under this key. */
+  /** Makes the slot in which a hit that will be held under this key keeps its decoded value, for `shareValues`. */
   readonly slotFor: (key: string) => Decoded
   readonly drop: (key: string) => void
   /** Does not hold the key for this time: a node may still carry out a write of it. */
   readonly block: (key: string, lifetime: number) => void
   /** {@link block} for all keys: a node may still carry out a flush. */
   readonly blockAll: (lifetime: number) => void
-  /**
-   * Records the TTL of an entry that has just been written, so that later reads of it are not held beyond its expiry.
-   */
+  /** Records the TTL of an entry that was just written, so that later reads do not hold it beyond its expiry. */
   readonly willLive: (key: string, lifetime: number) => void
   /** Makes `find` give nothing from this time of the monotonic clock on. */
   readonly answerUntil: (time: number) => void
@@ -74,9 +69,7 @@ interface Held {
   readonly jsonBytes: number
   keptBytes: number
   isWatched: boolean
-  /**
-   * True if a watched record was used since it was last due for eviction. Flagging that costs less than moving it up.
-   */
+  /** The second-chance bit of a watched record. Setting it costs less than moving the record up in the LRU order. */
   isUsed: boolean
   readonly onLeave: Extras["onLeave"] | undefined
 }
@@ -90,7 +83,7 @@ const useWatched = (record: Held | undefined): boolean => {
 }
 
 /** A verdict and the versions of its tags take about this many times the bytes of the verdict alone. */
-const verdictRoom = 8
+const verdictFactor = 8
 
 /** About so many bytes are counted for a tag: for its version, and for its place in an entry and a verdict. */
 const bytesOfTag = 600
@@ -100,18 +93,18 @@ const overheadOf = (key: string) => 64 + 2 * key.length
 /** An estimate of the memory that JSON takes, in bytes. */
 export const sizeOf = (json: Json): number => {
   let bytes = 0
-  const open: Array<Json> = [json]
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+  const stack: Array<Json> = [json]
+  for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     if (typeof next === "string") bytes += 2 * next.length
     else if (typeof next !== "object" || next === null) bytes += 8
     else if (Array.isArray(next)) {
       bytes += 16
-      for (const item of next) open.push(item)
+      for (const item of next) stack.push(item)
     } else {
       bytes += 16
       for (const name of Object.keys(next)) {
         bytes += 2 * name.length
-        open.push(Reflect.get(next, name))
+        stack.push(Reflect.get(next, name))
       }
     }
   }
@@ -126,7 +119,7 @@ export const make = (
   const expiries = new ExpiryIndex()
   /** How often a watched record has left memory or was due to. While that stays the same, a watch has nothing to do. */
   let changes = 0
-  const takeUse = (record: Held): boolean => {
+  const takeSecondChance = (record: Held): boolean => {
     if (!record.isUsed) return false
     record.isUsed = false
     changes++
@@ -143,7 +136,7 @@ export const make = (
     maxBytes,
     (_, { bytes, keptBytes }) => bytes + keptBytes,
     retire,
-    takeUse
+    takeSecondChance
   )
   const drop = (key: string) => {
     const found = held.get(key)
@@ -155,7 +148,7 @@ export const make = (
   const resize = (key: string, record: Held, bytes: number, keptBytes: number): boolean => {
     if (bytes === record.bytes && keptBytes === record.keptBytes) return true
     // A verdict is useless if it evicts the versions of the entry's tags.
-    if (bytes + verdictRoom * keptBytes > maxBytes) return false
+    if (bytes + verdictFactor * keptBytes > maxBytes) return false
     held.delete(key)
     record.bytes = bytes
     record.keptBytes = keptBytes
@@ -178,20 +171,20 @@ export const make = (
   const blockAllUntil = (time: number) => {
     allBlockedUntil = Math.max(allBlockedUntil, time)
   }
-  // If a key has to make room, all keys are blocked in its place.
+  // If a blocked key is evicted from this list, all keys are blocked for as long.
   const blocked = new Lru<string, number>(10_000, Infinity, undefined, (_, time) => blockAllUntil(time))
   // These keys do not count towards `maxBytes`, so they get only a share of it beside that.
-  const ends = new Lru<string, number>(Math.max(Math.min(capacity, maxBytes / 1000), 10_000))
-  let until = Infinity
+  const ownWriteExpiries = new Lru<string, number>(Math.max(Math.min(capacity, maxBytes / 1000), 10_000))
+  let answersUntil = Infinity
   return {
     answerUntil: (time) => {
-      until = time
+      answersUntil = time
     },
     find: (key, time) => {
       const found = held.get(key)
       if (found?.isWatched === true) found.isUsed = true
       else held.use(key)
-      if (found === undefined || Math.min(found.expiresAt, until) > time) return found?.value
+      if (found === undefined || Math.min(found.expiresAt, answersUntil) > time) return found?.value
       drop(key)
       return undefined
     },
@@ -228,10 +221,10 @@ export const make = (
       const time = now()
       expiries.takeExpired(time, drop)
       if (allBlockedUntil > time || (blocked.get(key) ?? time) > time) return
-      const end = ends.get(key) ?? Infinity
+      const end = ownWriteExpiries.get(key) ?? Infinity
       // The TTL that `willLive` recorded has passed, so it is forgotten. Real servers expire late, and if one still has
       // the entry, this read has restarted its TTL.
-      if (end <= time) ends.delete(key)
+      if (end <= time) ownWriteExpiries.delete(key)
       const endsAt = Math.min(time + holdFor, end > time ? end : Infinity)
       const expiresAt = Math.min(time + lifetime, endsAt)
       if (expiresAt > time) set(key, value, expiresAt, endsAt)
@@ -270,8 +263,8 @@ export const make = (
     blockAll: (lifetime) => blockAllUntil(now() + lifetime),
     willLive: (key, livesFor) => {
       // If the entry lives longer than the near cache may hold it, its end need not be recorded.
-      if (livesFor >= lifetime) ends.delete(key)
-      else ends.set(key, now() + livesFor)
+      if (livesFor >= lifetime) ownWriteExpiries.delete(key)
+      else ownWriteExpiries.set(key, now() + livesFor)
     },
     sweep: () => expiries.takeExpired(now(), drop),
     clear: () => {

@@ -127,18 +127,15 @@ export const resolve = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Settings, never, GhostDB | Scope.Scope> {
   const settings = checked(options)
   yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
-  const given = isMade(options.invalidations) ? options.invalidations : yield* options.invalidations
-  if (!settings.consistent || given?.confirm !== undefined) return { ...settings, invalidations: given }
-  const own = yield* ClientChannel.make(backend)
-  return { ...settings, invalidations: given === undefined ? own : alsoPublishing(own, given) }
+  const ofUser = isMade(options.invalidations) ? options.invalidations : yield* options.invalidations
+  if (!settings.consistent || ofUser?.confirm !== undefined) return { ...settings, invalidations: ofUser }
+  const ofClient = yield* ClientChannel.make(backend)
+  return { ...settings, invalidations: ofUser === undefined ? ofClient : alsoPublishing(ofClient, ofUser) }
 })
 
-/**
- * The client's channel, whose writes also go to a user's. That one cannot confirm, but near caches that are not
- * consistent may rely on it.
- */
-const alsoPublishing = (own: Invalidations, other: Invalidations): Invalidations => ({
-  ...own,
+/** Listens to the client's channel, and also publishes to the user's, for near caches that are not consistent. */
+const alsoPublishing = (ofClient: Invalidations, ofUser: Invalidations): Invalidations => ({
+  ...ofClient,
   isImmediate: false,
-  publish: (invalidation) => Effect.andThen(own.publish(invalidation), () => other.publish(invalidation))
+  publish: (invalidation) => Effect.andThen(ofClient.publish(invalidation), () => ofUser.publish(invalidation))
 })

@@ -18,7 +18,7 @@ import type { Tier } from "./Tier.ts"
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 /** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
-const isNear = (key: string): boolean =>
+const mayHold = (key: string): boolean =>
   typeof key === "string" && (ReservedKeys.isTagVersion(key) || !ReservedKeys.isVolatile(key))
 
 /**
@@ -35,12 +35,12 @@ export const make = (backend: Backend, tier: Tier): Reads => {
   const partial = confirmations && PartialReads.make(tier, confirmations, fetch)
 
   const held = (key: string, options: ReadOptions | undefined) =>
-    Fetch.bypassesMemory(options) || !isNear(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
+    Fetch.bypassesMemory(options) || !mayHold(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
 
   const get = (key: string, options: ReadOptions | undefined) => {
     const found = held(key, options)
     if (found !== undefined) return Effect.succeed(found)
-    return isNear(key) ? Batch.only(fetch([key], options)) : backend.get(key, options)
+    return mayHold(key) ? Batch.only(fetch([key], options)) : backend.get(key, options)
   }
 
   const getMany = (keys: ReadonlyArray<string>, options: ReadManyOptions | undefined) => {
@@ -52,13 +52,13 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     for (const [index, key] of keys.entries()) {
       const found = held(key, options)
       if (found !== undefined) results[index] = Result.succeed(found)
-      else (isNear(key) ? missing : others).push([index, key])
+      else (mayHold(key) ? missing : others).push([index, key])
     }
-    const read = (places: typeof missing, get: typeof fetch) => {
-      if (places.length === 0) return Effect.void
-      const asked = places.map(([, key]) => key)
+    const read = (indexedKeys: typeof missing, get: typeof fetch) => {
+      if (indexedKeys.length === 0) return Effect.void
+      const asked = indexedKeys.map(([, key]) => key)
       return Effect.map(get(asked, own), (found) => {
-        for (const [at, result] of found.entries()) results[places[at]?.[0] ?? 0] = result
+        for (const [at, result] of found.entries()) results[indexedKeys[at]?.[0] ?? 0] = result
       })
     }
     const [near, far] = [read(missing, fetch), read(others, backend.getMany)]
@@ -75,8 +75,8 @@ export const make = (backend: Backend, tier: Tier): Reads => {
       Effect.withFiber((caller) => confirmations?.confirm(caller, readTimeout) ?? Effect.succeed(true))
   }
 
-  /** Runs a read of these keys if memory may answer the caller, or else with an option that bypasses memory. */
-  const admitted = <A, E>(
+  /** Runs a read, after a confirmation if that is needed. If memory must not answer, an option makes it bypass that. */
+  const whenMemoryAllowed = <A, E>(
     keys: ReadonlyArray<string>,
     options: ReadManyOptions | undefined,
     read: (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
@@ -106,12 +106,12 @@ export const make = (backend: Backend, tier: Tier): Reads => {
   return {
     peek,
     memory,
-    get: (key, options) => admitted([key], options, (options) => get(key, options)),
+    get: (key, options) => whenMemoryAllowed([key], options, (options) => get(key, options)),
     getMany: (keys, options) => {
-      const ordinary = admitted(keys, options, (options) => getMany(keys, options))
+      const ordinary = whenMemoryAllowed(keys, options, (options) => getMany(keys, options))
       if (partial === undefined || options?.trustsMemory !== true) return ordinary
       return Effect.withFiber((caller) =>
-        isInLoad(caller) || !keys.every(isNear) ? ordinary : partial(caller, keys, options)
+        isInLoad(caller) || !keys.every(mayHold) ? ordinary : partial(caller, keys, options)
       )
     }
   }

@@ -12,7 +12,7 @@ import * as ClientContext from "../core/backend/ClientContext.ts"
 import { type KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
 import * as Later from "../core/runtime/Later.ts"
 
-export type GetResult = Exit.Exit<Read, NoMoreServers | KeyError>
+type GetResult = Exit.Exit<Read, NoMoreServers | KeyError>
 
 /** Requests that are sent together. They end when no caller waits for any of them. */
 interface RequestBatch {
@@ -34,7 +34,7 @@ interface NearRequest {
 }
 
 /** How to read keys from nodes. */
-export interface NearQuery {
+interface NearQuery {
   readonly variant: string | undefined
   /** Stores a request's result in the near cache. It is not called if the key was written meanwhile. */
   readonly hold: (key: string, read: Read) => void
@@ -116,10 +116,7 @@ export class NearRequests {
     return request
   }
 
-  /**
-   * Counts a caller out of its batches when it has its results or stops waiting. A batch without callers is
-   * interrupted.
-   */
+  /** Removes a caller that has its results or stops waiting. A batch without callers is interrupted. */
   #leave(batches: ReadonlySet<RequestBatch>): Effect.Effect<void> {
     return Effect.forEach(
       batches,

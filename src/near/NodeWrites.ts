@@ -20,7 +20,7 @@ export const trustTime = 950
 const gap = 25
 
 /**
- * The gap while confirmations bring the news. An idle node holds a poll for as long, so `trustTime` has room for it.
+ * The gap while confirmations report the writes anyway. An idle node holds a poll as long, which `trustTime` allows.
  */
 const longGap = 300
 
@@ -36,9 +36,7 @@ export type Report =
       readonly _tag: "Told"
       /** The written keys, or `null` for all keys. */
       readonly keys: ReadonlyArray<string> | null
-      /**
-       * The time, in milliseconds of the monotonic clock, until which near caches may answer without a further report.
-       */
+      /** Near caches may answer without a further report until this time, in milliseconds of the monotonic clock. */
       readonly until: number
       /** The nodes that have not been told yet what this one has written in their place while they were away. */
       readonly owed: ReadonlyArray<string>
@@ -47,7 +45,7 @@ export type Report =
   /** The node answers, but has no command that reports its writes. */
   | { readonly _tag: "Unable" }
 
-/** A node's list of writes as it is on the wire. */
+/** A node's writes as on the wire. `Next` is the cursor for the next request, and `More` says that keys are left. */
 interface News {
   readonly Next: string
   readonly More: boolean
@@ -59,7 +57,7 @@ type Answer = News | "Silent" | "Unable"
 
 export type Confirmation = "Confirmed" | "Silent" | "Unable"
 
-/** The connections to the nodes. Confirmations have their own, since they would end a long poll before them. */
+/** The connections to the nodes. Confirmations have their own, since they would end a long poll ahead of them. */
 export interface Lines {
   readonly polls: Line
   readonly confirmations: Line
@@ -95,7 +93,7 @@ export const make = (
     Schema.Struct({ Next: Schema.String, More: Schema.Boolean, Owed: texts, Keys: Schema.NullOr(texts) })
   )
   /**
-   * A position in the node's list up to which all writes have been reported, or undefined while the node is not heard.
+   * The cursor in the node's list up to which all writes have been reported, or undefined while the node is not heard.
    * A late reply may set it back, which only reports some keys twice.
    */
   let After: string | undefined
@@ -104,9 +102,7 @@ export const make = (
   /** When the last confirmation was sent, if it has shown that all is well. */
   let confirmedAt = -Infinity
   let hurried: Deferred.Deferred<void> | undefined
-  /**
-   * The last valid reply. Until its next write, a node repeats a reply word for word, which is then not parsed again.
-   */
+  /** The last valid reply. Until its next write, a node repeats the same text, which is then not parsed again. */
   let last: { readonly body: string; readonly news: News } | undefined
 
   const answerOf = (command: string, { body, status }: Reply): Answer => {
@@ -131,7 +127,7 @@ export const make = (
   })
 
   /** Waits for the next poll after one that was sent at `sentAt`. */
-  const rest = Effect.fnUntraced(function* (sentAt: number) {
+  const pauseBeforePoll = Effect.fnUntraced(function* (sentAt: number) {
     const leftOf = (gap: number) => sentAt + gap - Fibers.now(clock)
     hurried = yield* Deferred.make<void>()
     if (confirmedAt > sentAt - longGap && allConfirm() && leftOf(longGap) > 0)
@@ -157,7 +153,7 @@ export const make = (
         if (news.Keys === null) canConfirm = true
         if (!news.More) until = polls.isInProcess === true ? Infinity : sentAt + trustTime
         report({ _tag: "Told", keys: news.Keys, until, owed: news.Owed })
-        if (!news.More && polls.isInProcess !== true) yield* rest(sentAt)
+        if (!news.More && polls.isInProcess !== true) yield* pauseBeforePoll(sentAt)
         continue
       }
       After = undefined

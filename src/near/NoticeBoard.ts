@@ -43,7 +43,7 @@ export class NoticeBoard {
   private readonly clock: Clock.Clock
   private readonly report: (report: Report) => void
   /** The keys that this process has written and not yet put into a notice, or `null` for all keys. */
-  #waiting: Set<string> | null = new Set()
+  #unposted: Set<string> | null = new Set()
   #characters = 0
   /** The notice that was written last, until it is seen on the board. */
   #posted: readonly [id: string, keys: Keys] | undefined
@@ -62,29 +62,29 @@ export class NoticeBoard {
   /** Records keys that this process has written, for its next notice. */
   add(keys: Keys): void {
     this.#characters += sizeOf(keys)
-    if (keys === null || this.#characters > maxCharacters) this.#waiting = null
-    else for (const key of keys) this.#waiting?.add(key)
+    if (keys === null || this.#characters > maxCharacters) this.#unposted = null
+    else for (const key of keys) this.#unposted?.add(key)
   }
 
   /** Reads and writes the board from now on. */
   run(): Effect.Effect<never> {
     // The pause is random, so that two processes do not overwrite each other every time.
     const pause = Effect.flatMap(Random.next, (chance) => Effect.sleep(interval * (0.5 + chance)))
-    return Effect.forever(Effect.andThen(this.#visit(), pause))
+    return Effect.forever(Effect.andThen(this.#poll(), pause))
   }
 
-  /** Posts the last writes of a process that is ending, in at most `tries` visits, unless the board is out of reach. */
+  /** Posts the last writes of a process that is ending, in at most `tries` polls, unless the board is out of reach. */
   leave(tries = 5): Effect.Effect<void> {
     return Effect.suspend(() => {
-      const isDone = this.#waiting?.size === 0 && this.#posted === undefined
+      const isDone = this.#unposted?.size === 0 && this.#posted === undefined
       if (isDone || tries === 0 || Fibers.now(this.clock) > this.#trustedUntil) return Effect.void
-      return Effect.andThen(this.#visit(), this.leave(tries - 1))
+      return Effect.andThen(this.#poll(), this.leave(tries - 1))
     })
   }
 
-  #visit(): Effect.Effect<void> {
+  #poll(): Effect.Effect<void> {
     const { backend, clock } = this
-    const visit = Effect.suspend(() => {
+    const poll = Effect.suspend(() => {
       const sentAt = Fibers.now(clock)
       return Effect.flatMap(backend.get(ReservedKeys.notices, { fresh: true, strict: true }), (found) => {
         const json: unknown = found._tag === "Hit" ? found.value : null
@@ -94,14 +94,14 @@ export class NoticeBoard {
         const keys = now > this.#trustedUntil || news.includes(null) ? null : news.flatMap((keys) => keys ?? [])
         this.#trustedUntil = sentAt + trustTime - 2 * interval
         this.report({ _tag: "Told", keys, until: this.#trustedUntil, owed: [] })
-        const next = this.#next(board, now)
+        const next = this.#nextBoard(board, now)
         if (next === undefined) return Effect.void
         const entry = { key: ReservedKeys.notices, value: next, ttl: 86_400 }
         return Effect.asVoid(Batch.only(backend.put([entry], { strict: true })))
       })
     })
     const silent = Effect.sync(() => this.report({ _tag: "Silent" }))
-    return Effect.catch(visit, () => silent)
+    return Effect.catch(poll, () => silent)
   }
 
   /**
@@ -123,18 +123,18 @@ export class NoticeBoard {
   }
 
   /** The list of notices that this process should write as the new board, or undefined if no write is needed. */
-  #next(board: ReadonlyMap<string, Keys>, now: number) {
+  #nextBoard(board: ReadonlyMap<string, Keys>, now: number) {
     const current = [...this.#seen].filter(([, { until }]) => until > now)
     const notices = current.map(([id, { keys }]) => ({ id, keys }))
-    if (this.#waiting?.size === 0) {
+    if (this.#unposted?.size === 0) {
       const isMissing = current.some(([id, { isOwn }]) => isOwn && !board.has(id))
       return isMissing || (current.length === 0 && board.size > 0) ? notices : undefined
     }
     const size = notices.reduce((size, { id, keys }) => size + id.length + sizeOf(keys), this.#characters)
-    const keys = this.#waiting === null || size > maxCharacters ? null : [...this.#waiting]
+    const keys = this.#unposted === null || size > maxCharacters ? null : [...this.#unposted]
     const id = crypto.randomUUID().slice(-12)
     this.#posted = [id, keys]
-    this.#waiting = new Set()
+    this.#unposted = new Set()
     this.#characters = 0
     if (keys !== null) return [...notices, { id, keys }]
     // A notice of all keys takes the place of the others.

@@ -18,11 +18,10 @@ import type { Confirmations } from "./NearConfirmations.ts"
 import type { Tier } from "./Tier.ts"
 
 /** Reading fewer keys than this again costs less than a confirmation. */
-const worthConfirming = 8
+const minKeysToConfirm = 8
 
 /**
- * A read waits this many milliseconds longer for its confirmation than for its keys, so a hung server costs one
- * timeout.
+ * A read waits this many milliseconds longer for its confirmation than for its keys. A hung server costs one timeout.
  */
 const grace = 50
 
@@ -60,7 +59,7 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
   const fromServers = (keys: ReadonlyArray<string>, options: ReadManyOptions): Results<Read> =>
     keys.length === 0 ? Effect.succeed([]) : fetch(keys, { ...options, skipsMemory: true })
 
-  /** Completes the results from memory. What that has lost meanwhile, or cannot answer, takes a second request. */
+  /** Completes the results from memory. Keys that it has lost meanwhile, or may not answer, take a second request. */
   const complete = (
     keys: ReadonlyArray<string>,
     fetched: Fetched,
@@ -83,12 +82,13 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
   return (caller, keys, options) => {
     const { isGuess, readTimeout } = options
     const asked = toFetch(keys)
-    const spared = keys.length - asked.length
+    const fromMemory = keys.length - asked.length
     const isCovered = confirmations.covers(caller)
-    const wait = isCovered || spared < worthConfirming ? undefined : confirmations.ahead(caller, readTimeout)
-    if (spared === 0 || (!isCovered && wait === undefined))
+    const wait = isCovered || fromMemory < minKeysToConfirm ? undefined : confirmations.ahead(caller, readTimeout)
+    if (fromMemory === 0 || (!isCovered && wait === undefined))
       return confirmations.beside(caller, readTimeout, fromServers(keys, options))
-    // Guesses are versions that the entry only might need. If memory lacks only those and did not answer, it does.
+    // A guess is a version that the entry may not need. If memory lacks only guesses and could not answer, it needs
+    // them.
     const forAsked = isGuess !== undefined && asked.every(isGuess) ? { ...options, isGuess: undefined } : options
     const read = Effect.flatMapEager(fromServers(asked, forAsked), (results) => {
       const fetched = new Map(asked.map((key, at) => [key, results[at]]))

@@ -15,9 +15,7 @@ export interface Sender {
   readonly isAwaited: () => boolean
   /** The monotonic clock, in milliseconds. */
   readonly now: () => number
-  /**
-   * False for nodes in this process, which answer without the event loop. A test's clock may not wait for that loop.
-   */
+  /** False for nodes in this process, which answer without the event loop. A test's clock may not wait for that. */
   readonly usesEventLoop: boolean
 }
 
@@ -37,7 +35,7 @@ export class Rounds {
   private readonly sender: Sender
   /** The next round is `"held"` behind one in flight, `"gathering"` further reads, or `"due"` in a microtask. */
   #next: "none" | "held" | "gathering" | "due" = "none"
-  /** Whether callers have met at the next round, and whether they did at the last. */
+  /** Whether several callers share the next round, and whether they shared the last. */
   #isShared = false
   #wasShared = false
   /** The round in flight that is being timed, and how long the last such round took. */
@@ -66,7 +64,7 @@ export class Rounds {
   /** Sends the next round in a microtask, with the reads that it has by then, even if another is in flight. */
   hurry(): void {
     if (this.#next === "due") return
-    // A round that waits for nobody cannot show that callers have stopped meeting.
+    // A hurried round waits for nobody, so it cannot show that there are no concurrent callers any more.
     this.#isShared = this.#next !== "none" || this.#wasShared
     this.#next = "due"
     this.#hurried++

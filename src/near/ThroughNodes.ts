@@ -55,7 +55,7 @@ class Sources {
 
   /** Recomputes `until` from the reports, and sends it to the near caches with the written `keys` (`null` for all). */
   update(keys: ReadonlyArray<string> | null): void {
-    const wasTold = this.until !== undefined
+    const wasCovered = this.until !== undefined
     // A live node has old values while a fallback node has not yet handed over the writes that it took in that node's
     // place. Near caches hold nothing meanwhile, because only reads that reach the nodes make a client bring it up to
     // date.
@@ -63,9 +63,9 @@ class Sources {
     const ends = this.reports.flatMap((report) =>
       report?._tag === "Told" && !report.owed.some(isBehind) ? [report.until] : []
     )
-    const isTold = ends.length > 0 && ends.length === this.nodes.size
-    this.until = isTold ? Math.min(...ends) : undefined
-    if (isTold || wasTold) this.tell(this.message(wasTold ? keys : null))
+    const isCovered = ends.length > 0 && ends.length === this.nodes.size
+    this.until = isCovered ? Math.min(...ends) : undefined
+    if (isCovered || wasCovered) this.tell(this.message(wasCovered ? keys : null))
   }
 
   message(keys: ReadonlyArray<string> | null): Timed {
@@ -80,7 +80,7 @@ class Sources {
   }
 }
 
-const unable =
+const unableReason =
   "gateways, GhostDB's Go servers and older nodes do not confirm. Over Redis.layer, leave out the option invalidations"
 
 const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
@@ -99,9 +99,9 @@ export const make = Effect.fnUntraced(function* (
   const limits = { attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }
   const lines = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
   const clock = yield* Clock.Clock
-  const followed = new Map<string, NodeWrites.NodeWrites>()
+  const pollers = new Map<string, NodeWrites.NodeWrites>()
   const sources = new Sources(() => {
-    for (const writes of followed.values()) writes.hurry()
+    for (const writes of pollers.values()) writes.hurry()
   })
   const { subscribers } = sources
   const heardOfAll = yield* Deferred.make<void>()
@@ -134,25 +134,25 @@ export const make = Effect.fnUntraced(function* (
       report,
       allConfirm: () => subscribers.allConfirm
     })
-    followed.set(node, writes)
+    pollers.set(node, writes)
     return writes.listen
   }
 
   const runFork = Effect.runForkWith(yield* Effect.context())
   // Every live node is asked, since any of them may have taken a write as a fallback node.
   const confirm: Confirm = (sequenceNumber, refuse) => {
-    if (sources.needsBoard) return refuse(unable)
+    if (sources.needsBoard) return refuse(unableReason)
     if (sources.until === undefined) return refuse()
-    let open = followed.size
+    let open = pollers.size
     const count = (outcome: NodeWrites.Confirmation) => {
-      if (outcome !== "Confirmed") refuse(outcome === "Unable" ? unable : undefined)
+      if (outcome !== "Confirmed") refuse(outcome === "Unable" ? unableReason : undefined)
       else if (--open === 0) sources.tell({ _tag: "Keys", keys: [], confirms: sequenceNumber })
     }
-    for (const writes of followed.values()) runFork(Effect.map(writes.confirm, count))
+    for (const writes of pollers.values()) runFork(Effect.map(writes.confirm, count))
   }
 
   let routes: string | undefined
-  const follow = Effect.fnUntraced(function* (topology: Topology) {
+  const onTopology = Effect.fnUntraced(function* (topology: Topology) {
     const isPartial = topology.dead.length > 0
     if (routes === routesOf(topology) && isPartial === sources.isPartial) return
     // The board's entry may have moved to another node, where others have not read this process's notices. So it
@@ -164,17 +164,17 @@ export const make = Effect.fnUntraced(function* (
     for (const node of added) sources.nodes.set(node, undefined)
     const gone = [...sources.nodes.keys()].filter((node) => !live.has(node))
     for (const node of gone) yield* FiberMap.remove(fibers, node)
-    // Nothing waits from here on, so no confirmation leaves a node out before the near caches know of that.
+    // The rest is synchronous, so no confirmation leaves a node out before the near caches know that it is gone.
     for (const node of gone) {
       sources.nodes.delete(node)
-      followed.delete(node)
+      pollers.delete(node)
     }
     sources.isPartial = isPartial
     update(null)
     for (const node of added) run(node, listenTo(node))
   })
 
-  yield* Fibers.forkScoped(Stream.runForEach(admin.topology, follow))
+  yield* Fibers.forkScoped(Stream.runForEach(admin.topology, onTopology))
   yield* Effect.timeoutOption(Deferred.await(heardOfAll), trustTime)
   sources.hasDropped = false
   const stream = subscribers.stream()

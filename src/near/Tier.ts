@@ -12,8 +12,8 @@ export interface Tier extends Pick<NearEntries, "drop" | "isYoung" | "peek"> {
   readonly find: (key: string, withTimeLeft: boolean) => Read | undefined
   /**
    * Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. With
-   * `wasHeld`, it has not insisted on the time left: an unchanged value keeps its known end, and a changed one may be
-   * dropped.
+   * `wasHeld`, memory had the key, so the read may lack its TTL: an unchanged value keeps its expiry, and a changed one
+   * may be dropped.
    */
   readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number, wasHeld: boolean) => void
   readonly admission: Admission

@@ -11,7 +11,7 @@ import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { localMarker } from "../../core/backend/ReservedKeys.ts"
 
 /** Times are in milliseconds. The marker's expiry is reported too, and ends all local values. */
-const making = { lifetime: 30 * 86_400_000, skipsProbation: () => true }
+const markerOptions = { lifetime: 30 * 86_400_000, skipsProbation: () => true }
 
 /**
  * The marker is read this often while it is in use, so that a full server does not evict it as idle. After a server has
@@ -56,13 +56,13 @@ export class FlushMarker {
         const state = states.get(localMarker)?._tag
         if (state === "Unknown") return false
         if (state === "Missing") {
-          const made = yield* TagVersions.makeMissing(backend, states, making)
+          const made = yield* TagVersions.makeMissing(backend, states, markerOptions)
           if (made.get(localMarker)?._tag !== "Version") {
             this.#refusedAt = this.now()
             return false
           }
         }
-        // Whoever has just made the marker, the report of that would end the first values.
+        // Wait for the report of the marker's creation, by whichever client. It would otherwise end the first values.
         if (!(yield* confirm())) return false
         this.isThere ||= state === "Version" && reports === this.#reports
         this.#readAt = this.now()

@@ -2,8 +2,7 @@
  * Cached values that only this process has, those of a query with `local: true`. They live in a consistent near cache,
  * to which the servers report each write of a tag. A value is valid while none of its tags has been reported since its
  * load began, and the connection has not broken. So no server stores it. A read first waits for the servers to
- * **confirm** that they have reported all earlier writes. `inside` has the values of tenants, and `outside` those of no
- * namespace.
+ * **confirm** that they have reported all earlier writes.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -61,20 +60,21 @@ const bytesOfLocal = 1200
 const noRecords: ReadonlyArray<string> = []
 
 /** A value's key in the near cache. It is of a kind that the near cache never holds for a server. */
-const placeOf = <A, R>({ entries }: Use<A, R>, key: string) =>
+const memoryKeyOf = <A, R>({ entries }: Use<A, R>, key: string) =>
   ReservedKeys.ofOutbox(`${entries.format.version?.()}\0${key}`)
 
 export const make = (host: Host): LocalValues => {
   const { context } = host
-  const hidden = PendingRemovals.of(context)
+  const pendingRemovals = PendingRemovals.of(context)
   const sideWith = (inDoubt: PendingRemovals.PendingRemovals["among"]) => ({
     inDoubt,
     index: new TagIndex(),
     watches: new TagWatches((tagKeys) => inDoubt(tagKeys) !== undefined)
   })
-  // A tenant's expiry ends the values outside namespaces too, but not those of other tenants, which have the same tag.
-  const inside = sideWith((tagKeys) => hidden.among(tagKeys))
-  const outside = sideWith((tagKeys) => hidden.among(tagKeys) ?? hidden.amongOfTenants(tagKeys))
+  // `inside` has tenants' values, and `outside` those of no namespace. A tenant's expiry ends the values outside too,
+  // but not those of other tenants. A tag is `inDoubt` while its expiry waits for a retry.
+  const inside = sideWith((tagKeys) => pendingRemovals.among(tagKeys))
+  const outside = sideWith((tagKeys) => pendingRemovals.among(tagKeys) ?? pendingRemovals.amongOfTenants(tagKeys))
   const sides = [inside, outside]
   const sideOf = <A, R>({ entries }: Use<A, R>) => (entries.owner === Owners.nobody ? outside : inside)
   // On Redis, a flush is noticed by the loss of a marker entry. A node reports a flush as such.
@@ -98,13 +98,13 @@ export const make = (host: Host): LocalValues => {
       watches.written(key, isOwn)
     }
     // The tags of database tables are written by tenants' loads, and expired outside namespaces.
-    const crossed = ReservedKeys.outside(key)
-    if (crossed === undefined || TableTagPrefix.isKey(crossed)) return
-    outside.index.written(crossed)
-    outside.watches.written(crossed, isOwn)
+    const outsideKey = ReservedKeys.outside(key)
+    if (outsideKey === undefined || TableTagPrefix.isKey(outsideKey)) return
+    outside.index.written(outsideKey)
+    outside.watches.written(outsideKey, isOwn)
   }
 
-  /** The report of a flush ends all waits. They ask once more, since a value that they shared would be loaded twice. */
+  /** A reported flush fails all confirmations. Callers ask again, or they would not share one load of their value. */
   const confirmOn = (memory: Memory, readTimeout: number) => {
     const before = resets
     return Effect.flatMap(memory.confirm(readTimeout), (isConfirmed) =>
@@ -117,14 +117,14 @@ export const make = (host: Host): LocalValues => {
       const access = memory.accessOf(fiber)
       if (access === "closed" || !host.isLossless()) return Effect.succeed(false)
       const confirm = () => confirmOn(memory, entries.settings.readTimeout)
-      const marked = () => marker?.ensure(backend, confirm) ?? Effect.succeed(true)
-      if (access === "open") return marked()
+      const ensureMarker = () => marker?.ensure(backend, confirm) ?? Effect.succeed(true)
+      if (access === "open") return ensureMarker()
       // A miss waits too, since the late report of an earlier write would end the value that it is about to load.
-      return Effect.flatMap(confirm(), (isConfirmed) => (isConfirmed ? marked() : Effect.succeed(false)))
+      return Effect.flatMap(confirm(), (isConfirmed) => (isConfirmed ? ensureMarker() : Effect.succeed(false)))
     },
 
     find: (use, key) => {
-      const held = memory.find(placeOf(use, key), memory.now())
+      const held = memory.find(memoryKeyOf(use, key), memory.now())
       const local = held?._tag === "Hit" && held.kept instanceof Local ? held.kept : undefined
       const inDoubt = local && sideOf(use).inDoubt(local.tags.keys)
       if (local !== undefined && inDoubt === undefined && !local.tags.isWritten()) {
@@ -144,8 +144,9 @@ export const make = (host: Host): LocalValues => {
       ),
 
     keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
-      const [place, tags] = [placeOf(use, key), sideOf(use).index.add(tagKeys)]
+      const [memoryKey, tags] = [memoryKeyOf(use, key), sideOf(use).index.add(tagKeys)]
       JsonValue.freeze(json)
+      // The value is held as a finished lookup result, so that a hit builds nothing.
       const entry = Result.map(use.entries.format.read(value), ({ _tag, faultEpoch, expiresAt, isKept, took }) => ({
         _tag,
         faultEpoch,
@@ -159,7 +160,7 @@ export const make = (host: Host): LocalValues => {
         tags: tags.names
       }))
       const compared = { entry: { loadedAt, seen: noRecords, tagKeys: tags.keys }, states: noStates }
-      const decoded = host.slotFor?.(place)
+      const decoded = host.slotFor?.(memoryKey)
       const found = {
         _tag: "Found",
         key,
@@ -172,10 +173,10 @@ export const make = (host: Host): LocalValues => {
       } as const
       const held = Object.assign(new Hit(json), { decoded, kept: new Local(found, tags) })
       const extras = { bytes: bytesOfLocal + tags.bytes, onLeave: () => tags.release() }
-      return host.holdLocal(place, held, Ttl.toMillis(ttl), extras) ? undefined : "too_large"
+      return host.holdLocal(memoryKey, held, Ttl.toMillis(ttl), extras) ? undefined : "too_large"
     },
 
-    remove: (use, key) => host.drop(placeOf(use, key))
+    remove: (use, key) => host.drop(memoryKeyOf(use, key))
   })
 
   return { pathOn, written, allWritten }

@@ -95,7 +95,7 @@ export class IndexedTags {
     return this.#names
   }
 
-  /** Whether a tag is dirty. A value that has left memory cannot know, and says so after any write. */
+  /** Whether a tag is dirty. A value that has left memory cannot know, and so says yes after any write. */
   isWritten(): boolean {
     const { dirty, writes } = this.#index
     if (this.#checkedAt === writes) return false
