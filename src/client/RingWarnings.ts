@@ -11,26 +11,26 @@ import * as SharedHostName from "./cluster/SharedHostName.ts"
  */
 const loggedBy = perOwner("ringWarnings", (): Array<string> => [])
 
-const remembered = 16
+const maxRemembered = 16
 
 /** Warns once for all clients of a process, because some programs make a client for each request. */
 const once = (id: string, warning: Effect.Effect<void>): Effect.Effect<void> =>
   Effect.clockWith((clock) => {
     const logged = loggedBy(clock)
     if (logged.includes(id)) return Effect.void
-    if (logged.push(id) > remembered) logged.shift()
+    if (logged.push(id) > maxRemembered) logged.shift()
     return warning
   })
 
 /** Warns if the option `replicas` contradicts the nodes file. */
-export const ofOption = (nodes: NodeList.NodeList, option: number | undefined): Effect.Effect<void> => {
+export const replicasOverridden = (nodes: NodeList.NodeList, option: number | undefined): Effect.Effect<void> => {
   if (!NodeList.isOverridden(nodes, option)) return Effect.void
   const text = `GhostDB uses the option replicas: ${option}, but the nodes file has ${nodes.replicas}. Clients that go by the file have most keys on other nodes: remove the option`
   return once(`${nodes[0]} ${text}`, Effect.logWarning(text))
 }
 
 /** Warns that the other clients of a node use a different ring. `own` and `others` are the ids of the two rings. */
-export const ofOthers = (node: string, own: string, others: string): Effect.Effect<void> =>
+export const ringDiffers = (node: string, own: string, others: string): Effect.Effect<void> =>
   once(
     `${own} ${others}`,
     Effect.logWarning(
@@ -39,7 +39,7 @@ export const ofOthers = (node: string, own: string, others: string): Effect.Effe
   )
 
 /** Warns that a node's host name leads to more than one node. `mistake` describes what was found. */
-export const ofSharedName = (node: string, mistake: string): Effect.Effect<void> =>
+export const hostNameIsShared = (node: string, mistake: string): Effect.Effect<void> =>
   once(
     `${node} ${mistake}`,
     Effect.annotateLogs(Effect.logWarning(`GhostDB: the name ${node} ${mistake}. ${SharedHostName.advice}`), { node })

@@ -1,7 +1,8 @@
 /**
- * Tracks the owners (the nodes that the ring chooses for keys) that a client cannot reach. Each request to a fallback
- * node, which serves in an owner's place, carries this information. `server/handoff/README.md` explains the protocol.
- * All times are milliseconds of the monotonic clock.
+ * Tracks the nodes that a client cannot reach. A key's **owner** is its node on the ring, and a **fallback node**
+ * serves the key while the owner is dead. Each request to a fallback node names the absent owners, each with its
+ * **term**: the number that the fallback node has given to this absence. An owner's return begins a new term, so an
+ * outdated term shows that the client has missed a return. Times are milliseconds of the monotonic clock.
  */
 import type * as Clock from "effect/Clock"
 import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../../core/model/FallbackFields.ts"
@@ -14,10 +15,7 @@ import { isTimeout } from "./Handshake.ts"
 import * as Routing from "./Routing.ts"
 import type { StateRef } from "./StateRef.ts"
 
-/**
- * An owner's current term on each fallback node. A term is the number that a fallback node gives to one absence of the
- * owner, and it changes whenever the owner returns.
- */
+/** One owner's term on each fallback node, by that node's address. */
 export type Terms = Map<string, number>
 
 export interface Absence {
@@ -26,17 +24,14 @@ export interface Absence {
   /** Since when the owner has refused connections; undefined while it is live or silent. */
   downAt?: number | undefined
   /**
-   * Whether a fallback node has reported a return of the owner (a new term), and the client has since tried the owner
-   * in vain without being refused. If so, the recorded reason for the owner's death may be out of date. The report alone
-   * does not count: a fallback node's own return also begins a term, and it drops its entries if the owner may run.
+   * Whether a fallback node has reported a new term, and the client's next try of the owner has failed without being
+   * refused. The owner may then be running, whatever its recorded cause of death says. A new term alone does not set
+   * this: a fallback node's own return also begins a term, and that node drops its entries if the owner may be running.
    */
   mayBeBack?: boolean
   /** The terms that this client sends with its requests to the fallback nodes. */
   readonly terms: Terms
-  /**
-   * Terms that began while the owner counted as dead. They move to `terms` once the client has tried to reach the owner
-   * again.
-   */
+  /** Terms that began while the owner counted as dead. They move to `terms` after the next try to reach the owner. */
   readonly newTerms: Terms
   /** The nodes that this client has asked in the owner's place. */
   readonly fallbacks: Set<string>
@@ -45,7 +40,7 @@ export interface Absence {
 export interface Absences {
   readonly of: (owner: string) => Absence
   /** For how long a node has counted as dead; undefined if it is live. */
-  readonly awayFor: (node: string) => number | undefined
+  readonly deadFor: (node: string) => number | undefined
   /** The time since which a dead node is assumed to have accepted no writes; undefined if it may still accept some. */
   readonly idleSince: (node: string) => number | undefined
   /** Records that the node has answered a command that began at `startedAt`. */
@@ -54,13 +49,13 @@ export interface Absences {
    * Records a `NewTerm` redirect, by which the fallback node `node` says that an owner has returned. Returns whether an
    * owner that counts as dead may be back, in which case the client must try to reach it.
    */
-  readonly newTerm: (node: string, redirect: Extract<Redirect, { _tag: "NewTerm" }>) => boolean
+  readonly recordNewTerm: (node: string, redirect: Extract<Redirect, { _tag: "NewTerm" }>) => boolean
   /**
    * Extends `protocol` so that its requests tell the node `to` which dead owners it stands in for: the owners of `key`,
    * or all dead nodes if there is no key. Returns `protocol` unchanged if there are none, or if the node does not
    * record what is written in an owner's place.
    */
-  readonly protocolFor: (protocol: Protocol, to: ClusterState.NodeState, key?: string) => Protocol
+  readonly withAbsentOwners: (protocol: Protocol, to: ClusterState.NodeState, key?: string) => Protocol
   /** Extends `protocol` so that its requests tell `node` that it stands in for these owners. */
   readonly inPlaceOf: (owners: ReadonlyArray<string>, protocol: Protocol, node: string) => Protocol
 }
@@ -87,7 +82,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
   ref.onChange(({ nodes }, { nodes: before }) => {
     for (const state of nodes.since(before)) {
       const { death, node } = state
-      if (ClusterState.isDown(state)) of(node).downAt ??= Fibers.now(clock)
+      if (ClusterState.refusesConnections(state)) of(node).downAt ??= Fibers.now(clock)
       else if (absences.has(node)) of(node).downAt = undefined
       if (death !== undefined) of(node).diedAt ??= Fibers.now(clock)
       else if (absences.has(node)) Object.assign(of(node), { diedAt: undefined, mayBeBack: false })
@@ -98,7 +93,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     }
   })
 
-  const awayFor = (node: string): number | undefined => {
+  const deadFor = (node: string): number | undefined => {
     const diedAt = absences.get(node)?.diedAt
     return diedAt === undefined ? undefined : Fibers.now(clock) - diedAt
   }
@@ -109,8 +104,8 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     const waited = hasTimedOut(state) ? Math.min(attemptTimeout, deadline) : 0
     return {
       sinceHeard: Math.min(maxAge, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity)),
-      sinceLost: (awayFor(owner) ?? 0) + waited,
-      isDown: ClusterState.isDown(state) && of(owner).mayBeBack !== true
+      sinceLost: (deadFor(owner) ?? 0) + waited,
+      isDown: ClusterState.refusesConnections(state) && of(owner).mayBeBack !== true
     }
   }
 
@@ -122,7 +117,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
   return {
     of,
     inPlaceOf,
-    awayFor,
+    deadFor,
     // A node that has timed out may still serve other clients, so `"whenDown"` counts only from a refused connection.
     // The default counts from any death, so that a lost machine does not make a returning owner hide its entries (a
     // quarantine).
@@ -130,17 +125,17 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     answered: (node, startedAt) => {
       if (startedAt > (answeredAt.get(node) ?? -Infinity)) answeredAt.set(node, startedAt)
     },
-    newTerm: (node, { age, owner, term }) => {
+    recordNewTerm: (node, { age, owner, term }) => {
       if (!ref.current.nodes.has(owner)) return false
       const absence = of(owner)
-      const away = awayFor(owner)
+      const away = deadFor(owner)
       // The attempt that found the owner dead began up to `attemptTimeout` before its death was recorded.
       const mayBeBack = away !== undefined && age <= away + attemptTimeout && absence.terms.get(node) !== term
       const terms = mayBeBack ? absence.newTerms : absence.terms
       terms.set(node, term)
       return mayBeBack
     },
-    protocolFor: (protocol, { fences, node }, key) => {
+    withAbsentOwners: (protocol, { fences, node }, key) => {
       const state = ref.current
       if (state.counts.dead === 0 || fences === false || protocol.dialect === "raft") return protocol
       const owners =

@@ -16,11 +16,11 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 /** A node's clock. Times from before and after a restart or pause (another incarnation) cannot be compared. */
 export type Reading = Pick<Status, "clock" | "incarnation">
 
-/** Both clocks are read again up to so many times, since one pair of readings may have been held up. */
-const repeats = 3
+/** Both clocks are read again at most this many times, since one pair of readings may have been delayed. */
+const maxRepeats = 3
 
-/** No repeat begins after so many milliseconds, since old values are served until the hints arrive. */
-const patience = 100
+/** No repeat begins after this many milliseconds, since old values are served until the hints arrive. */
+const repeatWithin = 100
 
 /**
  * Nodes on one machine share their clock. Two clocks count as one if no reading contradicts that, and the bound is
@@ -29,29 +29,29 @@ const patience = 100
 const sameClock = 10
 
 /**
- * The most milliseconds by which the owner's clock is ahead of the fallback node's, or undefined if a node tells no
- * time. `first` is a reading of the fallback node's clock.
+ * An upper bound for the milliseconds by which the owner's clock is ahead of the fallback node's, or undefined if a
+ * node reports no time. `first` is a reading of the fallback node's clock.
  */
-export const atMost = Effect.fnUntraced(function* (
+export const upperBound = Effect.fnUntraced(function* (
   first: Reading,
   readFallback: Effect.Effect<Reading, Fault>,
   readOwner: Effect.Effect<Reading, Fault>,
   clock: Clock.Clock
 ): Effect.fn.Return<number | undefined, Fault> {
   if (first.clock === undefined) return undefined
-  const until = Fibers.now(clock) + patience
+  const until = Fibers.now(clock) + repeatWithin
   const { clock: ownerTime, incarnation } = yield* readOwner
   if (ownerTime === undefined) return undefined
-  let [least, most, latest] = [-Infinity, ownerTime - first.clock, ownerTime]
-  for (let done = 0; done < repeats && Fibers.now(clock) < until; done++) {
+  let [lower, upper, lastOwnerTime] = [-Infinity, ownerTime - first.clock, ownerTime]
+  for (let done = 0; done < maxRepeats && Fibers.now(clock) < until; done++) {
     const fallback = yield* Effect.orElseSucceed(readFallback, (): Reading => ({}))
     if (fallback.clock === undefined || fallback.incarnation !== first.incarnation) break
-    least = Math.max(least, latest - fallback.clock)
+    lower = Math.max(lower, lastOwnerTime - fallback.clock)
     const owner = yield* readOwner
     if (owner.clock === undefined || owner.incarnation !== incarnation) return undefined
-    latest = owner.clock
-    most = Math.min(most, latest - fallback.clock)
-    if (least <= 0 && 0 <= most && most < sameClock) return 0
+    lastOwnerTime = owner.clock
+    upper = Math.min(upper, lastOwnerTime - fallback.clock)
+    if (lower <= 0 && 0 <= upper && upper < sameClock) return 0
   }
-  return most
+  return upper
 })

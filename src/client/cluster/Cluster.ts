@@ -1,6 +1,7 @@
 /**
- * Assembles a client's view of its nodes from its parts: their state, the first ping of each (the handshake), the
- * revival of dead nodes, the handoff of the writes that those have missed, and the search for a raft leader.
+ * Assembles a client's view of its nodes from its parts: their state, the first ping of each (the handshake), failure
+ * detection, the revival of dead nodes, the hinted handoff of the writes that a dead node has missed, and the search
+ * for a raft leader. A node's **dialect** is its version of GhostDB's protocol: `v1`, `v2` or `raft`.
  */
 
 import * as Clock from "effect/Clock"
@@ -35,32 +36,30 @@ export interface Cluster
     Revival.Revival,
     LeaderSearch.LeaderSearch,
     FallbackWrites.FallbackWrites,
-    FailureDetector.Suspicion,
-    Pick<HandoffClient.Handoff, "deliver" | "overtake">,
+    FailureDetector.FailureDetector,
+    Pick<HandoffClient.Handoff, "deliverHints" | "dropOutdatedCopies">,
     Pick<RetryDelays.Delays, "delay">,
-    Pick<AbsentOwners.Absences, "answered" | "protocolFor"> {
+    Pick<AbsentOwners.Absences, "answered" | "withAbsentOwners"> {
   readonly state: StateRef.StateRef
   /** The ring of `state`, without the dead nodes whose keys have failed over. */
   readonly ring: Effect.Effect<Ring>
   readonly ringChanges: RingChanges
-  readonly names: NameFaults
-  /**
-   * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader
-   * until it confirms that.
-   */
+  /** The nodes whose host name leads to several servers, and listeners for such findings. */
+  readonly sharedHostNames: NameFaults
+  /** Records a lost, refused or silent connection. The node may have restarted, so it must confirm that it leads. */
   readonly disconnected: (node: string) => Effect.Effect<void>
   /**
-   * Records that an idle connection to the node was closed. A restart of the node could go unnoticed without a
-   * connection, so the node is asked again whether it is the raft leader and whether it can refuse outdated loads.
+   * Records that the client has closed an idle connection. The node could now restart or be upgraded unnoticed, so it
+   * is asked again whether it is the raft leader, and whether it has fences (can refuse outdated loads).
    */
-  readonly unwatched: (node: string) => Effect.Effect<void>
+  readonly closedIdle: (node: string) => Effect.Effect<void>
   /** Takes a new list of nodes, and closes the connections to nodes that are not in it. */
   readonly reload: (nodes: ReadonlyArray<string>, replicas: number) => Effect.Effect<void>
   /** The current topology, then its changes. A slow consumer gets only the latest. */
   readonly topology: Stream.Stream<Topology>
 }
 
-/** The cluster of `nodes`. Revival runs until the scope closes. */
+/** Makes the cluster of `nodes`. `role` says how to report a differing ring or a shared host name. */
 export const make = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
   transport: Connections,
@@ -80,46 +79,47 @@ export const make = Effect.fnUntraced(function* (
     return current
   })
   const { connections, delay } = yield* RetryDelays.make(transport)
-  const rings = yield* RingCheck.make(ref, connections, role)
+  const ringCheck = yield* RingCheck.make(ref, connections, role)
   const ringChanges = RingReports.make(ref)
-  const nameChecks = yield* SharedHostName.make(connections, role.onSharedName)
-  const handshake = yield* Handshake.make(ref, rings, connections, settings)
+  const hostNameChecks = yield* SharedHostName.make(connections, role.onSharedName)
+  const handshake = yield* Handshake.make(ref, ringCheck, connections, settings)
   const absences = AbsentOwners.make(ref, settings, clock)
   yield* Heartbeats.start(ref, absences, connections, settings)
   const handoff = HandoffClient.make(ref, absences, handshake, connections, settings, clock)
   const revival = yield* Revival.make(ref, handshake, absences, handoff, connections, settings)
-  const suspicion = yield* FailureDetector.make(ref, handshake, connections, settings)
-  const leaderSearch = yield* LeaderSearch.make(ref, handshake, revival, suspicion, connections, settings)
+  const detector = yield* FailureDetector.make(ref, handshake, connections, settings)
+  const leaderSearch = yield* LeaderSearch.make(ref, handshake, revival, detector, connections, settings)
   return {
     state: ref,
     ring,
     ringChanges,
-    names: nameChecks,
+    sharedHostNames: hostNameChecks,
     ...handshake,
     answered: (node, startedAt) => {
       absences.answered(node, startedAt)
-      rings.used(startedAt)
-      nameChecks.used(node, startedAt)
+      ringCheck.onAnswered(startedAt)
+      hostNameChecks.onAnswered(node, startedAt)
     },
-    protocolFor: absences.protocolFor,
-    deliver: handoff.deliver,
-    overtake: handoff.overtake,
+    withAbsentOwners: absences.withAbsentOwners,
+    deliverHints: handoff.deliverHints,
+    dropOutdatedCopies: handoff.dropOutdatedCopies,
     ...revival,
     ...leaderSearch,
-    ...suspicion,
+    ...detector,
     delay,
     ...(yield* FallbackWrites.make(ref, connections, settings)),
     disconnected: (node) =>
-      ref.update((self) => ClusterState.disconnected(ClusterState.mayBeUpgraded(self, node), node)),
-    unwatched: (node) => ref.update((self) => ClusterState.leaderLost(ClusterState.mayBeUpgraded(self, node), node)),
+      ref.update((self) => ClusterState.disconnected(ClusterState.forgetLackOfFences(self, node), node)),
+    closedIdle: (node) =>
+      ref.update((self) => ClusterState.leaderLost(ClusterState.forgetLackOfFences(self, node), node)),
     reload: Effect.fnUntraced(function* (nodes, replicas) {
       const { after, before } = yield* ref.update((self, now) =>
         ClusterState.reloaded(self, nodes, { replicas, dialect, now })
       )
       ringChanges.reloaded(before.ring, after.ring)
-      rings.reloaded()
+      ringCheck.reloaded()
       for (const node of after.nodes.removedSince(before.nodes)) {
-        nameChecks.forget(node)
+        hostNameChecks.forget(node)
         yield* connections.release(node)
       }
     }),

@@ -1,4 +1,8 @@
-/** Decides what a failure means: whether the node is dead, is suspect, or has done nothing wrong. */
+/**
+ * Decides what a failed command means for its node. A node that cannot be reached is dead at once. After a reset, a
+ * timeout or a bad reply, the node is pinged, and is dead if the ping fails too. If it answers, it is **suspect**: it
+ * is dead only after `failureThreshold` failed commands in a row.
+ */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -23,26 +27,23 @@ import type { StateRef } from "./StateRef.ts"
  */
 export type FailureVerdict = "dead" | "suspect" | "local" | "retry" | "redirect"
 
-export interface Suspicion extends Pick<Verdicts, "suspect"> {
+export interface FailureDetector extends Pick<Verdicts, "suspect"> {
   /**
    * The nodes on which a command has failed or timed out, and no command has succeeded since. The next success on such
    * a node must be reported with `succeeded`.
    */
   readonly suspects: ReadonlySet<string>
-  /**
-   * Whether an attempt on the node timed out, and nothing has arrived from it since, not even the answer to the ping
-   * that `unanswered` has sent.
-   */
+  /** Whether an attempt on the node timed out, and nothing has arrived from it since, not even a ping's answer. */
   readonly isSilent: (node: string) => boolean
   readonly succeeded: (node: string) => Effect.Effect<void>
-  /** A probe succeeded, so the node is not silent. Its failures stand, since other commands may still fail. */
+  /** A test request succeeded, so the node is not silent. Its failures still count, since commands may still fail. */
   readonly probed: (node: string) => Effect.Effect<void>
   /**
    * An attempt on the node timed out. A ping is sent in parallel to the command's next attempt. If that also times out,
    * and no late reply arrives meanwhile, the node is dead, and all attempts in flight on it end. Does not wait for the
    * ping.
    */
-  readonly unanswered: (node: string) => Effect.Effect<void>
+  readonly attemptTimedOut: (node: string) => Effect.Effect<void>
   /**
    * A command failed on the node, including all retries. `dialectUsed` is the dialect of the last attempt, if it was
    * known. If this waits for a ping, the ping ends by `deadline`, in milliseconds of the monotonic clock.
@@ -54,33 +55,29 @@ export interface Suspicion extends Pick<Verdicts, "suspect"> {
     deadline: number
   ) => Effect.Effect<FailureVerdict>
   /**
-   * Like {@link Suspicion.failed}, for a command that goes on retrying unless the node is dead. Its failure counts only
-   * if it is the one that reaches `failureThreshold`.
+   * Like `failed`, for a command that goes on retrying unless the node is dead. Its failure counts only if it is the
+   * one that reaches `failureThreshold`.
    */
-  readonly failedSoFar: Suspicion["failed"]
-  /** The command's deadline passed between attempts on the node: like {@link Suspicion.failed}, but without a ping. */
-  readonly timedOut: (node: string, fault: Fault) => Effect.Effect<void>
+  readonly failedSoFar: FailureDetector["failed"]
+  /** Like `failed`, but sends no ping, as when the command's deadline has passed between attempts on the node. */
+  readonly failedWithoutPing: (node: string, fault: Fault) => Effect.Effect<void>
 }
 
-/**
- * Makes the failure detector. It applies the transitions of `ClusterState` to failed nodes, and pings a node where the
- * failure alone does not show whether it is dead.
- */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   handshake: Handshake,
   connections: Connections,
   settings: Settings
-): Effect.fn.Return<Suspicion, never, Scope.Scope> {
+): Effect.fn.Return<FailureDetector, never, Scope.Scope> {
   const verdicts = makeVerdicts(ref, connections, settings)
   const suspects = new Set<string>()
   ref.onChange(({ nodes }, { nodes: before }) => {
     for (const { consecutiveFailures, node } of nodes.since(before)) if (consecutiveFailures > 0) suspects.add(node)
     for (const node of nodes.removedSince(before)) suspects.delete(node)
   })
-  const checks = yield* makeChecks(ref, handshake, connections, settings, verdicts, suspects)
+  const checks = yield* makeSilenceChecks(ref, handshake, connections, settings, verdicts, suspects)
   const { markDead, suspect } = verdicts
-  const suspectIfLast: Verdicts["suspect"] = (node, fault) =>
+  const suspectIfAtThreshold: Verdicts["suspect"] = (node, fault) =>
     Effect.suspend(() => {
       const before = ref.current.nodes.get(node)?.consecutiveFailures ?? 0
       return before + 1 >= settings.failureThreshold ? suspect(node, fault) : Effect.succeed("suspect" as const)
@@ -96,10 +93,10 @@ export const make = Effect.fnUntraced(function* (
         return ref.update((self) => ClusterState.succeeded(self, node))
       }),
     probed: (node) => Effect.sync(() => checks.answered(node)),
-    unanswered: checks.start,
+    attemptTimedOut: checks.start,
     failed: makeFailed(ref, handshake, verdicts),
-    failedSoFar: makeFailed(ref, handshake, { markDead, suspect: suspectIfLast }),
-    timedOut: (node, fault) =>
+    failedSoFar: makeFailed(ref, handshake, { markDead, suspect: suspectIfAtThreshold }),
+    failedWithoutPing: (node, fault) =>
       Effect.suspend(() => {
         const faultClass = ClusterState.classify(fault)
         if (faultClass === "down") return Effect.asVoid(markDead(node, fault))
@@ -114,9 +111,9 @@ interface Verdicts {
   readonly suspect: (node: string, fault: Fault) => Effect.Effect<"dead" | "suspect">
 }
 
-/** Applies the transitions of a node's state. If a transition marks the node dead, all attempts on the node end. */
+/** Counts failures in the cluster's state. When a node becomes dead, all attempts in flight on it are ended. */
 const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThreshold }: Settings): Verdicts => {
-  const kill = (node: string, transition: Parameters<StateRef["update"]>[0]) =>
+  const applyFailure = (node: string, transition: Parameters<StateRef["update"]>[0]) =>
     Effect.flatMap(ref.update(transition), ({ after, before }) => {
       const live = ClusterState.isLive(after, node)
       return !live && ClusterState.isLive(before, node) ? Effect.as(interrupt(node), live) : Effect.succeed(live)
@@ -124,12 +121,12 @@ const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThresh
   return {
     markDead: (node, fault) =>
       Effect.as(
-        kill(node, (self, now) => ClusterState.died(self, node, fault, now)),
+        applyFailure(node, (self, now) => ClusterState.died(self, node, fault, now)),
         "dead"
       ),
     suspect: (node, fault) =>
       Effect.map(
-        kill(node, (self, now) => ClusterState.suspected(self, node, fault, failureThreshold, now)),
+        applyFailure(node, (self, now) => ClusterState.suspected(self, node, fault, failureThreshold, now)),
         (live) => (live ? "suspect" : "dead")
       )
   }
@@ -141,38 +138,34 @@ const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThresh
  */
 const refusalsOfDialect: ReadonlySet<number | undefined> = new Set([400, 404])
 
-/** {@link Suspicion.failed} */
-const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: Verdicts): Suspicion["failed"] => {
+const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: Verdicts): FailureDetector["failed"] => {
   /**
    * Pings the node after a failed command. If the node's dialect differs from `dialectUsed`, that explains the failure:
    * the new dialect is recorded, and the verdict is `retry`. Otherwise `onSame` gives the verdict, or `onFailure` if
    * the ping fails.
    */
-  const check = (
+  const pingAndCompareDialect = (
     node: string,
     dialectUsed: Dialect | undefined,
     deadline: number,
-    {
-      onFailure,
-      onSame
-    }: {
+    verdicts: {
       readonly onFailure: (fault: PingFault) => Effect.Effect<FailureVerdict>
       readonly onSame: Effect.Effect<FailureVerdict>
     }
   ) =>
     Effect.matchEffect(ping(node, deadline), {
-      onFailure,
+      onFailure: verdicts.onFailure,
       onSuccess: (dialect) =>
         dialectUsed === dialect
-          ? onSame
+          ? verdicts.onSame
           : Effect.as(
               ref.update((self) => ClusterState.dialectKnown(self, node, dialect)),
               "retry" as const
             )
     })
 
-  const checkSuspect = (node: string, fault: Fault, dialectUsed: Dialect | undefined, deadline: number) =>
-    check(node, dialectUsed, deadline, {
+  const judgeSuspect = (node: string, fault: Fault, dialectUsed: Dialect | undefined, deadline: number) =>
+    pingAndCompareDialect(node, dialectUsed, deadline, {
       onFailure: (reason) => {
         // A node that refuses the ping is alive. If there was not enough time to send the ping or to answer it, its
         // failure proves nothing.
@@ -198,12 +191,12 @@ const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: V
           )
         case "refusal":
           return dialectUsed !== undefined && refusalsOfDialect.has(fault.status)
-            ? check(node, dialectUsed, deadline, { onFailure: () => local, onSame: local })
+            ? pingAndCompareDialect(node, dialectUsed, deadline, { onFailure: () => local, onSame: local })
             : local
         case "local":
           return local
         case "suspect":
-          return checkSuspect(node, fault, dialectUsed, deadline)
+          return judgeSuspect(node, fault, dialectUsed, deadline)
       }
     })
 }
@@ -211,7 +204,7 @@ const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: V
 const local: Effect.Effect<FailureVerdict> = Effect.succeed("local")
 
 /** A node that is being pinged because an attempt on it timed out. */
-interface Check {
+interface SilenceCheck {
   readonly startedAt: number
   /** The number of the node's replies when the check began. */
   readonly replies: number
@@ -219,60 +212,52 @@ interface Check {
   answered: boolean
 }
 
-interface Checks extends Pick<Suspicion, "isSilent"> {
+interface SilenceChecks extends Pick<FailureDetector, "isSilent"> {
   readonly answered: (node: string) => void
-  /** {@link Suspicion.unanswered} */
   readonly start: (node: string) => Effect.Effect<void>
 }
 
-/**
- * Makes the checks that ping a node after an attempt on it has timed out. At most one check runs for each node at a
- * time, in a fiber of the scope.
- */
-const makeChecks = Effect.fnUntraced(function* (
+/** Makes the checks, of which at most one runs for each node at a time, in a fiber of the scope. */
+const makeSilenceChecks = Effect.fnUntraced(function* (
   ref: StateRef,
   { ping }: Handshake,
   connections: Connections,
   settings: Settings,
   { markDead }: Verdicts,
   suspects: Set<string>
-): Effect.fn.Return<Checks, never, Scope.Scope> {
+): Effect.fn.Return<SilenceChecks, never, Scope.Scope> {
   const scope = yield* Effect.scope
   const clock = yield* Clock.Clock
   const replies = repliesOf(connections)
-  const checks = new Map<string, Check>()
+  const checks = new Map<string, SilenceCheck>()
 
   /**
-   * The node's running check, unless its time limit has passed. The limit applies only if the transport isolates
-   * callers, as on Cloudflare Workers: there a check may be dropped with the request that started it, and is then never
-   * removed from `checks`.
+   * The node's running check. On Cloudflare Workers (`isolatesCallers`), a check may be dropped with the request that
+   * started it, and is then never removed from `checks`. So there it counts only until its time limit.
    */
-  const current = (node: string): Check | undefined => {
+  const runningCheck = (node: string): SilenceCheck | undefined => {
     const check = checks.get(node)
     if (check === undefined || connections.isolatesCallers !== true) return check
     return Fibers.now(clock) < check.startedAt + pingTimeout(settings) ? check : undefined
   }
 
   // A node that sends other replies but no answer to the ping is slow, not silent: ping it again.
-  const run = (node: string, check: Check) => {
-    const goesOn = () => !check.answered && ClusterState.isLive(ref.current, node)
+  const run = (node: string, check: SilenceCheck) => {
+    const isUndecided = () => !check.answered && ClusterState.isLive(ref.current, node)
     const ask = (): Effect.Effect<unknown> =>
       Effect.catch(ping(node, Infinity), (fault) => {
-        if (!isTimeout(fault) || !goesOn()) return Effect.void
+        if (!isTimeout(fault) || !isUndecided()) return Effect.void
         return fault.isSilence ? markDead(node, fault) : ask()
       })
-    return ask().pipe(
-      Effect.ensuring(
-        Effect.sync(() => {
-          if (checks.get(node) === check) checks.delete(node)
-        })
-      )
-    )
+    const forget = Effect.sync(() => {
+      if (checks.get(node) === check) checks.delete(node)
+    })
+    return Effect.ensuring(ask(), forget)
   }
 
   return {
     isSilent: (node) => {
-      const check = current(node)
+      const check = runningCheck(node)
       return check !== undefined && !check.answered && replies(node) === check.replies
     },
     answered: (node) => {
@@ -281,7 +266,7 @@ const makeChecks = Effect.fnUntraced(function* (
     },
     start: (node) =>
       Effect.suspend(() => {
-        if (current(node) !== undefined || !ClusterState.isLive(ref.current, node)) return Effect.void
+        if (runningCheck(node) !== undefined || !ClusterState.isLive(ref.current, node)) return Effect.void
         const check = { startedAt: Fibers.now(clock), replies: replies(node), answered: false }
         checks.set(node, check)
         suspects.add(node)

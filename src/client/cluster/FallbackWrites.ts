@@ -19,12 +19,12 @@ import type { StateRef } from "./StateRef.ts"
 
 export interface FallbackWrites {
   /** Called before a write to a fallback node. */
-  readonly writing: (key: string, node: string) => void
+  readonly recordFallbackWrite: (key: string, node: string) => void
   /**
    * Starts deleting the outdated copies on fallback nodes, if the topology has changed. Commands run this on transports
    * that allow no work in the background (`isolatesCallers`).
    */
-  readonly cleanInPassing: Effect.Effect<void>
+  readonly deleteCopiesIfDue: Effect.Effect<void>
 }
 
 /** A write on a fallback node. A later write of the key on the same node replaces it. */
@@ -42,12 +42,12 @@ const concurrency = 64
  * node took a later write. `writes` has the latest write last. Writes on raft members are left out, since a delete
  * there would apply to the whole cluster.
  */
-const strays = (
+const outdatedCopies = (
   self: ClusterState.ClusterState,
   key: string,
   writes: ReadonlyArray<FallbackWrite>
 ): ReadonlyArray<FallbackWrite> => {
-  const serving = Routing.route(self, key, false)
+  const serving = Routing.firstLiveOwner(self, key)
   if (typeof serving !== "object") return []
   return writes.filter(({ node }, at) => {
     const state = self.nodes.get(node)
@@ -74,11 +74,12 @@ export const make = Effect.fnUntraced(function* (
       else written.set(key, others)
     })
 
-  const clean = (key: string, write: FallbackWrite) =>
+  const deleteCopy = (key: string, write: FallbackWrite) =>
     Effect.suspend(() => {
       const state = ref.current
       const dialect = state.nodes.get(write.node)?.dialect
-      if (dialect === undefined || !strays(state, key, written.get(key) ?? []).includes(write)) return Effect.void
+      if (dialect === undefined || !outdatedCopies(state, key, written.get(key) ?? []).includes(write))
+        return Effect.void
       const deadline = Fibers.now(clock) + attemptTimeout * headroom
       return request(connections, write.node, Dialects.protocols[dialect].delete(key), deadline).pipe(
         Effect.andThen(forget(key, write)),
@@ -86,26 +87,28 @@ export const make = Effect.fnUntraced(function* (
       )
     })
 
-  const deleteStrays = Effect.suspend(() => {
+  const deleteOutdatedCopies = Effect.suspend(() => {
     const state = ref.current
-    const found = [...written].flatMap(([key, writes]) => strays(state, key, writes).map((write) => ({ key, write })))
-    return Effect.forEach(found, ({ key, write }) => clean(key, write), { concurrency, discard: true })
+    const found = [...written].flatMap(([key, writes]) =>
+      outdatedCopies(state, key, writes).map((write) => ({ key, write }))
+    )
+    return Effect.forEach(found, ({ key, write }) => deleteCopy(key, write), { concurrency, discard: true })
   })
   /** The topology when outdated copies were last deleted. Until it changes, no owner can have returned. */
-  let cleaned: ClusterState.TopologyView | undefined
-  const isDue = ({ view }: ClusterState.ClusterState) => written.size > 0 && view !== cleaned
+  let cleanedView: ClusterState.TopologyView | undefined
+  const isDue = ({ view }: ClusterState.ClusterState) => written.size > 0 && view !== cleanedView
   const cleanNow = Effect.suspend(() => {
-    cleaned = ref.current.view
-    return deleteStrays
+    cleanedView = ref.current.view
+    return deleteOutdatedCopies
   })
   if (connections.isolatesCallers !== true) {
     yield* ref.until(isDue).pipe(Effect.andThen(cleanNow), Effect.forever, Fibers.forkScoped)
   }
   return {
-    cleanInPassing: Effect.suspend(() =>
+    deleteCopiesIfDue: Effect.suspend(() =>
       isDue(ref.current) ? Effect.asVoid(Effect.forkDetach(Effect.interruptible(cleanNow))) : Effect.void
     ),
-    writing: (key, node) => {
+    recordFallbackWrite: (key, node) => {
       const others = written.get(key)?.filter((write) => write.node !== node) ?? []
       // The key is deleted first so that it becomes the newest: a map keeps the order of insertion.
       written.delete(key)

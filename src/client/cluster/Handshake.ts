@@ -19,9 +19,7 @@ import type { RingCheck } from "./RingCheck.ts"
 import type { StateRef } from "./StateRef.ts"
 
 export interface PingFault extends Fault {
-  /**
-   * Whether the ping timed out and the node has sent nothing since it began, not even the reply to an older request.
-   */
+  /** Whether the ping timed out, and the node has sent nothing since it began, not even an older request's reply. */
   readonly isSilence: boolean
 }
 
@@ -43,7 +41,7 @@ export interface Handshake {
 /** Pings over `connections`. A configured dialect applies to all nodes, whatever they answer. */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
-  rings: RingCheck,
+  ringCheck: RingCheck,
   connections: Connections,
   settings: Settings
 ): Effect.fn.Return<Handshake, never, Scope.Scope> {
@@ -55,12 +53,12 @@ export const make = Effect.fnUntraced(function* (
     ...fault,
     isSilence: isTimeout(fault) && replies(node) === before
   })
-  /** For each node that is being pinged, the number of its replies before the ping. */
-  const before = new Map<string, number>()
-  const bounds = {
+  /** For each node that is being pinged, its count of replies when the ping began. */
+  const repliesBeforePing = new Map<string, number>()
+  const limits = {
     timeout,
     isolated: connections.isolatesCallers === true,
-    timedOut: (node: string) => Exit.fail(pingFault(node, before.get(node) ?? 0, silent(attemptTimeout))),
+    timedOut: (node: string) => Exit.fail(pingFault(node, repliesBeforePing.get(node) ?? 0, noReply(attemptTimeout))),
     late: Exit.fail<PingFault>({
       reason: "Deadline",
       detail: "no answer to a ping before the command's deadline",
@@ -74,8 +72,8 @@ export const make = Effect.fnUntraced(function* (
     work: (node, endsAt) =>
       Effect.suspend(() => {
         const count = replies(node)
-        before.set(node, count)
-        const greeted = rings.exchange(
+        repliesBeforePing.set(node, count)
+        const greeted = ringCheck.exchange(
           node,
           (announcement) =>
             request(connections, node, Dialects.greetWith(announcement), endsAt - grace, { urgent: true }),
@@ -85,18 +83,12 @@ export const make = Effect.fnUntraced(function* (
           onFailure: (fault) => Effect.fail(pingFault(node, count, fault)),
           onSuccess: (greeting) =>
             Effect.as(
-              ref.update((self) => ClusterState.greeted(self, node, greeting)),
+              ref.update((self) => ClusterState.capabilitiesKnown(self, node, greeting)),
               configured === "auto" ? greeting.dialect : configured
             )
         })
-      }).pipe(
-        Effect.ensuring(
-          Effect.sync(() => {
-            before.delete(node)
-          })
-        )
-      ),
-    ...bounds
+      }).pipe(Effect.ensuring(Effect.sync(() => repliesBeforePing.delete(node)))),
+    ...limits
   })
   // Thousands of commands may wait for a node's first answer: update the state only once.
   const firstPings = yield* SharedWork.make<Protocol.Protocol, Fault>({
@@ -107,7 +99,7 @@ export const make = Effect.fnUntraced(function* (
           Dialects.protocols[dialect]
         )
       ),
-    ...bounds
+    ...limits
   })
   return {
     ping: pings.run,
@@ -143,7 +135,7 @@ export const headroom = 1.25
 export const pingTimeout = ({ attemptTimeout, deadline }: Settings): number =>
   Math.max(attemptTimeout * headroom * 2, deadline) + attemptTimeout * (headroom - 1)
 
-const silent = (attemptTimeout: number): Fault => ({
+const noReply = (attemptTimeout: number): Fault => ({
   reason: "AttemptTimeout",
   detail: `no reply in ${attemptTimeout} ms`
 })

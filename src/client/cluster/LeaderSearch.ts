@@ -1,4 +1,8 @@
-/** The search for the leader of a raft cluster, and the lease during which reads go to it. */
+/**
+ * Searches for the leader of a raft cluster, and renews the lease during which reads go to it. Members name their
+ * leader by its raft address, whose port is not that of HTTP, so the address alone does not identify a node. A search
+ * therefore polls the members, and then sends the candidates `nodeSize`, a command that only a leader answers.
+ */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -11,7 +15,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as SharedWork from "../../core/runtime/SharedWork.ts"
 import type { Connections } from "../transport/Transport.ts"
 import * as ClusterState from "./ClusterState.ts"
-import type { Suspicion } from "./FailureDetector.ts"
+import type { FailureDetector } from "./FailureDetector.ts"
 import { type Handshake, headroom } from "./Handshake.ts"
 import { type Contender, hostOf, isBelieved, shortestElection } from "./LeaderVotes.ts"
 import { request } from "./ownRequest.ts"
@@ -47,7 +51,7 @@ export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   handshake: Handshake,
   { probeDead }: Revival,
-  { isSilent, timedOut, unanswered }: Suspicion,
+  detector: FailureDetector,
   connections: Connections,
   { attemptTimeout, leaderLease, port }: Settings
 ): Effect.fn.Return<LeaderSearch, never, Scope.Scope> {
@@ -55,7 +59,7 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Clock.Clock
   const runtime = yield* Effect.context()
   const now = () => Fibers.now(clock)
-  const parts = { ref, handshake, timedOut, unanswered, connections, now }
+  const membersBase = { ref, handshake, detector, connections, now }
   let refusals: ReadonlyMap<string, NodeFailure> = new Map()
   const lastLeader = makeLastLeader(ref, now)
   /** The raft address of the last leader, if it has told it. */
@@ -64,10 +68,10 @@ export const make = Effect.fnUntraced(function* (
   let renewAt = -Infinity
 
   const search = Effect.fnUntraced(function* (endsAt: number) {
-    const asked = yield* ref.get
+    const stateAtStart = yield* ref.get
     const refused = new Map<string, NodeFailure>()
-    const members: RaftMembers.RaftMembers = { ...parts, refusals: refused }
-    const nodes = ClusterState.liveNodes(asked).filter(({ node }) => !isSilent(node))
+    const members: RaftMembers.RaftMembers = { ...membersBase, refusals: refused }
+    const nodes = ClusterState.liveNodes(stateAtStart).filter(({ node }) => !detector.isSilent(node))
     const voters = nodes.filter(({ dialect }) => dialect === undefined || dialect === "raft").map(({ node }) => node)
     const poll = yield* RaftMembers.poll(members, voters, endsAt)
     const { votes } = poll
@@ -77,7 +81,7 @@ export const make = Effect.fnUntraced(function* (
       nodes.map(({ node }) => node),
       endsAt,
       port,
-      (contender) => isBelieved(asked, contender, votes, lastLeader.former(), port)
+      (contender) => isBelieved(stateAtStart, contender, votes, lastLeader.former(), port)
     )
     refusals = refused
     if (Option.isSome(found)) {
@@ -86,10 +90,12 @@ export const make = Effect.fnUntraced(function* (
       raftAddress = undefined
       renewAt = askedAt + leaderLease / 2
       const until = askedAt + leaderLease
-      const { after } = yield* ref.update((self) => ClusterState.leaderFound(self, node, { asked, until }))
+      const { after } = yield* ref.update((self) =>
+        ClusterState.leaderFound(self, node, { asked: stateAtStart, until })
+      )
       return Option.fromNullishOr(after.leader)
     }
-    if (votes.isLed) yield* Fibers.forkIn(scope)(probeDead(endsAt))
+    if (votes.namesAnyLeader) yield* Fibers.forkIn(scope)(probeDead(endsAt))
     searchAgainAt = now() + minSearchInterval
     return Option.none<string>()
   })
@@ -100,16 +106,16 @@ export const make = Effect.fnUntraced(function* (
     late: Exit.succeed(Option.none())
   })
 
-  const isNamed = Effect.suspend(() => {
-    const members: RaftMembers.RaftMembers = { ...parts, refusals: new Map() }
-    return isNamedLeader(members, isSilent, raftAddress, now() + attemptTimeout * headroom)
+  const isStillNamed = Effect.suspend(() => {
+    const members: RaftMembers.RaftMembers = { ...membersBase, refusals: new Map() }
+    return isNamedLeader(members, detector.isSilent, raftAddress, now() + attemptTimeout * headroom)
   })
 
   /**
    * Confirms that the node still leads by sending it a leader-only command, which writes an entry into the raft log.
    * Then asks the node for its raft address.
    */
-  const prove = Effect.fnUntraced(function* (leader: string) {
+  const confirmLeadership = Effect.fnUntraced(function* (leader: string) {
     const askedAt = now()
     const endsAt = askedAt + attemptTimeout * headroom
     const protocol = yield* handshake.handshake(leader, endsAt)
@@ -121,7 +127,7 @@ export const make = Effect.fnUntraced(function* (
   })
 
   const renew = (leader: string, askedAt: number) =>
-    Effect.flatMap(isNamed, (named) => (named ? Effect.void : prove(leader))).pipe(
+    Effect.flatMap(isStillNamed, (named) => (named ? Effect.void : confirmLeadership(leader))).pipe(
       Effect.matchEffect({
         onSuccess: () => ref.update((self) => ClusterState.leaseRenewed(self, leader, askedAt + leaderLease)),
         onFailure: (fault) =>
@@ -131,7 +137,7 @@ export const make = Effect.fnUntraced(function* (
             : ref
                 .update((self) => ClusterState.disconnected(self, leader))
                 .pipe(
-                  Effect.andThen(fault.reason === "AttemptTimeout" ? unanswered(leader) : Effect.void),
+                  Effect.andThen(fault.reason === "AttemptTimeout" ? detector.attemptTimedOut(leader) : Effect.void),
                   Effect.andThen(searches.run("leader", Infinity))
                 )
       })
@@ -155,7 +161,7 @@ export const make = Effect.fnUntraced(function* (
  */
 const isNamedLeader = (
   members: RaftMembers.RaftMembers,
-  isSilent: Suspicion["isSilent"],
+  isSilent: FailureDetector["isSilent"],
   address: string | undefined,
   endsAt: number
 ): Effect.Effect<boolean> => {
@@ -183,9 +189,8 @@ const makeLastLeader = (ref: StateRef, now: () => number) => {
 }
 
 /**
- * Searches for the leader at the addresses that members name: first the address that a majority names, as soon as there
- * is a majority, then the other addresses. A raft address has a different port than HTTP, so its host decides which
- * nodes are asked first.
+ * Searches for the leader at the addresses that members name: first the address of a majority, as soon as there is one,
+ * then the others. For each address, the nodes on its host are asked first.
  */
 const followVotes = Effect.fnUntraced(function* (
   members: RaftMembers.RaftMembers,
@@ -197,19 +202,12 @@ const followVotes = Effect.fnUntraced(function* (
 ) {
   const findAt = (address: string) => {
     const host = hostOf(address, port)
-    const isNamed = (node: string) => hostOf(node, port) === host
-    const named = nodes.filter(isNamed)
-    return RaftMembers.refreshDialects(members, named, endsAt).pipe(
-      Effect.andThen(RaftMembers.findLeading(members, named, endsAt, isBelieved)),
+    const onHost = nodes.filter((node) => hostOf(node, port) === host)
+    const elsewhere = nodes.filter((node) => hostOf(node, port) !== host)
+    return RaftMembers.refreshDialects(members, onHost, endsAt).pipe(
+      Effect.andThen(RaftMembers.findLeading(members, onHost, endsAt, isBelieved)),
       Effect.flatMap((found) =>
-        Option.isSome(found)
-          ? Effect.succeed(found)
-          : RaftMembers.findLeading(
-              members,
-              nodes.filter((node) => !isNamed(node)),
-              endsAt,
-              isBelieved
-            )
+        Option.isSome(found) ? Effect.succeed(found) : RaftMembers.findLeading(members, elsewhere, endsAt, isBelieved)
       )
     )
   }

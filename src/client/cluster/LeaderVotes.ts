@@ -2,29 +2,19 @@
 import * as NodeAddress from "../../core/model/NodeAddress.ts"
 import * as ClusterState from "./ClusterState.ts"
 
-/**
- * A restarted member needs at least this many milliseconds to become the leader, with the configuration of real
- * servers.
- */
+/** A restarted member needs at least this many milliseconds to become the leader, as real servers are configured. */
 export const shortestElection = 1000
 
-/**
- * For up to this many milliseconds, members may name a leader that is gone. Real servers notice after 1 to 2 seconds.
- */
+/** For up to this many milliseconds, members may name a leader that is gone. Real servers notice in 1 to 2 seconds. */
 const followerTimeout = 3000
 
-/**
- * A member that acts as the leader, by answering a leader-only command. `isEmpty` is true if it reported no entries.
- */
+/** A member that acts as the leader, by answering a leader-only command. It `isEmpty` if it reported no entries. */
 export interface Contender {
   readonly node: string
   readonly isEmpty: boolean
 }
 
-/**
- * The last leader that was found, and how many milliseconds ago it stopped being known as the leader. `lostFor` is 0
- * while it is still known as the leader.
- */
+/** The last leader that was found. `lostFor` is the milliseconds since it stopped counting as the leader, or 0. */
 export interface FormerLeader {
   readonly node: string
   readonly lostFor: number
@@ -42,8 +32,7 @@ export class Votes {
     this.members = members
   }
 
-  /** Whether any member names a leader. */
-  get isLed(): boolean {
+  get namesAnyLeader(): boolean {
     return this.#counts.size > 0
   }
 

@@ -10,7 +10,7 @@ interface Named {
  */
 const pageSize = 128
 
-/** The states of a cluster's nodes, by address and in the order of the nodes file. Immutable. */
+/** The states of a cluster's nodes, by address and in the order of the nodes file. */
 export class NodeTable<State extends Named> {
   private readonly positions: ReadonlyMap<string, number>
   /** The states in their order, {@link pageSize} to a page. */
@@ -53,8 +53,8 @@ export class NodeTable<State extends Named> {
   with(state: State): NodeTable<State> {
     const position = this.positions.get(state.node)
     if (position === undefined) return this
-    const own = (position / pageSize) | 0
-    const pages = this.pages.map((page, at) => (at === own ? page.with(position % pageSize, state) : page))
+    const changedPage = (position / pageSize) | 0
+    const pages = this.pages.map((page, at) => (at === changedPage ? page.with(position % pageSize, state) : page))
     return new NodeTable(this.positions, pages)
   }
 

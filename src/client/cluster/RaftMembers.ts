@@ -9,17 +9,17 @@ import * as Later from "../../core/runtime/Later.ts"
 import type * as Protocol from "../protocol/Protocol.ts"
 import type { Connections } from "../transport/Transport.ts"
 import * as ClusterState from "./ClusterState.ts"
-import type { Suspicion } from "./FailureDetector.ts"
+import type { FailureDetector } from "./FailureDetector.ts"
 import { type Handshake, isTimeout } from "./Handshake.ts"
 import { type Contender, Votes } from "./LeaderVotes.ts"
 import { request } from "./ownRequest.ts"
 import type { StateRef } from "./StateRef.ts"
 
+/** What the requests of one search need from the client. */
 export interface RaftMembers {
   readonly ref: StateRef
   readonly handshake: Handshake
-  readonly timedOut: Suspicion["timedOut"]
-  readonly unanswered: Suspicion["unanswered"]
+  readonly detector: Pick<FailureDetector, "attemptTimedOut" | "failedWithoutPing">
   readonly connections: Connections
   /** Collects the failure of each member that refuses a request, such as with HTTP 401. */
   readonly refusals: Map<string, NodeFailure>
@@ -36,20 +36,19 @@ export interface Poll {
   readonly complete: Effect.Effect<void>
 }
 
-/**
- * Sends a request to a raft member and returns its answer. None if the request fails, or the node is not a raft member.
- */
+/** Returns a raft member's answer to a request. None if the request fails, or the node is not a raft member. */
 const ask = <A>(
-  { connections, handshake, refusals, timedOut, unanswered }: RaftMembers,
+  { connections, detector, handshake, refusals }: RaftMembers,
   node: string,
   toRequest: (protocol: Protocol.Protocol) => Protocol.Request<A>,
   endsAt: number
 ): Effect.Effect<Option.Option<A>> => {
-  // A silent member holds up every search, so that callers with a short timeout never get as far as trying it.
+  // A timeout is reported here, since a silent member holds up every search: callers with a short timeout would never
+  // get as far as trying that member themselves.
   const recordFault = (fault: Fault) =>
     Effect.suspend(() => {
       if (ClusterState.classify(fault) === "refusal") refusals.set(node, { ...fault, node })
-      return isTimeout(fault) ? unanswered(node) : Effect.void
+      return isTimeout(fault) ? detector.attemptTimedOut(node) : Effect.void
     })
   return handshake.handshake(node, endsAt).pipe(
     Effect.tapError(recordFault),
@@ -58,7 +57,7 @@ const ask = <A>(
       // An unreachable member is marked dead here. While other members serve, commands may never go to this one, so
       // only the search would notice.
       Effect.tapError(request(connections, node, toRequest(protocol), endsAt), (fault) =>
-        ClusterState.classify(fault) === "down" ? timedOut(node, fault) : recordFault(fault)
+        ClusterState.classify(fault) === "down" ? detector.failedWithoutPing(node, fault) : recordFault(fault)
       )
     ),
     Effect.option

@@ -8,14 +8,9 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import type { Connections } from "../transport/Transport.ts"
 
 export interface Delays {
-  /**
-   * Waits for this number of milliseconds. Ends early if the node is marked dead or leaves the cluster, or the scope
-   * closes.
-   */
+  /** Waits for `millis`, or until the node is marked dead or leaves the cluster, or the scope closes. */
   readonly delay: (node: string, millis: number) => Effect.Effect<void>
-  /**
-   * The connections that were passed to `make`, with an `interrupt` and a `release` that also end the node's delays.
-   */
+  /** The connections that `make` was given, with an `interrupt` and a `release` that also end the node's delays. */
   readonly connections: Connections
 }
 
@@ -24,14 +19,14 @@ export const make = Effect.fnUntraced(function* (
   connections: Connections
 ): Effect.fn.Return<Delays, never, Scope.Scope> {
   const clock = yield* Clock.Clock
-  const deadlines = yield* DeadlineTimers.make(false)
+  const deadlines = yield* DeadlineTimers.make(/* isolated */ false)
   /** The node of each delay, by the function that ends it. */
   const waiting = new Map<() => void, string>()
   let closed = false
 
   const wake = (node?: string) =>
     Effect.sync(() => {
-      for (const [end, of] of [...waiting]) if (closed || of === node) end()
+      for (const [end, itsNode] of [...waiting]) if (closed || itsNode === node) end()
     })
   yield* Effect.addFinalizer(() => {
     closed = true

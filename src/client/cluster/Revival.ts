@@ -1,6 +1,7 @@
 /**
  * Takes dead nodes back into use. They are pinged on a schedule, and by commands that find no live node. Before such a
- * node serves again, the client passes it the **hints**: its keys that were written on other nodes meanwhile.
+ * node serves again, the client passes it the **hints**: its keys that were written on other nodes meanwhile. That is
+ * the hinted handoff. A node that lacks a step of it answers commands with a **redirect**, which names the step.
  */
 
 import * as Clock from "effect/Clock"
@@ -34,16 +35,18 @@ export interface Revival {
    * Starts pinging the dead nodes if the `revive` schedule says that it is time. Commands run this on transports that
    * allow no work in the background (`isolatesCallers`).
    */
-  readonly probeInPassing: Effect.Effect<void>
+  readonly probeDeadIfDue: Effect.Effect<void>
   /**
    * Carries out the step of the hinted handoff that a node has asked for in a redirect. Ends by `deadline`, in
    * milliseconds of the monotonic clock. Fails if the node cannot serve because something refuses or garbles the route
    * `/handover`: asking again would not help.
    */
-  readonly follow: (node: string, redirect: Redirect, deadline: number) => Effect.Effect<void, Fault>
+  readonly followRedirect: (node: string, redirect: Redirect, deadline: number) => Effect.Effect<void, Fault>
 }
 
 const minProbeInterval = 1000
+
+const requestsPerHandoff = 8
 
 /**
  * The fraction of `attemptTimeout` for which a read waits while missing hints are fetched for its node. Such a node is
@@ -51,7 +54,7 @@ const minProbeInterval = 1000
  */
 const catchUpShare = 0.1
 
-const blamingRoute = (fault: Fault): Fault => ({
+const withProxyAdvice = (fault: Fault): Fault => ({
   ...fault,
   detail: `the node serves only after the command /handover, which a proxy must pass: ${fault.detail}`
 })
@@ -60,8 +63,8 @@ const blamingRoute = (fault: Fault): Fault => ({
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   { ping }: Handshake,
-  { newTerm }: Absences,
-  { catchUp, deliver, lookFor }: Handoff,
+  { recordNewTerm }: Absences,
+  { catchUp, deliverHints, tryReturn }: Handoff,
   connections: Connections,
   settings: Settings
 ): Effect.fn.Return<Revival, never, Scope.Scope> {
@@ -107,25 +110,26 @@ export const make = Effect.fnUntraced(function* (
       late: Exit.void
     })
 
-  const returns = yield* shared(8, (node) =>
+  // A node that this client counts as live may have restarted or paused, and then needs only the handoff.
+  const revivals = yield* shared(requestsPerHandoff, (node) =>
     Effect.suspend(() =>
       ClusterState.isLive(ref.current, node)
-        ? Effect.catch(lookFor(node, identity), (fault) =>
-            fault.reason === "BadReply" ? Effect.fail(blamingRoute(fault)) : Effect.void
+        ? Effect.catch(tryReturn(node, identity), (fault) =>
+            fault.reason === "BadReply" ? Effect.fail(withProxyAdvice(fault)) : Effect.void
           )
-        : Effect.ignore(lookFor(node, (handOff) => revive(node, handOff)))
+        : Effect.ignore(tryReturn(node, (handOff) => revive(node, handOff)))
     )
   )
 
-  const catchUps = yield* shared(8, catchUp)
+  const catchUps = yield* shared(requestsPerHandoff, catchUp)
 
-  const deliveries = yield* shared(8, (both) => {
-    const [node = "", owner = ""] = both.split(" ")
-    return deliver(node, owner)
+  const deliveries = yield* shared(requestsPerHandoff, (nodeAndOwner) => {
+    const [node = "", owner = ""] = nodeAndOwner.split(" ")
+    return deliverHints(node, owner)
   })
 
   const probe = Effect.flatMap(ref.get, (state) =>
-    Effect.forEach(ClusterState.deaths(state), ({ node }) => Effect.ignore(returns.run(node, Infinity)), {
+    Effect.forEach(ClusterState.deaths(state), ({ node }) => Effect.ignore(revivals.run(node, Infinity)), {
       concurrency: "unbounded",
       discard: true
     })
@@ -143,17 +147,17 @@ export const make = Effect.fnUntraced(function* (
   if (connections.isolatesCallers !== true) yield* Fibers.forkScoped(schedule.inBackground)
 
   return {
-    follow: (node, redirect, deadline) =>
+    followRedirect: (node, redirect, deadline) =>
       Effect.suspend((): Effect.Effect<void, Fault> => {
         switch (redirect._tag) {
           case "Returning":
-            return returns.run(node, deadline)
+            return revivals.run(node, deadline)
           case "Quarantined": {
             const wait = Math.min(settings.attemptTimeout * catchUpShare, (deadline - Fibers.now(clock)) / 2)
             return catchUps.run(node, Fibers.now(clock) + wait)
           }
           case "NewTerm":
-            return newTerm(node, redirect) ? Effect.ignore(returns.run(redirect.owner, deadline)) : Effect.void
+            return recordNewTerm(node, redirect) ? Effect.ignore(revivals.run(redirect.owner, deadline)) : Effect.void
           case "Late":
             return Effect.void
           case "HasHints": {
@@ -164,7 +168,7 @@ export const make = Effect.fnUntraced(function* (
           }
         }
       }),
-    probeInPassing: schedule.inPassing,
+    probeDeadIfDue: schedule.ifDue,
     probeDead: (deadline) =>
       Effect.suspend(() => (Fibers.now(clock) < probeAgainAt ? Effect.void : probes.run("dead nodes", deadline)))
   }

@@ -13,7 +13,7 @@ export interface ReviveSchedule {
   /** Runs `probe` on the schedule whenever a node is dead. */
   readonly inBackground: Effect.Effect<never>
   /** Starts `probe` if it is due, and waits neither for it nor for the schedule. */
-  readonly inPassing: Effect.Effect<void>
+  readonly ifDue: Effect.Effect<void>
 }
 
 export const make = (
@@ -28,7 +28,7 @@ export const make = (
   /** When the next ping is due, by the monotonic clock. It is infinite while no schedule runs. */
   let dueAt = Infinity
 
-  const advance = Effect.suspend(() => {
+  const scheduleNext = Effect.suspend(() => {
     if (ref.current.deaths > deaths) backoff = Backoff.make(schedule, clock)
     deaths = ref.current.deaths
     return Effect.map(backoff.nextAt(undefined), (time = Infinity) => {
@@ -38,7 +38,7 @@ export const make = (
 
   const ping = (run: Effect.Effect<unknown>) => {
     dueAt = Infinity
-    return Effect.andThen(run, advance)
+    return Effect.andThen(run, scheduleNext)
   }
 
   const step = Effect.suspend(() => {
@@ -46,7 +46,7 @@ export const make = (
       dueAt = Infinity
       return ref.until(({ counts }) => counts.dead > 0)
     }
-    if (ref.current.deaths > deaths) return advance
+    if (ref.current.deaths > deaths) return scheduleNext
     const change = ref.until((state) => state.counts.dead === 0 || state.deaths > deaths)
     if (dueAt === Infinity) return change
     const isDue = Effect.raceFirst(Effect.as(Fibers.sleepUntil(clock, dueAt), true), Effect.as(change, false))
@@ -55,10 +55,10 @@ export const make = (
 
   return {
     inBackground: Effect.forever(step),
-    inPassing: Effect.suspend(() => {
+    ifDue: Effect.suspend(() => {
       if (ref.current.counts.dead === 0) dueAt = Infinity
       else if (Fibers.now(clock) >= dueAt) return ping(Effect.forkDetach(Effect.interruptible(probe)))
-      else if (ref.current.deaths > deaths) return advance
+      else if (ref.current.deaths > deaths) return scheduleNext
       return Effect.void
     }).pipe(Effect.uninterruptible)
   }

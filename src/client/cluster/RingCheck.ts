@@ -30,7 +30,7 @@ export interface RingCheck {
    * Records that a command that began at `at` was answered, and sends the client's ring to the nodes again if a minute
    * has passed. Commands trigger this instead of a timer, so that an idle client sends nothing.
    */
-  readonly used: (at: number) => void
+  readonly onAnswered: (at: number) => void
   /** Takes the client's new list of nodes, and tells the nodes of the new ring at once. */
   readonly reloaded: () => void
 }
@@ -62,26 +62,27 @@ export const make = Effect.fnUntraced(function* (
    * client, and `differsSince` is when the two began to differ.
    */
   const known = new Map<string, { readonly agreed: string | undefined; readonly differsSince?: number }>()
-  let own = idOf(ref.current.ring)
+  let ownId = idOf(ref.current.ring)
   let remindAt = Fibers.now(clock) + reminderInterval
 
-  const compare = (node: string, sent: string, others: string | undefined): Effect.Effect<void> => {
-    if (others === undefined || !ref.current.nodes.has(node)) known.delete(node)
-    else if (others === sent || others === "") known.set(node, { agreed: sent })
+  const compare = (node: string, sentId: string, othersId: string | undefined): Effect.Effect<void> => {
+    if (othersId === undefined || !ref.current.nodes.has(node)) known.delete(node)
+    // An empty id says that the node knows of no ring yet. In an announcement, it only asks for the node's ring.
+    else if (othersId === sentId || othersId === "") known.set(node, { agreed: sentId })
     else {
       const now = Fibers.now(clock)
       const { agreed, differsSince = now } = known.get(node) ?? {}
       known.set(node, { agreed, differsSince })
       // If the client and the node have agreed before, a new nodes file may not have reached all clients yet. So the
       // difference is reported only after `spreadTime`.
-      if (agreed === undefined || now - differsSince >= spreadTime) return onDifference(node, sent, others)
+      if (agreed === undefined || now - differsSince >= spreadTime) return onDifference(node, sentId, othersId)
     }
     return Effect.void
   }
 
   const exchange: RingCheck["exchange"] = (node, send, ringIn) =>
     Effect.suspend(() => {
-      const sent = own
+      const sent = ownId
       const agreed = known.get(node)?.agreed
       const announcement = announces ? { Ring: sent, Was: agreed === sent ? undefined : agreed } : { Ring: "" }
       return Effect.tap(send(announcement), (answer) => compare(node, sent, ringIn(answer)))
@@ -102,14 +103,14 @@ export const make = Effect.fnUntraced(function* (
 
   return {
     exchange,
-    used: (at) => {
+    onAnswered: (at) => {
       if (at >= remindAt) remind()
     },
     reloaded: () => {
-      const before = own
-      own = idOf(ref.current.ring)
+      const before = ownId
+      ownId = idOf(ref.current.ring)
       for (const node of known.keys()) if (!ref.current.nodes.has(node)) known.delete(node)
-      if (own !== before) remind()
+      if (ownId !== before) remind()
     }
   }
 })

@@ -23,7 +23,7 @@ export const make = (ref: StateRef): RingReports => {
     id: () => idOf(ref.current.ring),
     reloaded: (before, after) => {
       const change = changeOf(before, after)
-      if (change !== undefined) for (const tell of listeners) tell(change)
+      if (change !== undefined) for (const listener of listeners) listener(change)
     }
   }
 }

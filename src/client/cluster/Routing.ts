@@ -1,4 +1,8 @@
-/** Chooses the node for a command, from the state of the cluster. Pure. */
+/**
+ * Chooses the node for a command, from the state of the cluster. Pure. The setting `failover` says when the next node
+ * of the ring may serve a dead owner's keys: always (`"standIn"`), only if the owner refuses connections
+ * (`"whenDown"`), or never (`"none"`).
+ */
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
 import * as Ring from "../../core/ring/Ring.ts"
 import * as ClusterState from "./ClusterState.ts"
@@ -35,6 +39,9 @@ export const route = (
   return wantsLeader && owner.dialect === "raft" ? routeToLeader(self, now) : owner
 }
 
+/** The key's first live node on the ring, whatever `failover` says and whichever member leads. */
+export const firstLiveOwner = (self: ClusterState.ClusterState, key: string): Route => route(self, key, false)
+
 /** The ring without the dead nodes whose keys {@link route} gives to others. */
 export const currentRing = (
   { counts, nodes, ring }: ClusterState.ClusterState,
@@ -44,7 +51,9 @@ export const currentRing = (
 
 /** Whether a node is dead in such a way that other nodes may serve its keys. */
 export const givesUpKeys = (state: ClusterState.NodeState | undefined, failover: Settings["failover"]): boolean =>
-  failover === "standIn" ? state?.death !== undefined : failover === "whenDown" && ClusterState.isDown(state)
+  failover === "standIn"
+    ? state?.death !== undefined
+    : failover === "whenDown" && ClusterState.refusesConnections(state)
 
 /** The node that owns the key when all nodes are live. */
 export const ownerOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): string | undefined =>
@@ -64,11 +73,9 @@ export const deadOwnersOf = ({ nodes, ring }: ClusterState.ClusterState, key: st
 
 /** Whether one of the key's dead owners may still run, and serve the key to other clients. */
 const hasSilentOwner = (self: ClusterState.ClusterState, key: string): boolean =>
-  deadOwnersOf(self, key).some((node) => !ClusterState.isDown(self.nodes.get(node)))
+  deadOwnersOf(self, key).some((node) => !ClusterState.refusesConnections(self.nodes.get(node)))
 
-/**
- * Whether the node would serve the key instead of a dead owner. Never true for a raft member, which holds every key.
- */
+/** Whether the node would serve the key instead of a dead owner. Never true for a raft member, which has every key. */
 export const isFallback = (
   self: ClusterState.ClusterState,
   key: string,
@@ -84,7 +91,7 @@ export const isFallback = (
  * last leader was found, it may lack entries, so another raft member is chosen.
  */
 export const routeWithoutLeader = (self: ClusterState.ClusterState, key: string): Route => {
-  const owner = route(self, key, false)
+  const owner = firstLiveOwner(self, key)
   if (typeof owner === "string" || owner.dialect !== "raft" || !ClusterState.mayHaveRestarted(self, owner)) return owner
   const trusted = Ring.find(self.ring, key, (position) => {
     const state = liveAt(self, position)

@@ -11,9 +11,7 @@ import * as ClusterState from "./ClusterState.ts"
 
 export type StateRef = Latest.Latest<ClusterState.ClusterState>
 
-/**
- * Holds a state until the scope closes. Then the cluster has no nodes, so that later commands cannot mark a node dead.
- */
+/** Holds a state until the scope closes. The cluster then has no nodes, so later commands cannot mark a node dead. */
 export const make = (initial: ClusterState.ClusterState): Effect.Effect<StateRef, never, Scope.Scope> =>
   Effect.flatMap(Registry.current, (registry) => {
     const none = { live: 0, dead: 0 }

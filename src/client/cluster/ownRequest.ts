@@ -11,10 +11,7 @@ import type { Connections } from "../transport/Transport.ts"
  */
 const unexpectedRedirect: Fault = { reason: "BadReply", detail: "the reply is an unexpected redirect" }
 
-/**
- * Sends one of the client's own requests, such as a ping, and decodes its reply. Its `earlier` requests, if any, are
- * sent first.
- */
+/** Sends a request, after the `earlier` ones that it needs, and decodes its reply. There is no retry or failover. */
 export const request = <A>(
   connections: Pick<Connections, "post">,
   node: string,

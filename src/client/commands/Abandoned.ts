@@ -25,8 +25,8 @@ export type OnOutcome = (outcome?: Reply | Fault) => void
 
 export interface Abandoned {
   /**
-   * Offers a request that is in flight. If it is kept, the result takes its outcome, and `withdraw` is called after
-   * that, or when the client closes. If the result is undefined, its sender has to withdraw it.
+   * Offers a request in flight. If it is kept, call the returned function with its outcome; `withdraw` is called after
+   * that, or when the client closes. If the result is undefined, the sender has to withdraw the request itself.
    */
   readonly keep: (node: string, command: string, withdraw: () => void) => OnOutcome | undefined
   /** Waits for a node's first ping in place of a caller who has left. */
@@ -35,8 +35,8 @@ export interface Abandoned {
   readonly waitFor: <A, E extends Fault>(node: string, shared: Effect.Effect<A, E>) => Effect.Effect<A, E>
   /** Judges the outcome of an attempt that its caller will not follow up. */
   readonly report: (node: string, outcome: Reply | Fault) => void
-  /** Keeps an abandoned read in its circuit breaker's queue until the node has answered or was judged. */
-  readonly endWatch: (node: string, breaker: object, waiting: Waiting) => void
+  /** Takes over the read timeout (`waiting`) of an abandoned read, and ends it once the node answers or is judged. */
+  readonly takeOverReadTimeout: (node: string, breaker: object, waiting: Waiting) => void
 }
 
 /** The abandoned request and the probe that decide whether one node is dead. */
@@ -44,15 +44,13 @@ interface NodeCheck {
   /** Withdraws the request that is kept. */
   withdraw: (() => void) | undefined
   isProbing: boolean
-  /**
-   * The first abandoned read of each circuit breaker. Later ones are not needed, since a breaker times only its oldest.
-   */
-  readonly watches: Map<object, Waiting>
+  /** The first abandoned read of each circuit breaker. A breaker times only its oldest read, so one is enough. */
+  readonly readTimeouts: Map<object, Waiting>
 }
 
 export interface Options {
   readonly cluster: Cluster
-  /** Reads from a node until it answers or has its verdict. With a fault, it goes on after that failed attempt. */
+  /** Reads from a node until it answers or is judged. With a fault, the probe counts that as its first attempt. */
   readonly probe: (node: string, fault?: Fault) => Effect.Effect<unknown>
   /**
    * Whether a write may be kept, because the transport sends it as soon as it has asked for its body, and only once.
@@ -61,7 +59,7 @@ export interface Options {
   readonly keepsWrites: boolean
 }
 
-/** The fault that an outcome holds against its node, if any, without a look at a reply's body. */
+/** The fault that an outcome holds against its node, judged without a reply's body. A `withheld` one was not sent. */
 const faultOf = (outcome: Reply | Fault): Fault | undefined => {
   if ("reason" in outcome) return outcome
   if (outcome.status === 200 || outcome.status === withheld.status) return undefined
@@ -88,31 +86,31 @@ export const make = Effect.fnUntraced(function* ({
   const fork = (work: Effect.Effect<unknown>) =>
     AsyncContext.outside(() => runFork(Effect.forkIn(Effect.interruptible(work), scope)))
 
-  const open = (node: string): NodeCheck => {
-    const check = checks.get(node) ?? { withdraw: undefined, isProbing: false, watches: new Map() }
+  const checkOf = (node: string): NodeCheck => {
+    const check = checks.get(node) ?? { withdraw: undefined, isProbing: false, readTimeouts: new Map() }
     checks.set(node, check)
     return check
   }
 
-  const endWatches = (node: string) => {
-    const watches = checks.get(node)?.watches
-    for (const waiting of watches?.values() ?? []) waiting.end()
-    watches?.clear()
+  const endReadTimeouts = (node: string) => {
+    const timeouts = checks.get(node)?.readTimeouts
+    for (const waiting of timeouts?.values() ?? []) waiting.end()
+    timeouts?.clear()
   }
 
   const closeIfDone = (node: string, { isProbing, withdraw }: NodeCheck) => {
     if (isProbing || withdraw !== undefined) return
-    endWatches(node)
+    endReadTimeouts(node)
     checks.delete(node)
   }
 
   const startProbe = (node: string, fault?: Fault) => {
     if (isClosed || checks.get(node)?.isProbing || !ClusterState.isLive(cluster.state.current, node)) return
-    const check = open(node)
+    const check = checkOf(node)
     check.isProbing = true
     const end = Effect.sync(() => {
       check.isProbing = false
-      endWatches(node)
+      endReadTimeouts(node)
       closeIfDone(node, check)
     })
     fork(Effect.ensuring(probe(node, fault), end))
@@ -122,15 +120,15 @@ export const make = Effect.fnUntraced(function* ({
     const fault = faultOf(outcome)
     if (fault !== undefined) return startProbe(node, fault)
     if ("reason" in outcome || outcome.status !== 200) return
-    endWatches(node)
-    // Any other body may be a redirect or a proxy's page, which the probe then gets too.
+    endReadTimeouts(node)
+    // A body that answers no command may be a redirect or a proxy's page, which the probe then gets too.
     if (!answersKey(parse(outcome.body))) startProbe(node)
     else if (cluster.suspects.has(node)) runFork(cluster.succeeded(node))
   }
 
   const keep = (node: string, withdraw: () => void): OnOutcome | undefined => {
     if (isClosed || checks.get(node)?.withdraw !== undefined) return undefined
-    const check = open(node)
+    const check = checkOf(node)
     check.withdraw = withdraw
     return (outcome) => {
       if (check.withdraw !== withdraw) return
@@ -157,15 +155,15 @@ export const make = Effect.fnUntraced(function* ({
     takeOverHandshake: (node, deadline) => takeOver(node, cluster.handshake(node, deadline)),
     waitFor: (node, shared) => Effect.onInterrupt(shared, () => Effect.sync(() => takeOver(node, shared))),
     report,
-    endWatch: (node, breaker, waiting) => {
-      const watches = checks.get(node)?.watches
-      if (watches === undefined || watches.has(breaker)) waiting.end()
-      else watches.set(breaker, waiting)
+    takeOverReadTimeout: (node, breaker, waiting) => {
+      const timeouts = checks.get(node)?.readTimeouts
+      if (timeouts === undefined || timeouts.has(breaker)) waiting.end()
+      else timeouts.set(breaker, waiting)
     }
   }
 })
 
-/** Failures within this many milliseconds may have one passing cause, which the default retries would outlast. */
+/** Failures within this many milliseconds may have one brief cause, which the default retries would outlast. */
 const burstTime = 100
 
 /**
@@ -188,6 +186,6 @@ export const isolated = Effect.fnUntraced(function* (cluster: Cluster): Effect.f
       bursts.set(node, now + burstTime)
       runFork(cluster.suspect(node, fault))
     },
-    endWatch: (_, __, waiting) => waiting.end()
+    takeOverReadTimeout: (_, __, waiting) => waiting.end()
   }
 })

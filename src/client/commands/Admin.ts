@@ -47,7 +47,7 @@ const broadcast = <A>(
       })
     const answers = yield* runOnAll(nodes)
     if (operation === "flush") {
-      // Nodes that were revived during the flush are flushed too, since no handoff would tell them of it.
+      // Nodes that were revived during the flush are flushed too, since nothing would tell them of it later.
       const asked = new Set(nodes.map(({ node }) => node))
       answers.push(...(yield* runOnAll((yield* live).filter(({ node }) => !asked.has(node)))))
     }
@@ -72,8 +72,8 @@ const metrics = <Row>(
   )
 
 /**
- * Whether a flush has missed a node. That node drops its entries once a handoff tells it of the flush, but until then
- * others may read them, and GhostDB's own servers have no handoff. Raft members get the flush from their leader.
+ * Whether a flush has missed a node. That node drops its entries once it learns of the flush on its return, but until
+ * then others may read them, and GhostDB's Go servers never learn of it. Raft members get the flush from their leader.
  */
 const hasMissedNode = ({ cluster }: Environment, answered: ReadonlyArray<{ readonly node: string }>) => {
   const { counts, nodes } = cluster.state.current
@@ -95,8 +95,8 @@ const flush = (env: Environment): Admin["flush"] =>
     const dead = () => ClusterState.deaths(env.cluster.state.current).map(({ node }) => node)
     const deadBefore = new Set(dead())
     return flushLive.pipe(
-      // Only the nodes that a flush names as dead learn of it when they return, so a flush that has found a node dead
-      // is repeated.
+      // A flush request lists the dead nodes, and only those learn of the flush when they return. So a flush that has
+      // found another node dead is repeated.
       Effect.tap(({ answered }) =>
         hasMissedNode(env, answered) && dead().some((node) => !deadBefore.has(node))
           ? Effect.ignore(flushLive)

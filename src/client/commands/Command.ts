@@ -34,6 +34,7 @@ import * as NodeLimit from "./NodeLimit.ts"
 
 export interface Environment {
   readonly cluster: Cluster.Cluster
+  /** Follows up the requests of interrupted callers, so that a dead node is still noticed. */
   readonly abandoned: Abandoned
   readonly post: Connections["post"]
   readonly exchange: NonNullable<Connections["exchange"]>
@@ -42,6 +43,7 @@ export interface Environment {
   readonly requestLimit?: RequestSizeLimit.RequestLimit | undefined
   readonly clock: Clock.Clock
   readonly deadlines: Deadlines
+  /** Numbers the writes for their idempotency keys. */
   readonly writeSequence: WriteSequence
   /** Whether the client is `GhostDBMemory`, whose node answers each request at once, and never fails. */
   readonly isMemory: boolean
@@ -108,14 +110,13 @@ export const handshake = (
   deadline: number
 ): Effect.Effect<Protocol.Protocol, Fault> => cluster.handshake(node, deadline, abandoned.takeOverHandshake)
 
-// Keys
-
 /**
- * The last step before a command goes to a node at the time `now`. Gives the protocol to use, or undefined if the
- * node's dialect refuses the key, so that the command is not sent. A read from the leader renews the leader's lease. A
- * write to a node that stands in for the key's dead owner is remembered, so that its key is deleted there later, unless
- * that is a node of this package (with `fences`), which drops it by itself. `write` is undefined for a read. For a
- * write it makes the request, since one that is too large to be sent is not remembered.
+ * The last step before a command goes to the node `to`. Gives the protocol to use, or undefined if the node's dialect
+ * refuses the key. `write` makes the request of a write, and is undefined for a read. There are two side effects:
+ *
+ * - A read from the raft leader renews the leader's lease.
+ * - A write to a node that stands in for the key's dead owner is remembered, so that the key is deleted there later.
+ *   That is skipped if the write is too large to be sent, or if the node has `fences` and so drops the key by itself.
  */
 export const prepare = (
   { cluster, settings }: Environment,
@@ -139,26 +140,21 @@ export const prepare = (
     Routing.isFallback(cluster.state.current, key, to) &&
     oversizeBytes(write(protocol).encode(), settings.maxRequestBytes) === undefined
   ) {
-    cluster.writing(key, to.node)
+    cluster.recordFallbackWrite(key, to.node)
   }
-  return cluster.protocolFor(protocol, to, key)
+  return cluster.withAbsentOwners(protocol, to, key)
 }
 
-/**
- * The node that a command on a key waits for, by which the circuit breaker judges it. If `to` is not a node, this is
- * the key's owner on the full ring.
- */
+/** The node that the circuit breaker judges for a command on a key: `to` or, if that is no node, the key's owner. */
 export const awaitedNode = (state: ClusterState.ClusterState, to: Routing.Route, key: string): string =>
   typeof to === "string" ? (Routing.ownerOf(state, key) ?? "") : to.node
-
-// Requests and replies
 
 /**
  * The requests that a node must carry out before `request`, such as the `delete` before a `put`. There are none if the
  * node replaces entries by itself, or if the setting `overwrites` is off. That setting does not apply to this package's
  * own keys, such as those that record tags' expiries, which are always overwritten.
  */
-export const earlierOn = (
+export const earlierRequests = (
   { settings }: Environment,
   request: Pick<Protocol.Request<unknown>, "earlier">,
   key: string | undefined,
@@ -193,22 +189,22 @@ export class Outgoing<A> {
     return body
   }
 
-  /** The fault of this request, which is `cutOff` if its size may be the cause. */
-  explained(fault: Fault | Protocol.Redirected): Fault | Protocol.Redirected {
-    return this.#isOverNodeLimit ? NodeLimit.explained(fault) : fault
+  /** Turns a fault into `cutOff` if this request is over the nodes' limit, so that its size may be the cause. */
+  blamingSize(fault: Fault | Protocol.Redirected): Fault | Protocol.Redirected {
+    return this.#isOverNodeLimit ? NodeLimit.blamingSize(fault) : fault
   }
 
   /** One attempt on one node. */
   post(node: string, deadline: number): Effect.Effect<Reply, Fault> {
     const { env, request } = this
     env.attempts.attempted(node, 1)
-    const earlier = earlierOn(env, request, this.key, env.cluster.state.current.nodes.get(node))
+    const earlier = earlierRequests(env, request, this.key, env.cluster.state.current.nodes.get(node))
     if (earlier === undefined) return env.post(node, request.command, () => this.body(), deadline)
     const exchange = { body: () => this.body(), earlier, onReply: Effect.succeed<Reply>, onFault: Effect.fail<Fault> }
     return Fibers.withCaller((_, caller) => env.exchange(node, request.command, exchange, deadline, caller))
   }
 
-  /** Decodes a reply. A request that was too large, for this client or for the node, gets the answer `whenTooLarge`. */
+  /** Decodes a reply. A request too large to be sent (`withheld`), or for the node, gets the answer `whenTooLarge`. */
   read(reply: Reply): Protocol.Decoded<A> {
     if (reply.status === 200) return this.request.decode(reply)
     this.#wasRefused = reply.status === tooLarge
@@ -259,8 +255,6 @@ export const warnRefused = (
 ): Effect.Effect<void> =>
   Effect.suspend(() => warnOversized(env, request.command, key, oversizeBytes(request.encode(), 0), what))
 
-// Time
-
 /** Milliseconds of the monotonic clock. */
 export const now = ({ clock }: Environment): number => Fibers.now(clock)
 
@@ -277,10 +271,10 @@ export const noMoreServers = (failures: ReadonlyArray<NodeFailure>): NoMoreServe
 }
 
 /**
- * Lets a failure wait as an answer would. A command can fail without any I/O, as when its node is dead, silent or
- * congested. A caller in a loop would then starve the timers and sockets of the process, also those that would end the
- * trouble. `Effect.yieldNow` would never end under a test's fake timers. Nodes in this process use it all the same, since
- * their answers go through Effect's scheduler too, which a simulation replaces.
+ * Yields to the event loop, as the wait for an answer would. A command can fail without any I/O, as when its node is
+ * dead, silent or congested, and a caller in a loop would then starve the timers and sockets that could end the
+ * trouble. `Effect.yieldNow` would never end under a test's fake timers. It is used for nodes in this process all the
+ * same, since their answers go through Effect's scheduler too, which a simulation replaces.
  */
 export const beforeFailing = (isInProcess: boolean): Effect.Effect<void> =>
   isInProcess ? Effect.yieldNow : Effect.callback<void>((resume) => EventLoop.inLaterTurn(() => resume(Effect.void)))

@@ -1,4 +1,7 @@
-/** Runs commands: on the fast path as long as nothing fails, with failover when something does. */
+/**
+ * Runs commands: on the fast path as long as nothing fails, with failover when something does. A node's **dialect** is
+ * its version of GhostDB's protocol, which is unknown until a first ping, the **handshake**.
+ */
 import * as Effect from "effect/Effect"
 import type * as Tracer from "effect/Tracer"
 import { type Fault, KeyError, type NoMoreServers } from "../../core/model/GhostDBError.ts"
@@ -17,7 +20,7 @@ import {
   type Command,
   type CommandResult,
   type Environment,
-  earlierOn,
+  earlierRequests,
   elapsed,
   type FirstAttempt,
   handshake,
@@ -68,7 +71,6 @@ export interface Keyed<A> {
   readonly startedAt: number
 }
 
-/** Runs a command on a key. */
 export const runKeyed = <A>(
   env: Environment,
   recorder: Telemetry.Recorder,
@@ -123,20 +125,19 @@ class FastPath<A> implements Keyed<A> {
     const { access, caller, env, key } = this
     const deadline = this.startedAt + env.settings.deadline
     const to = routeKey(env, env.cluster.state.current, key, access, at)
-    if (typeof to === "string") return this.fallBack()
+    // A string says why there is no node to go to, such as "no leader".
+    if (typeof to === "string") return this.takeSlowPath()
     const { dialect, node } = to
-    if (env.breaker?.isSilent(node) === true) return this.fallBack()
+    if (env.breaker?.isSilent(node) === true) return this.takeSlowPath()
     if (dialect === undefined) {
       // Thousands of commands may wait for a node's first answer, so each holds no more memory than a queued request.
       return Effect.matchEffect(env.unlessSilent(node, handshake(env, node, deadline), Effect.fail), {
-        onFailure: (fault) => this.fallBack({ node, dialect, fault }),
+        onFailure: (fault) => this.takeSlowPath({ node, dialect, fault }),
         onSuccess: () => this.run(now(env))
       })
     }
     const protocol = prepare(env, dialect, key, to, at, access === "write" ? this.toRequest : undefined)
-    if (protocol === undefined) {
-      return refuse(this.recorder, new KeyError({ key, reason: "Empty" }))
-    }
+    if (protocol === undefined) return refuse(this.recorder, new KeyError({ key, reason: "Empty" }))
     const request = this.toRequest(protocol)
     this.addEvent?.("attempt", node)
     env.attempts.attempted(node, 1)
@@ -144,7 +145,7 @@ class FastPath<A> implements Keyed<A> {
     return env.exchange(node, request.command, exchange, deadline, caller)
   }
 
-  fallBack(first?: FirstAttempt): CommandResult<A> {
+  takeSlowPath(first?: FirstAttempt): CommandResult<A> {
     return runWithFailover(this.env, keyCommand(this.env, this), first, this.addEvent)
   }
 }
@@ -164,7 +165,7 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
   }
 
   get earlier(): ReadonlyArray<EarlierRequest> | undefined {
-    return earlierOn(this.env, this.request, this.key, this.to)
+    return earlierRequests(this.env, this.request, this.key, this.to)
   }
 
   onReply(reply: Reply): CommandResult<A> {
@@ -182,7 +183,7 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
   }
 
   onFault(fault: Fault | Protocol.Redirected): CommandResult<A> {
-    return this.command.fallBack({ node: this.to.node, dialect: this.to.dialect, fault: this.explained(fault) })
+    return this.command.takeSlowPath({ node: this.to.node, dialect: this.to.dialect, fault: this.blamingSize(fault) })
   }
 }
 
@@ -253,16 +254,16 @@ export const runOn = <A>(
   })
 
 /**
- * Tests a node with an ordinary `get`, so that a failure can take the node out of the ring. With a fault, it goes on as if
- * its own first attempt had failed so.
+ * Tests a node with an ordinary `get`, so that a failure can take the node out of the ring. If `fault` is given, the
+ * probe counts it as the failure of its own first attempt.
  */
 export const runProbe = (env: Environment, node: string, fault?: Fault): Effect.Effect<void> =>
   Effect.suspend(() => {
     const startedAt = now(env)
     const probe: Command<unknown> = {
       recorder: Telemetry.recorder("get", undefined),
-      // It is encoded as commands are, since a node that has yet to catch up after an outage answers plain requests
-      // anyway.
+      // The request has the member `Fence`, as commands do. A node that has yet to catch up after an outage answers
+      // requests without that member anyway, and so would seem healthy.
       toRequest: ({ dialect }) =>
         protocolOf(dialect, env.cluster.state.current.nodes.get(node)?.fences).get("\u0001probe"),
       only: node,
@@ -272,7 +273,8 @@ export const runProbe = (env: Environment, node: string, fault?: Fault): Effect.
       route: (state) => Routing.routeTo(state, node, false)
     }
     const dialect = env.cluster.state.current.nodes.get(node)?.dialect
-    // The size of an abandoned request is unknown here, and it may have been the cause of a reset.
+    // The fault may be that of an abandoned request of unknown size. If that can exceed the nodes' limit, a reset
+    // proves nothing.
     const isEvidence = fault !== undefined && !(fault.reason === "Reset" && NodeLimit.isRaised(env.settings))
     return Effect.ignore(runUnkeyed(env, probe, isEvidence ? { node, dialect, fault } : undefined))
   })

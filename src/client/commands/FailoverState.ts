@@ -1,6 +1,6 @@
 /**
- * How one command fails over: what to do next, and what a failure means for it. The functions are pure, and `Failover`
- * carries their steps out.
+ * The pure state machine of one command's failover, whose steps `Failover` carries out. A command's route is a node, or
+ * why there is none: `"no leader"`, `"no node"` (none is live) or `"gone"` (the only allowed node is dead).
  */
 
 import type { NodeFailure } from "../../core/model/GhostDBError.ts"
@@ -84,10 +84,7 @@ const withFailure = (failures: ReadonlyArray<NodeFailure>, failure: NodeFailure)
     ? failures
     : [...failures, failure]
 
-/**
- * The failures to report when no node is left: why the nodes are dead if that is known, or else the command's own
- * failures.
- */
+/** The failures to report when no node is left: why the nodes are dead if that is known, or else the command's own. */
 const exhausted = (
   { only }: Destination,
   { failures }: Progress,

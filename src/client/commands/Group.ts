@@ -10,30 +10,31 @@ import type { Protocol } from "../protocol/Protocol.ts"
 import type { Exchanges } from "../transport/Transport.ts"
 import type { Abandoned, OnOutcome } from "./Abandoned.ts"
 
-/** What a group needs of its batch. `index` is a key's place in the batch. */
+/** What a group needs of its batch. `index` is a key's index in the batch. */
 export interface GroupOwner {
   readonly encode: (group: Group, index: number) => JsonText | undefined
   readonly onReply: (group: Group, index: number, reply: Reply) => void
   readonly onFault: (group: Group, index: number, fault: Fault) => void
 }
 
-/** It is a class, since V8 may allocate object literals in the old generation, where they keep a whole batch alive. */
+/**
+ * A group is a class, and its callbacks go through `shortLived`, since V8 may allocate object literals and methods in
+ * the old generation, where they would keep a whole batch alive.
+ */
 export class Group implements Exchanges {
   readonly to: NodeState
   readonly protocol: Protocol
+  /** For each request of the group, its key's index in the batch. */
   readonly indices: Array<number> = []
-  /**
-   * The batch's count of failures when this group's last reply arrived. A comparison with `Failed.at` shows whether a
-   * reply came after a given failure.
-   */
-  repliedAfter = 0
+  /** How many failures the batch had seen at this group's last reply, which orders that reply among the failures. */
+  failuresAtLastReply = 0
   withdraw: (() => void) | undefined
   readonly body: Exchanges["body"]
   readonly onReply: Exchanges["onReply"]
   readonly onFault: Exchanges["onFault"]
   earlier: Exchanges["earlier"]
   size = 0
-  /** The number of requests that have had their outcome, or were withheld. */
+  /** The number of requests that have had their outcome, or had no body and so were not sent. */
   #ended = 0
   /** Set if the group is kept after its caller has left. It then sends nothing, and waits for one more outcome. */
   #onOutcome: OnOutcome | undefined

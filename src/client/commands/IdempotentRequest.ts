@@ -19,9 +19,10 @@ const tooLate: Decoded<never> = {
 
 /**
  * The milliseconds after which a write counts as late. A node refuses a late write only if its key was written
- * meanwhile, so it can be strict. The server behind a gateway cannot tell, and would refuse too many.
+ * meanwhile, so the limit can be short. The server behind a gateway (`fencesByKey`) cannot tell, and would refuse too
+ * many.
  */
-const withinOn = ({ settings: { attemptTimeout, deadline } }: Environment, to: NodeState | undefined): number =>
+const lateAfter = ({ settings: { attemptTimeout, deadline } }: Environment, to: NodeState | undefined): number =>
   Math.min(attemptTimeout, deadline) / (to?.fencesByKey === true ? 1 : 10)
 
 /** The request of a write with its idempotency key. `nodeOf` gives the node that it goes to. */
@@ -38,20 +39,25 @@ export class IdempotentRequest<A> implements Request<A> {
     this.#request = request
     this.encode = shortLived(() => {
       const [body, to] = [request.encode(), nodeOf()]
+      // A node without fences is one of GhostDB's Go servers, which know no idempotency keys.
       if (to?.fences === false) return body
-      return withMembers(body, `"Stamp":"${IdempotencyKey.encode(write.attempt(to?.node ?? "", withinOn(env, to)))}"`)
+      return withMembers(body, `"Stamp":"${IdempotencyKey.encode(write.attempt(to?.node ?? "", lateAfter(env, to)))}"`)
     })
     this.decode = shortLived((reply) => {
       const decoded = request.decode(reply)
       if (decoded.ok) write.end()
       else if (decoded.fault.reason === "Redirected" && decoded.fault.redirect._tag === "Late") {
+        // The refusal has the node's time. The redirect is passed on if the write may be sent again.
         return write.refused(nodeOf()?.node ?? "", decoded.fault.redirect.time) ? decoded : tooLate
       }
       return decoded
     })
   }
 
-  /** A repeat of the `delete` before a `put` would remove the value, which the repeat of the `put` does not store. */
+  /**
+   * Marks the `delete` before a `put`, so that this package's nodes skip it. In a retry it would remove the value,
+   * which the repeated `put` does not store again.
+   */
   get earlier(): Request<A>["earlier"] {
     return this.#request.earlier?.map(({ command, decode, encode }) => ({
       command,

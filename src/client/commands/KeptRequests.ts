@@ -13,19 +13,19 @@ import type { Connections } from "../transport/Transport.ts"
 import type { Abandoned, OnOutcome } from "./Abandoned.ts"
 import type { Environment } from "./Command.ts"
 
-/**
- * The transport's own way to report abandoned requests, unless a user's transport around it has replaced its
- * `exchange`.
- */
+/** The transport's own way to report abandoned requests, unless a wrapper around it has replaced its `exchange`. */
 export const reportingOf = ({ exchange, handlesEarlier, reporting }: Connections): Connections["reporting"] =>
   handlesEarlier === true && reporting?.replaces === exchange ? reporting : undefined
 
-/** The transport's `post` and `exchange`, whose requests go to `abandoned` if their callers leave. */
+/**
+ * The transport's `post` and `exchange`, whose requests go to `abandoned` if their callers leave. While nodes in this
+ * process answer at once, no caller can leave in between, so the requests are sent directly.
+ */
 export const make = (connections: Connections, abandoned: Abandoned): Pick<Environment, "post" | "exchange"> => {
   const { answersAtOnce, post } = connections
   const exchange = exchangeOf(connections)
 
-  /** Runs a request in its own fiber. That starts at once, so it keeps its turn and its caller's async context. */
+  /** Runs a request in its own fiber, which starts at once, so the request keeps its order and its async context. */
   const detached = (
     node: string,
     command: string,

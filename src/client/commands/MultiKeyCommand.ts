@@ -1,8 +1,8 @@
 /**
- * Runs one command on many keys, in rounds. A round routes the remaining keys, and sends each node's keys in few
- * writes. Replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few keys go
- * ahead as single commands, which find out which nodes are live, and the other keys follow in the next round. The next
- * round begins at the first failure, so that no key waits for another key's slow node.
+ * Runs one command on many keys, in rounds. A round routes the pending keys, and sends each node's keys as a group, in
+ * few writes. Replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few
+ * keys go ahead as single commands (**singles**), which find out which nodes are live, and the other keys follow in the
+ * next round. That round begins at the first failure, so that no key waits for another key's slow node.
  */
 
 import * as Effect from "effect/Effect"
@@ -26,7 +26,7 @@ import {
   attemptFailed,
   awaitedNode,
   type Environment,
-  earlierOn,
+  earlierRequests,
   elapsed,
   type FirstAttempt,
   noMoreServers,
@@ -51,6 +51,7 @@ export interface ManyCommand<A> {
   readonly toRequest: (protocol: Protocol.Protocol, index: number) => Protocol.Request<A>
   /** Called with each result as soon as it is there. */
   readonly onResult?: ((index: number, result: KeyResult<A>) => void) | undefined
+  /** The keys that are only prefetched. The batch does not wait long for them, and never runs them as singles. */
   readonly guesses?: Guesses<A> | undefined
 }
 
@@ -81,14 +82,14 @@ export const runMany = <A>(env: Environment, command: ManyCommand<A>): Effect.Ef
 
 interface Failed extends FirstAttempt {
   readonly index: number
-  /** The place of this failure among the failures of the batch, from 1. */
-  readonly at: number
-  /** The node's `since` at the time of the failure. If it differs later, the node has died or returned meanwhile. */
-  readonly since: number | undefined
+  /** The number of this failure among the failures of the batch, from 1. */
+  readonly ordinal: number
+  /** When the node had last died or returned, as of the failure. If that differs later, it has done so again. */
+  readonly nodeSince: number | undefined
 }
 
 /** A key without a result that is not in flight: its index, or its attempt if that has failed. */
-type Left = number | Failed
+type PendingKey = number | Failed
 
 /** One batch in flight. The members that only failures need are made at the first failure. */
 class Batch<A> implements GroupOwner {
@@ -99,15 +100,15 @@ class Batch<A> implements GroupOwner {
   readonly #startedAt: number
   readonly #groups: Array<Group> = []
   #results: Array<KeyResult<A>>
-  #left: Array<Left> = []
+  #pending: Array<PendingKey> = []
   #inFlight = 0
   #failures = 0
-  /**
-   * Effects for the batch's fiber to run. Reply handlers add them, since they have no fiber. An effect replaces an
-   * earlier one with the same key in the map.
-   */
+  /** Effects that reply handlers leave to the batch's fiber. A later one replaces an earlier one with the same key. */
   #deferred: Map<unknown, Effect.Effect<void>> | undefined
-  /** Errors by their cause, so that all keys that fail for the same cause get the same error object. */
+  /**
+   * Errors by their cause, so that all keys that fail for one cause share an error object. The cause `"last"` has the
+   * latest error, for keys that were never tried, and `"no node <deaths>"` holds until another node dies.
+   */
   #errors: Map<string, NoMoreServers> | undefined
   /** The indices of the keys whose requests are over the nodes' limit. */
   #overNodeLimit: Set<number> | undefined
@@ -128,27 +129,26 @@ class Batch<A> implements GroupOwner {
     this.#results = new Array(command.keys.length)
     for (let index = 0; index < command.keys.length; index++) {
       const error = keyError(this.#key(index))
-      if (error === undefined) this.#left.push(index)
+      if (error === undefined) this.#pending.push(index)
       else this.#settle(index, Result.fail(error))
     }
   }
 
   run(): Effect.Effect<Array<KeyResult<A>>> {
-    const change = Effect.callback<void>((resume) => {
+    const nextChange = Effect.callback<void>((resume) => {
       this.#wake = resume
-      this.#landed(0)
+      this.#endFlight(0)
     })
     const proceed: Effect.Effect<Array<KeyResult<A>>> = Effect.suspend(() => {
       const deferred = this.#deferred?.values()
       this.#deferred = undefined
       if (deferred !== undefined) return Effect.andThen(this.restore(Effect.all(deferred, { discard: true })), proceed)
-      if (this.#left.length > 0) return this.#round(proceed)
-      if (this.#inFlight > 0) return Effect.andThen(this.restore(change), proceed)
+      if (this.#pending.length > 0) return this.#round(proceed)
+      if (this.#inFlight > 0) return Effect.andThen(this.restore(nextChange), proceed)
       const results = this.#results
       this.#grace?.end()
       Telemetry.recordBatch(this.command.operation, this.env.registry, results, elapsed(this.env, this.#startedAt))
-      // The batch drops its reference to the results, because Effect keeps the batch reachable until the next full
-      // garbage collection.
+      // The results are dropped here, since Effect keeps the batch reachable until the next full garbage collection.
       this.#results = []
       // Only a key that has failed for lack of an answer leaves an error here.
       return this.#errors === undefined ? Effect.succeed(results) : Effect.as(this.env.beforeFailing, results)
@@ -162,35 +162,35 @@ class Batch<A> implements GroupOwner {
   /** Sends the remaining keys, except the keys that must wait for a single command. */
   #round<B>(proceed: Effect.Effect<B>): Effect.Effect<B> {
     const { command, env } = this
-    const [left, time, state] = [this.#left, now(env), env.cluster.state.current]
+    const [pending, time, state] = [this.#pending, now(env), env.cluster.state.current]
     const deadline = this.#startedAt + env.settings.deadline
     const groups = new Map<string, Group>()
-    const singles = new Map<unknown, Left>()
-    this.#left = []
-    for (const one of left) {
+    const singles = new Map<unknown, PendingKey>()
+    this.#pending = []
+    for (const one of pending) {
       const index = indexOf(one)
       if (time >= deadline) {
-        this.#settle(index, Result.fail(this.#late(one, state)))
+        this.#settle(index, Result.fail(this.#deadlineError(one, state)))
         continue
       }
       const key = this.#key(index)
       const failed = failureOf(one, state)
       const to = routeKey(env, state, key, command.access, time)
-      const givenUp = this.#givenUp(awaitedNode(state, to, key), failed)
-      if (givenUp !== undefined) {
-        this.#settle(index, Result.fail(givenUp))
+      const breakerError = this.#breakerError(awaitedNode(state, to, key), failed)
+      if (breakerError !== undefined) {
+        this.#settle(index, Result.fail(breakerError))
         continue
       }
       if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
-        const exhausted = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
+        const noNodeError = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
         // These keys need the slow path of a single command. Of the keys with the same route only one takes it, and the
         // others wait for the next round, when the node's state is known. But each key whose attempt has failed, or
         // whose node is gone, takes the slow path itself.
-        const question = to === "gone" || (typeof to !== "string" && failed !== undefined) ? index : to
-        if (exhausted !== undefined) this.#settle(index, Result.fail(exhausted))
+        const singleId = to === "gone" || (typeof to !== "string" && failed !== undefined) ? index : to
+        if (noNodeError !== undefined) this.#settle(index, Result.fail(noNodeError))
         else if (command.guesses?.has(key) === true) this.#settle(index, command.guesses.unread)
-        else if (singles.has(question) || singles.size === maxSingles) this.#left.push(one)
-        else singles.set(question, one)
+        else if (singles.has(singleId) || singles.size === maxSingles) this.#pending.push(one)
+        else singles.set(singleId, one)
         continue
       }
       if (failed !== undefined && failed.fault.reason !== "Redirected") {
@@ -206,10 +206,11 @@ class Batch<A> implements GroupOwner {
         this.#settle(index, Result.fail(new KeyError({ key, reason: "Empty" })))
         continue
       }
-      const name = protocol.absent === undefined ? to.node : `${to.node} ${protocol.absent}`
-      const group = groups.get(name) ?? new Group(this, to, protocol)
+      // Keys that a node serves for different dead owners form separate groups, since requests name those owners.
+      const groupId = protocol.absent === undefined ? to.node : `${to.node} ${protocol.absent}`
+      const group = groups.get(groupId) ?? new Group(this, to, protocol)
       group.size = group.indices.push(index)
-      if (group.size === 1) groups.set(name, group)
+      if (group.size === 1) groups.set(groupId, group)
     }
     let next =
       singles.size === 0 ? proceed : Effect.andThen(this.restore(this.#runSingles(singles.values(), state)), proceed)
@@ -223,7 +224,7 @@ class Batch<A> implements GroupOwner {
     const request = (at: number) => this.command.toRequest(protocol, indices[at] ?? 0)
     const first = request(0)
     if (to.replaces !== true && first.command === "put") {
-      group.earlier = shortLived((at) => earlierOn(env, request(at), this.#key(indices[at] ?? 0), to))
+      group.earlier = shortLived((at) => earlierRequests(env, request(at), this.#key(indices[at] ?? 0), to))
     }
     this.#groups.push(group)
     this.#inFlight += size
@@ -247,7 +248,7 @@ class Batch<A> implements GroupOwner {
     } catch (defect) {
       this.#defer(index, Effect.die(defect))
     }
-    this.#landed(1)
+    this.#endFlight(1)
     return undefined
   }
 
@@ -262,7 +263,7 @@ class Batch<A> implements GroupOwner {
         this.onFault(group, index, decoded.fault)
         return
       }
-      group.repliedAfter = this.#failures
+      group.failuresAtLastReply = this.#failures
       this.#settle(index, Result.succeed(decoded.answer))
       // A success clears the node's recent failures. `suspects` is read when the reply arrives, since other commands
       // may have failed after this command was sent.
@@ -270,21 +271,21 @@ class Batch<A> implements GroupOwner {
       cluster.answered(group.to.node, this.#startedAt)
       if (cluster.suspects.has(group.to.node)) this.#defer(group, cluster.succeeded(group.to.node))
     }
-    this.#landed(1)
+    this.#endFlight(1)
   }
 
-  onFault({ protocol: { dialect }, to: { node } }: Group, index: number, given: Failed["fault"]): void {
-    const fault = this.#overNodeLimit?.has(index) === true ? NodeLimit.explained(given) : given
-    const since = this.env.cluster.state.current.nodes.get(node)?.since
-    this.#left.push({ index, node, dialect, fault, since, at: ++this.#failures })
-    this.#landed(1)
+  onFault({ protocol: { dialect }, to: { node } }: Group, index: number, original: Failed["fault"]): void {
+    const fault = this.#overNodeLimit?.has(index) === true ? NodeLimit.blamingSize(original) : original
+    const nodeSince = this.env.cluster.state.current.nodes.get(node)?.since
+    this.#pending.push({ index, node, dialect, fault, nodeSince, ordinal: ++this.#failures })
+    this.#endFlight(1)
   }
 
   /** Records that this many keys are no longer in flight, and wakes the fiber if it has something to do. */
-  #landed(keys: number): void {
+  #endFlight(keys: number): void {
     this.#inFlight -= keys
-    if (this.#inFlight > 0 && this.#left.length === 0 && this.#deferred === undefined) {
-      this.#watchGuesses()
+    if (this.#inFlight > 0 && this.#pending.length === 0 && this.#deferred === undefined) {
+      this.#startGrace()
       return
     }
     const wake = this.#wake
@@ -293,10 +294,10 @@ class Batch<A> implements GroupOwner {
   }
 
   /**
-   * Starts a short grace period, after which the batch ends if only guessed keys are unanswered. These are keys that
-   * the caller will only probably need, and they may be on a different node than all the other keys.
+   * Starts a short grace period, after which the batch ends if only prefetched keys are unanswered. That needs a first
+   * answer, and keys on more than one node.
    */
-  #watchGuesses(): void {
+  #startGrace(): void {
     const { guesses, keys } = this.command
     const isUnanswered = this.#inFlight === keys.length
     if (guesses === undefined || isUnanswered || (this.#groups.length === 1 && this.#groups[0]?.size === keys.length))
@@ -304,17 +305,17 @@ class Batch<A> implements GroupOwner {
     this.#grace ??= new Grace(this.env.deadlines, guesses, keys, this.#results, (results) => {
       for (const group of this.#groups) group.cancel()
       this.#results = results
-      this.#left = []
-      this.#landed(this.#inFlight)
+      this.#pending = []
+      this.#endFlight(this.#inFlight)
     })
     this.#grace.start(now(this.env))
   }
 
-  /** Leaves the requests in flight, and the failures that no round has followed up, to the client. */
+  /** After an interruption or a defect, hands the requests in flight and the unjudged failures to `Abandoned`. */
   #abandon(): void {
     const { abandoned, cluster } = this.env
     this.#grace?.end()
-    const failures = this.#left.flatMap((one) => failureOf(one, cluster.state.current) ?? [])
+    const failures = this.#pending.flatMap((one) => failureOf(one, cluster.state.current) ?? [])
     for (const [node, fault] of new Map(failures.map(({ fault, node }) => [node, fault]))) {
       if (fault.reason !== "Redirected") abandoned.report(node, fault)
     }
@@ -322,11 +323,11 @@ class Batch<A> implements GroupOwner {
   }
 
   /** Runs keys as single commands. A key with a failed attempt continues from that attempt. */
-  #runSingles(singles: Iterable<Left>, state: ClusterState.ClusterState): Effect.Effect<void> {
+  #runSingles(singles: Iterable<PendingKey>, state: ClusterState.ClusterState): Effect.Effect<void> {
     const { env } = this
     const { access, operation, toRequest } = this.command
     const oneByOne = Semaphore.makeUnsafe(1).withPermits(1)
-    const run = (one: Left) => {
+    const run = (one: PendingKey) => {
       const [index, failed] = [indexOf(one), failureOf(one, state)]
       const command = keyCommand(env, {
         recorder: Telemetry.recorder(operation, undefined),
@@ -335,11 +336,10 @@ class Batch<A> implements GroupOwner {
         toRequest: (protocol) => toRequest(protocol, index),
         startedAt: this.#startedAt
       })
-      // Two failures do not count as consecutive if a reply came between them, just as if the commands had run one by
-      // one.
+      // As with commands that run one by one, two failures are not consecutive if a reply came between them.
       const report: FirstAttempt["report"] = (node, ...failure) =>
         node === failed?.node &&
-        this.#groups.some(({ repliedAfter, to }) => to.node === node && repliedAfter >= failed.at)
+        this.#groups.some(({ failuresAtLastReply, to }) => to.node === node && failuresAtLastReply >= failed.ordinal)
           ? oneByOne(Effect.andThen(env.cluster.succeeded(node), env.cluster.failed(node, ...failure)))
           : env.cluster.failed(node, ...failure)
       const hadNode = env.cluster.state.current.counts.live > 0
@@ -348,43 +348,43 @@ class Batch<A> implements GroupOwner {
         this.#settle(index, result)
         if (Result.isSuccess(result) || result.failure._tag === "KeyError") return
         const { counts, deaths } = env.cluster.state.current
-        this.#share("last", result.failure)
-        if (!hadNode && counts.live === 0) this.#share(`no node ${deaths}`, result.failure)
+        this.#rememberError("last", result.failure)
+        if (!hadNode && counts.live === 0) this.#rememberError(`no node ${deaths}`, result.failure)
       })
     }
     return Effect.forEach(singles, run, { concurrency: "unbounded", discard: true })
   }
 
   /** The error of a key whose deadline has passed. Keys with the same failure count once against their node. */
-  #late(one: Left, state: ClusterState.ClusterState): NoMoreServers {
+  #deadlineError(one: PendingKey, state: ClusterState.ClusterState): NoMoreServers {
     if (typeof one === "number") {
-      return this.#errors?.get("last") ?? this.#share("last", noMoreServers(ClusterState.deaths(state)))
+      return this.#errors?.get("last") ?? this.#rememberError("last", noMoreServers(ClusterState.deaths(state)))
     }
     const { env } = this
     const { fault, node } = one
     const cause = `${node} ${fault.reason}`
     const known = this.#errors?.get(cause)
-    if (fault.reason === "Redirected") return known ?? this.#share(cause, noMoreServers([lateHandoff(node)]))
+    if (fault.reason === "Redirected") return known ?? this.#rememberError(cause, noMoreServers([lateHandoff(node)]))
     attemptFailed(env, node, fault)
     if (known === undefined && failureOf(one, state) !== undefined) {
       if (fault.reason === "Deadline" || fault.reason === "AttemptTimeout")
-        this.#defer(node, env.cluster.unanswered(node))
-      this.#defer(cause, env.cluster.timedOut(node, fault))
+        this.#defer(node, env.cluster.attemptTimedOut(node))
+      this.#defer(cause, env.cluster.failedWithoutPing(node, fault))
     }
-    return known ?? this.#share(cause, noMoreServers([lateFailure(env, node, fault)]))
+    return known ?? this.#rememberError(cause, noMoreServers([lateFailure(env, node, fault)]))
   }
 
-  /** The error for a read's key whose node is silent, or that was shed; undefined for any other key. */
-  #givenUp(node: string, failed: Failed | undefined): NoMoreServers | undefined {
+  /** The error for a key whose read the circuit breaker gives up, since its node is silent or congested. */
+  #breakerError(node: string, failed: Failed | undefined): NoMoreServers | undefined {
     const { breaker } = this.env
     const isShed = failed?.fault === Congestion.fault
     const fault = isShed ? Congestion.fault : breaker?.isSilent(node) === true ? breaker.fault : undefined
     if (fault === undefined) return undefined
     const cause = `${node} ${fault.detail}`
-    return this.#errors?.get(cause) ?? this.#share(cause, noMoreServers([{ node, ...fault }]))
+    return this.#errors?.get(cause) ?? this.#rememberError(cause, noMoreServers([{ node, ...fault }]))
   }
 
-  #share(cause: string, error: NoMoreServers): NoMoreServers {
+  #rememberError(cause: string, error: NoMoreServers): NoMoreServers {
     this.#errors = (this.#errors ?? new Map()).set(cause, error)
     return error
   }
@@ -404,10 +404,11 @@ class Batch<A> implements GroupOwner {
   }
 }
 
-const indexOf = (one: Left): number => (typeof one === "number" ? one : one.index)
+const indexOf = (one: PendingKey): number => (typeof one === "number" ? one : one.index)
 
 /** A key's failed attempt; undefined if its node has died and come back since, which makes the failure obsolete. */
-const failureOf = (one: Left, state: ClusterState.ClusterState): Failed | undefined =>
-  typeof one === "number" || (ClusterState.isLive(state, one.node) && state.nodes.get(one.node)?.since !== one.since)
+const failureOf = (one: PendingKey, state: ClusterState.ClusterState): Failed | undefined =>
+  typeof one === "number" ||
+  (ClusterState.isLive(state, one.node) && state.nodes.get(one.node)?.since !== one.nodeSince)
     ? undefined
     : one

@@ -2,8 +2,10 @@
  * The commands on keys, on nodes. Each makes its request, and has `Execute` or `MultiKeyCommand` run it.
  *
  * A **fence** is a token that is taken before a load, so that the node can refuse the loaded value if the key was
- * written meanwhile. GhostDB's Go servers have none. A write on a node with fences also removes the **key's version**:
- * a small entry beside the key, whose removal ends the cached values that were computed from it.
+ * written meanwhile. GhostDB's Go servers have none, and a **gateway** (`fencesByKey`) passes on those of the server
+ * behind it. A fence's text also carries flags for the write. A **fill** stores a loaded value: after a miss
+ * (`"load"`), or at a user's request (`"replace"`). A write on a node with fences also removes the **key's version**: a
+ * small entry beside the key, whose removal ends the cached values that were computed from it.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -29,7 +31,7 @@ import { withIdempotencyKeys } from "./IdempotentRequest.ts"
 import { type ManyCommand, runMany } from "./MultiKeyCommand.ts"
 import { leavingHints } from "./UnreachableOwners.ts"
 
-/** Makes the function that gives an entry's value each time that its request is written. */
+/** Makes the function that gives an entry's value for each attempt. From the second on, `valueForRetry` maps it. */
 const valuesOfAttempts = ({ valueForRetry }: WriteOptions = {}): ((entry: Entry) => unknown) => {
   if (valueForRetry === undefined) return ({ value }) => value
   const sent = new Set<Entry>()
@@ -60,7 +62,7 @@ export const commands = (
   // `readFrom` is "any".
   const onLeader = (env: Environment): Environment =>
     env.settings.readFrom === "any" ? { ...env, settings: { ...env.settings, readFrom: "leader" } } : env
-  const toRead = (options: ReadOptions | undefined) =>
+  const readEnvOf = (options: ReadOptions | undefined) =>
     options?.fresh === true ? onLeader(envOf(options)) : envOf(options)
 
   /** Runs a command on any number of keys. With one key, it is a single command, in metrics and spans too. */
@@ -85,7 +87,8 @@ export const commands = (
     return isLoaded || command.operation === "add" ? idempotent(env) : leavingHints(env, command.keys, idempotent)
   }
 
-  const forWrite = (key: string, fence: Fence.Fence, purpose: Fence.Purpose | undefined) => {
+  /** Flags a fence so that its write voids other loads' fences. Only a node takes a `purpose`, and not a gateway. */
+  const flaggedAsWrite = (key: string, fence: Fence.Fence, purpose: Fence.Purpose | undefined) => {
     if (purpose === undefined) return Fence.forWrite(fence)
     const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
     const isNode = typeof to !== "string" && to.fencesByKey === false
@@ -106,14 +109,14 @@ export const commands = (
           // Every index belongs to an entry.
           const entry = entries[index] as Entry
           const own = options?.keepsVersions === true ? entry.fence && Fence.keepingVersion(entry.fence) : entry.fence
-          const fence = options?.fill === "replace" ? own && forWrite(entry.key, own, options.purpose) : own
+          const fence = options?.fill === "replace" ? own && flaggedAsWrite(entry.key, own, options.purpose) : own
           return protocol[operation](entry.key, () => text(entry), lifetimes[index] ?? Ttl.forever, fence)
         }
       }
       return write(envOf(options), command, options)
     })
 
-  /** This is {@link send}, and tells a node which entries without a fence leave their versions. */
+  /** {@link send}, but with `keepsVersions`, entries without a fence get one that only carries that flag. */
   const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) => {
     if (options?.keepsVersions !== true || entries.some(({ fence }) => fence !== undefined))
       return send(operation, entries, options)
@@ -132,16 +135,17 @@ export const commands = (
   }
 
   /**
-   * Sends an `add` that stores nothing. A server without fences has none to void, and would keep the expired entry for
-   * minutes, so it is only read.
+   * An `add` with a TTL of 0, which tells whether keys are free, and voids the fences of free keys. A server without
+   * fences would keep the expired entry for minutes, so there the keys are only read. If the client does not know that
+   * the node has fences, it finds out by taking some.
    */
-  const vacate: Commands["add"] = Effect.fnUntraced(function* (entries, options) {
+  const addNothing: Commands["add"] = Effect.fnUntraced(function* (entries, options) {
     const [state, keys] = [env.cluster.state.current, entries.map(({ key }) => key)]
     const isFenced = keys.some((key) => {
       const to = routeKey(env, state, key, "write", now(env))
       return typeof to !== "string" && to.fences === true
     })
-    const taken = isFenced ? [] : yield* all.fences(entries, true, options)
+    const taken = isFenced ? [] : yield* all.fences(entries, /* isExact */ true, options)
     yield* all.release(taken.flatMap((fence, at) => (fence === undefined ? [] : { key: keys[at] ?? "", fence })))
     if (isFenced || taken.some((fence) => fence !== undefined)) return yield* store("add", entries, options)
     const reads = yield* all.getMany(keys, { ...options, fresh: true })
@@ -150,9 +154,9 @@ export const commands = (
 
   const all: Omit<Commands, "count"> = {
     get: (key, options) =>
-      runKeyed(toRead(options), recorders.get, key, "read", (protocol) => protocol.get(key, options)),
+      runKeyed(readEnvOf(options), recorders.get, key, "read", (protocol) => protocol.get(key, options)),
     getMany: (keys, options) =>
-      run<Read>(toRead(options), {
+      run<Read>(readEnvOf(options), {
         operation: "get",
         access: "read",
         keys,
@@ -161,7 +165,7 @@ export const commands = (
         toRequest: (protocol, index) => protocol.get(keys[index] ?? "", options)
       }),
     put: (entries, options) => store("put", entries, options),
-    add: (entries, options) => (entries[0]?.ttl === 0 ? vacate(entries, options) : store("add", entries, options)),
+    add: (entries, options) => (entries[0]?.ttl === 0 ? addNothing(entries, options) : store("add", entries, options)),
     delete: (keys, options) =>
       write(
         envOf(options),
@@ -200,12 +204,15 @@ export const commands = (
   return { ...all, leavesVersion: mayLackFences, mayLackFences }
 }
 
-/** Gets the fences of keys, asking each node for all its keys together. */
+/**
+ * Gets the fences of keys, asking each node for all its keys together. A key whose node does not answer gets
+ * `Fence.broken`, which no write passes. With `isWatch`, only a `put` or an `add` without a fence voids a fence.
+ */
 const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
   const { cluster, settings } = env
   const ask = <A>(node: string, own: OwnRequest<A>) =>
     env.unlessSilent(node, request(env, node, own, now(env) + settings.attemptTimeout), Effect.fail)
-  const textsOn = Effect.fnUntraced(function* (
+  const fenceTextsOn = Effect.fnUntraced(function* (
     to: ClusterState.NodeState,
     keys: ReadonlyArray<string>,
     isExact: boolean,
@@ -216,7 +223,7 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
       const greeting = yield* ask(to.node, Dialects.greet)
       // The answer is recorded, because with a configured `dialect` no first ping may have told the client whether the
       // node has fences.
-      yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
+      yield* cluster.state.update((self) => ClusterState.capabilitiesKnown(self, to.node, greeting))
       // A node's fence serves all its keys. A gateway answers `byKey` instead, and is asked for a fence for each key.
       if (greeting.fence !== Fence.byKey)
         return keys.map(() => (isWatch && greeting.fence ? Fence.asWatch(greeting.fence) : greeting.fence))
@@ -231,7 +238,7 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
       for (const key of keys) {
         // The members of a raft cluster share their fences.
         const leader = routeKey(env, state, key, "write", time)
-        const to = leader === "no leader" ? Routing.route(state, key, false) : leader
+        const to = leader === "no leader" ? Routing.firstLiveOwner(state, key) : leader
         if (typeof to !== "string" && groups.get(to)?.push(key) === undefined) groups.set(to, [key])
       }
       const found = new Map<string, Fence.Fence | undefined>()
@@ -239,7 +246,7 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
         groups,
         ([to, keys]) =>
           Effect.ignore(
-            Effect.map(textsOn(to, keys, isExact, options?.isWatch === true), (texts: ReadonlyArray<unknown>) => {
+            Effect.map(fenceTextsOn(to, keys, isExact, options?.isWatch === true), (texts: ReadonlyArray<unknown>) => {
               for (const [at, key] of keys.entries()) {
                 const text = texts[at]
                 found.set(key, typeof text === "string" ? { text } : undefined)
@@ -266,17 +273,14 @@ const outlivingCaller = (request: Effect.Effect<void>, undo: Effect.Effect<void>
     )
   )
 
-/**
- * Releases unused fences in the background. Only gateways are told: a node keeps nothing for a fence, but the server
- * behind a gateway does.
- */
+/** Releases unused fences in the background. Only the server behind a gateway stores something for each fence. */
 const release =
   (env: Environment, forkWrite: ForkWrite): Commands["release"] =>
   (unused) =>
     Effect.suspend(() => {
       const groups = new Map<string, Array<readonly [key: string, fence: string]>>()
       for (const { fence, key } of unused) {
-        const to = Routing.route(env.cluster.state.current, key, false)
+        const to = Routing.firstLiveOwner(env.cluster.state.current, key)
         if (typeof to === "string" || to.fencesByKey !== true) continue
         const one = [key, fence.text] as const
         if (groups.get(to.node)?.push(one) === undefined) groups.set(to.node, [one])

@@ -19,5 +19,5 @@ export const isExceeded = (settings: Settings, body: JsonText): boolean =>
   isRaised(settings) && oversizeBytes(body, nodeLimit) !== undefined
 
 /** The fault of a request over the nodes' limit: `cutOff` if its size may be the cause, and otherwise the same. */
-export const explained = <F extends Fault | Redirected>(fault: F): F | Fault =>
+export const blamingSize = <F extends Fault | Redirected>(fault: F): F | Fault =>
   fault.reason === "Reset" || ("status" in fault && fault.status === 400) ? cutOff : fault

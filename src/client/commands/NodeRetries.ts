@@ -18,8 +18,8 @@ export class Retries {
   private attemptedAt: number
   readonly #backoff: Backoff.Backoff<NodeFailure>
   readonly #firstFailedAt: number
-  /** The reason of a failure for which the node was checked already. One check is enough, since it may take a ping. */
-  #checkedFor: NodeFailure["reason"] | undefined
+  /** The reason of a failure that was reported to the cluster already. Once is enough, since it may take a ping. */
+  #reportedReason: NodeFailure["reason"] | undefined
 
   constructor(env: Environment, command: Command<unknown>, attemptedAt: number) {
     this.env = env
@@ -36,8 +36,9 @@ export class Retries {
     return Effect.flatMap(this.#backoff.nextAt(failure), (time) => {
       if (time === undefined) return Effect.succeed(false)
       const isInTime = Math.max(time, now(env)) <= this.#latestStart(failure)
-      if (isInTime || this.#checkedFor === reason || !this.#hasNextNode(failure)) return this.#waitUntil(node, time)
-      this.#checkedFor = reason
+      if (isInTime || this.#reportedReason === reason || !this.#hasNextNode(failure)) return this.#waitUntil(node, time)
+      // Another attempt would use up the next node's time, so the failure detector first says whether this one is dead.
+      this.#reportedReason = reason
       return Effect.flatMap(env.cluster.failedSoFar(node, failure, dialectUsed, command.deadline), (verdict) =>
         verdict === "dead" ? Effect.succeed(false) : this.#waitUntil(node, verdict === "retry" ? now(env) : time)
       )
@@ -45,8 +46,8 @@ export class Retries {
   }
 
   /**
-   * The latest start of an attempt that leaves time for the next node, if it fails as slowly as the last one. That time
-   * is `attemptTimeout`, but at most half of what there was to spare, so that the next node can do the same.
+   * The latest start of an attempt that leaves time for the next node, if the attempt fails as slowly as the last one.
+   * The next node gets `attemptTimeout`, but at most half of the spare time, so that it can leave some in turn.
    */
   #latestStart(failure: NodeFailure): number {
     const { attemptTimeout } = this.env.settings
@@ -57,7 +58,7 @@ export class Retries {
     return last - Math.min(attemptTimeout, (last - this.#firstFailedAt) / 2)
   }
 
-  /** Whether the command, or those that a probe stands for, would go on elsewhere if its node were dead. */
+  /** Whether the command would go to another node if this one were dead. A probe asks that for ordinary commands. */
   #hasNextNode(failure: NodeFailure): boolean {
     const { command, env } = this
     const state = ClusterState.died(env.cluster.state.current, failure.node, failure, 0)

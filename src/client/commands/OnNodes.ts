@@ -10,7 +10,7 @@ import { Ttl } from "../../core/model/Ttl.ts"
 import * as ClusterState from "../cluster/ClusterState.ts"
 import { protocolOf } from "../protocol/Dialects.ts"
 import { inOrder } from "../transport/PostOnly.ts"
-import { type Environment, earlierOn, now, type ToRequest } from "./Command.ts"
+import { type Environment, earlierRequests, now, type ToRequest } from "./Command.ts"
 import { lateHandoff } from "./FailoverState.ts"
 
 const ask = Effect.fnUntraced(function* <A>(
@@ -26,7 +26,7 @@ const ask = Effect.fnUntraced(function* <A>(
     const { dialect } = yield* cluster.handshake(node, deadline)
     const to = cluster.state.current.nodes.get(node)
     const request = toRequest(protocolOf(dialect, to?.fences))
-    const earlier = earlierOn(env, request, key, to)
+    const earlier = earlierRequests(env, request, key, to)
     const reply = yield* inOrder((...one) => env.post(node, ...one, deadline), request.command, request.encode, earlier)
     const decoded = request.decode(reply)
     if (decoded.ok) return decoded.answer
@@ -35,8 +35,8 @@ const ask = Effect.fnUntraced(function* <A>(
     const { redirect } = fault
     // Unlike a command, this waits until the owner has learned which of its keys were written on this node.
     yield* redirect._tag === "HasHints" && ClusterState.isLive(cluster.state.current, redirect.owner)
-      ? cluster.deliver(node, redirect.owner)
-      : cluster.follow(node, redirect, deadline)
+      ? cluster.deliverHints(node, redirect.owner)
+      : cluster.followRedirect(node, redirect, deadline)
   }
   return yield* Effect.fail(lateHandoff(node))
 })

@@ -1,4 +1,7 @@
-/** Counts rate limits on the nodes that take the command `count`, and remembers which nodes do not. */
+/**
+ * Counts rate limits on the nodes that have the command `count`, which raft members and Go servers (no `fences`) lack.
+ * The result is undefined if a key's node cannot count. Nodes that turn out to lack the command are remembered.
+ */
 import * as Effect from "effect/Effect"
 import type { Counter } from "../../core/model/RateLimitProtocol.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"

@@ -11,10 +11,7 @@ import { type Environment, now } from "./Command.ts"
 import { routeKey } from "./Execute.ts"
 import { runMany } from "./MultiKeyCommand.ts"
 
-/**
- * Runs `write`. With `failover: "whenDown"`, each key that fails because its owner is unreachable is then deleted on
- * its fallback node, within the same deadline. That leaves a hint, which later makes the owner drop the key.
- */
+/** Runs `write`, and then leaves a hint for each key that has failed in that way, within the same deadline. */
 export const leavingHints = <A>(
   env: Environment,
   keys: ReadonlyArray<string>,
@@ -24,12 +21,13 @@ export const leavingHints = <A>(
   return Effect.suspend(() => {
     const startedAt = env.startedAt ?? now(env)
     return Effect.tap(write(env), (results) => {
-      const withheld = keys.filter((key, at) => {
+      const unwritten = keys.filter((key, at) => {
         const result = results[at]
         const hasFailed = result !== undefined && Result.isFailure(result) && result.failure._tag === "NoMoreServers"
+        // The route is "gone" if the key's owner is dead, but may still be serving other clients.
         return hasFailed && routeKey(env, env.cluster.state.current, key, "write", now(env)) === "gone"
       })
-      if (withheld.length === 0) return Effect.void
+      if (unwritten.length === 0) return Effect.void
       // A `delete` is sent instead of the write. It leaves the hint but stores no value, which the fallback node might
       // serve in a later outage.
       return runMany(
@@ -37,8 +35,8 @@ export const leavingHints = <A>(
         {
           operation: "delete",
           access: "write",
-          keys: withheld,
-          toRequest: (protocol, at) => protocol.delete(withheld[at] ?? "")
+          keys: unwritten,
+          toRequest: (protocol, at) => protocol.delete(unwritten[at] ?? "")
         }
       )
     })

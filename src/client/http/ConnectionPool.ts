@@ -1,16 +1,18 @@
 /** The pool of HTTP connections to one node. */
 
 import type { Failure } from "./Failure.ts"
-import { Connection, type HttpEndpoint, type Owner } from "./PipelinedConnection.ts"
+import { Connection, type HttpEndpoint, type Pool } from "./PipelinedConnection.ts"
 import { type PendingRequest, RequestQueue, type Tick } from "./RequestQueue.ts"
 import { RequestLimit } from "./RequestsPerConnection.ts"
 
 /**
- * The connections to one node, and the requests that wait for them. The body of a request is made only when it is
- * written. Requests are written in order, as soon as a connection has fewer than `pipelining` requests in flight and
- * its socket takes bytes.
+ * The connections to one node, and the requests that wait for them. Requests are written in order, as soon as a
+ * connection has fewer than `pipelining` requests in flight and its socket takes bytes. A body is made only then.
+ *
+ * There are normally `size` connections. After head-of-line blocking, the pool **spreads** requests over more of them
+ * for a while. It also learns whether the node closes connections after a number of requests, which is the `limit`.
  */
-export class ConnectionPool implements Owner {
+export class ConnectionPool implements Pool {
   private readonly endpoint: HttpEndpoint
   private readonly size: number
   private readonly headOf: (command: string) => string
@@ -22,8 +24,7 @@ export class ConnectionPool implements Owner {
   private readonly draining = new Set<Connection>()
   private readonly heads = new Map<string, string>()
   private inFlightDeadline = Infinity
-  /** How many connections have been made. */
-  private made = 0
+  private connectionsMade = 0
   private flushing = false
   /** Until when requests are spread over more connections, in milliseconds of the monotonic clock. */
   private spreadUntil = -Infinity
@@ -68,7 +69,7 @@ export class ConnectionPool implements Owner {
   /** Ends requests that have taken too long. */
   expire(tick: Tick): void {
     this.isSpread = tick.now < this.spreadUntil
-    if (!this.isSpread) for (const connection of this.connections.slice(this.size)) connection.retire()
+    if (!this.isSpread) for (const connection of this.connections.slice(this.size)) connection.drain()
     const failure = this.isReady ? undefined : notConnected
     this.inFlightDeadline = Infinity
     for (const connection of this.open) {
@@ -117,16 +118,15 @@ export class ConnectionPool implements Owner {
   }
 
   /**
-   * Starts spreading requests over extra connections for a while, after a request has timed out with others in flight.
-   * Requests on one connection wait for each other, so if the node answers only some requests, an unanswered one would
-   * hold up all those behind it.
+   * Starts spreading requests, after one has timed out with others in flight. If the node answers only some requests,
+   * an unanswered one would hold up all those behind it on its connection.
    */
   onBlocked(): void {
     this.isSpread = true
     this.spreadUntil = this.endpoint.now() + spreadAttempts * this.endpoint.attemptTimeout
   }
 
-  onCutOff(connection: Connection, replies: number, announced: boolean): void {
+  onClosedAfter(connection: Connection, replies: number, announced: boolean): void {
     // The close suggests that the node allows only `replies` requests per connection. But an idle open connection that
     // has had as many replies disproves that, and under such a limit it would never get a request again.
     if (this.connections.some((other) => other !== connection && other.isIdleAfter(replies))) return
@@ -137,12 +137,12 @@ export class ConnectionPool implements Owner {
     if (this.queue.length > 0) this.flushLater()
   }
 
-  onFull(connection: Connection): void {
+  onLimitReached(connection: Connection): void {
     // `connection` has reached the assumed limit of requests per connection. If another connection had reached it
     // before this one was made and is still open, the node has no such limit.
-    const outlived = [...this.draining].filter((other) => other.fullBefore <= connection.serial)
-    if (outlived.length === 0) connection.linger(this.made)
-    else for (const other of outlived) other.outlive()
+    const outlived = [...this.draining].filter((other) => other.connectionsMadeAtLimit <= connection.serial)
+    if (outlived.length === 0) connection.linger(this.connectionsMade)
+    else for (const other of outlived) other.liftLimit()
     this.onWritable()
   }
 
@@ -176,10 +176,10 @@ export class ConnectionPool implements Owner {
 
   /** Makes a new connection if there are fewer than `size`, and more requests wait than connections are idle. */
   private connect(): void {
-    const most = this.isSpread ? Math.max(this.size, spreadConnections) : this.size
-    if (this.closed || this.connections.length >= most) return
+    const maxConnections = this.isSpread ? Math.max(this.size, spreadConnections) : this.size
+    if (this.closed || this.connections.length >= maxConnections) return
     const idle = this.connections.filter((connection) => connection.load === 0).length
-    if (this.queue.length > idle) this.connections.push(new Connection(this.endpoint, this, this.made++))
+    if (this.queue.length > idle) this.connections.push(new Connection(this.endpoint, this, this.connectionsMade++))
   }
 
   /** The requests of one tick are written together. */
@@ -211,19 +211,16 @@ export class ConnectionPool implements Owner {
       this.spread()
       return
     }
-    let takers = this.connections.length
+    let connectionsLeft = this.connections.length
     for (const connection of [...this.connections]) {
       if (this.queue.length === 0) return
-      connection.write(Math.ceil(this.queue.length / takers))
-      takers -= 1
+      connection.write(Math.ceil(this.queue.length / connectionsLeft))
+      connectionsLeft -= 1
     }
   }
 }
 
-/**
- * The number of connections that the pool may grow to after a request has held up others (`onBlocked`), unless its
- * `size` is larger anyway.
- */
+/** The number of connections that the pool may grow to while it spreads requests, unless its `size` is larger. */
 const spreadConnections = 16
 
 /** For how long the pool uses the extra connections, in multiples of `attemptTimeout`. */

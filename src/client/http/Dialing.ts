@@ -8,10 +8,7 @@ export interface AddressUser {
   readonly attemptTimeout: number
   /** Whether the connection still waits for the addresses, or uses one of them. */
   readonly isWaiting: () => boolean
-  /**
-   * Called with the result of a slow DNS lookup, if the connection was given the host's previous addresses in the
-   * meantime.
-   */
+  /** Gets the result of a slow DNS lookup, if the connection was given the host's previous addresses meanwhile. */
   readonly onCorrection: (addresses: ReadonlyArray<string>) => void
 }
 
@@ -19,10 +16,10 @@ export interface AddressUser {
 export interface Dialer {
   /**
    * Finds the addresses of the node's host, the preferred one first; calls back at once if it is an IP address. With
-   * `areLast`, they are those of an earlier lookup.
+   * `areCached`, they are those of an earlier lookup.
    */
   readonly resolve: (
-    callback: (error: Error | null, addresses: ReadonlyArray<string>, areLast?: boolean) => void,
+    callback: (error: Error | null, addresses: ReadonlyArray<string>, areCached?: boolean) => void,
     user: AddressUser
   ) => void
   readonly connect: (address: string, onread: Net.OnReadOpts) => Net.Socket
@@ -89,8 +86,8 @@ export class Dialing {
 
   /** Tries the next address if the previous address has had its head start. */
   proceed(): void {
-    const patience = Math.min(headStart, this.dialer.attemptTimeout / this.addresses.length)
-    if (this.tried < this.addresses.length && this.dialer.now() >= this.triedAt + patience) this.tryNext()
+    const delay = Math.min(headStart, this.dialer.attemptTimeout / this.addresses.length)
+    if (this.tried < this.addresses.length && this.dialer.now() >= this.triedAt + delay) this.tryNext()
   }
 
   /** Ends all attempts. */
@@ -124,10 +121,7 @@ export class Dialing {
     })
   }
 
-  /**
-   * Records that an address has failed, and tries the next. Any other error is preferred to `Unreachable`, which says
-   * least.
-   */
+  /** Records that an address has failed, and tries the next. `Unreachable` says least, so other errors replace it. */
   private fail(error: Error | undefined): void {
     if (this.error === undefined || failureOfSystemError(this.error).reason === "Unreachable") this.error = error
     if (this.tried < this.addresses.length) this.tryNext()

@@ -1,4 +1,10 @@
-/** One HTTP/1.1 connection to a node: it pipelines requests, matches replies to them, and times attempts out. */
+/**
+ * One HTTP/1.1 connection to a node: it pipelines requests, matches replies to them in order, and times attempts out. A
+ * **draining** connection takes no more requests, and closes once it has had its replies.
+ *
+ * Some servers close a connection after a fixed number of requests, and the pool guesses that `limit` from a close. To
+ * test the guess, a connection that reaches the limit **lingers**: if the node leaves it open, the limit is lifted.
+ */
 import { Buffer } from "node:buffer"
 import type * as Net from "node:net"
 import { Deque } from "./Deque.ts"
@@ -36,29 +42,24 @@ export interface HttpEndpoint extends Dialer {
 }
 
 /** What a connection needs from its pool. */
-export interface Owner {
+export interface Pool {
   readonly queue: RequestQueue
   readonly limit: RequestLimit
-  /**
-   * Grows whenever any connection of the pool has read replies, or {@link progressBytes} of a reply that someone waits
-   * for.
-   */
+  /** Grows whenever a connection of the pool has read replies, or {@link progressBytes} of an awaited reply. */
   replyCount: number
-  /**
-   * Whether the request is a health check. Its reply must be short, so parts of a long reply do not count as progress.
-   */
+  /** Whether the request is a health check. Its reply must be short, so parts of a long reply are no progress. */
   readonly isUrgent: (request: PendingRequest) => boolean
   /** The connection may have room for waiting requests. */
   readonly onWritable: () => void
   /** Hands back requests that were written but that the node has not processed, so that they are sent again. */
   readonly onUnprocessed: (requests: ReadonlyArray<PendingRequest>) => void
   /** Called when the connection has had as many replies as `limit` allows for one connection. */
-  readonly onFull: (connection: Connection) => void
+  readonly onLimitReached: (connection: Connection) => void
   /**
    * Called when the node closes a connection after `replies` replies, with requests in flight or with notice.
    * `announced` is true if the last reply said that the connection would close.
    */
-  readonly onCutOff: (connection: Connection, replies: number, announced: boolean) => void
+  readonly onClosedAfter: (connection: Connection, replies: number, announced: boolean) => void
   /** Called when a request has timed out while other requests were in flight on its connection. */
   readonly onBlocked: () => void
   /** Called once, when the connection takes no more requests. `failure` is given if it could not be made. */
@@ -81,15 +82,12 @@ const progressBytes = 64 * 1024
 /** How long a connection is idle, in milliseconds, before the system probes whether the node is still there. */
 const keepAliveDelay = 30_000
 
-/**
- * More requests than this go out in two writes. The node answers the first write while the second is made, so neither
- * side waits.
- */
+/** More requests than this go out in two writes, so that the node answers the first while the second is made. */
 const smallWrite = 32
 
 export class Connection {
   private readonly endpoint: HttpEndpoint
-  private readonly owner: Owner
+  private readonly pool: Pool
   /** How many connections the pool had made before. */
   readonly serial: number
   /** Requests that were written and have no whole reply yet. */
@@ -105,9 +103,8 @@ export class Connection {
   private replies = 0
   private readonly replyRate: ReplyRate
   /** For how long this process had been paused when the latest replies were read. */
-  private paused = 0
-  /** How many of the written bytes have been reported to `onBytes`. */
-  private counted = 0
+  private pausedAtLastReply = 0
+  private reportedBytes = 0
   /**
    * When the connection last made progress, by `runningTime`: it was opened, a reply or a part of a reply was read, or
    * the socket took bytes.
@@ -115,22 +112,22 @@ export class Connection {
   private progressAt: number
   /** Like `progressAt`, but a part of a reply does not count. */
   private repliedAt: number
-  /** When a part of a reply was last read that was no progress, because nobody waits for that reply. */
+  /** When a part of a reply was last read that nobody waits for. Such a part does not count as progress. */
   private skippedAt = -Infinity
   /** The bytes that were read since the last reply, or since the last part that was large enough to be progress. */
-  private partial = 0
+  private bytesSinceProgress = 0
   /** Whether a part of a request is still to be written. */
   private isUploading = false
   /**
    * How many connections the pool had made when this connection reached the node's assumed limit of requests per
    * connection; infinite until then. A connection whose `serial` is at least this was made afterwards.
    */
-  fullBefore = Infinity
-  private lingersForLong = false
+  connectionsMadeAtLimit = Infinity
+  private hasLingeredOneTick = false
 
-  constructor(endpoint: HttpEndpoint, owner: Owner, serial: number) {
+  constructor(endpoint: HttpEndpoint, pool: Pool, serial: number) {
     this.endpoint = endpoint
-    this.owner = owner
+    this.pool = pool
     this.serial = serial
     this.parser = new ReplyParser(
       {
@@ -171,7 +168,7 @@ export class Connection {
     })
     socket.on("error", (error) => this.onError(error))
     socket.on("close", () => this.onClosedByNode())
-    this.owner.onWritable()
+    this.pool.onWritable()
   }
 
   /** The time of the monotonic clock, without the pauses of this process. */
@@ -196,7 +193,7 @@ export class Connection {
   /** How many requests can be written now. */
   get room(): number {
     if (this.socket === undefined || this.draining || this.isUploading || this.socket.writableNeedDrain) return 0
-    return Math.min(this.endpoint.pipelining - this.inFlight.length, this.owner.limit.requests - this.requests)
+    return Math.min(this.endpoint.pipelining - this.inFlight.length, this.pool.limit.requests - this.requests)
   }
 
   /** Writes waiting requests, `share` at most, as far as the pipeline and the socket's buffer have room. */
@@ -210,8 +207,8 @@ export class Connection {
     while (left > 0) {
       if (this.inFlight.length === 0) this.replyRate.resume(writtenAt)
       const room = Math.min(this.room, this.replyRate.window - this.inFlight.length)
-      const most = Math.min(left, room, half)
-      const batch = this.owner.queue.take(most, now, this.inFlight, this.replyRate.delay, room, writtenAt)
+      const maxRequests = Math.min(left, room, half)
+      const batch = this.pool.queue.take(maxRequests, now, this.inFlight, this.replyRate.delay, room, writtenAt)
       if (batch === undefined) return
       left -= batch.requests
       this.requests += batch.requests
@@ -244,7 +241,7 @@ export class Connection {
     this.progressAt = this.runningTime()
     this.repliedAt = this.progressAt
     this.replyRate.uploaded(this.progressAt)
-    this.owner.onWritable()
+    this.pool.onWritable()
   }
 
   /**
@@ -257,34 +254,34 @@ export class Connection {
    */
   expire(tick: Tick): number {
     const { attemptTimeout } = this.endpoint
-    const since = tick.now - tick.paused - attemptTimeout
+    const overdueBefore = tick.now - tick.paused - attemptTimeout
     if (!this.isReady) {
-      if (this.progressAt <= since) {
+      if (this.progressAt <= overdueBefore) {
         const missing = this.dialing.isResolving ? "no answer from the name servers" : "no connection"
         this.fail({ reason: "ConnectTimeout", detail: `${missing} in ${attemptTimeout} ms` })
       } else this.dialing.proceed()
       return Infinity
     }
     let nextDeadline = Infinity
-    let late = 0
+    let timedOutCount = 0
     const { oldest } = this.inFlight
     const timeout: Failure = { reason: "AttemptTimeout", detail: `no reply in ${attemptTimeout} ms` }
-    const isStuck = () => this.progressAt <= since || oldest?.isWanted !== true
+    const isStuck = () => this.progressAt <= overdueBefore || oldest?.isWanted !== true
     for (const request of this.inFlight) {
-      const isOverdue = request.writtenAt <= since && this.repliedAt <= since
+      const isOverdue = request.writtenAt <= overdueBefore && this.repliedAt <= overdueBefore
       if (!isOverdue || !isStuck()) request.expire(tick, isOverdue && request === oldest ? timeout : deadlinePassed)
       if (isOverdue && isStuck()) {
-        late += 1
+        timedOutCount += 1
         // A node that still sends an abandoned reply is not to blame for that reply being given up.
-        if (this.skippedAt > since && !request.isWanted) request.drop()
+        if (this.skippedAt > overdueBefore && !request.isWanted) request.drop()
         else request.settle(timeout)
       }
       if (!request.isSettled) nextDeadline = Math.min(nextDeadline, request.deadline)
     }
-    if (late > 0) this.drain()
-    if (late > 0 && this.inFlight.length > 1) this.owner.onBlocked()
-    if (this.lingersForLong) this.outlive()
-    else if (Number.isFinite(this.fullBefore)) this.lingersForLong = true
+    if (timedOutCount > 0) this.drain()
+    if (timedOutCount > 0 && this.inFlight.length > 1) this.pool.onBlocked()
+    if (this.hasLingeredOneTick) this.liftLimit()
+    else if (Number.isFinite(this.connectionsMadeAtLimit)) this.hasLingeredOneTick = true
     else if (this.draining) this.closeIfUnused()
     return nextDeadline
   }
@@ -296,7 +293,7 @@ export class Connection {
   fail(failure: Failure, first: Failure = failure): void {
     if (this.closed) return
     this.closed = true
-    this.count(0)
+    this.reportBytes(0)
     this.dialing.cancel()
     this.socket?.destroy()
     let next = first
@@ -305,47 +302,35 @@ export class Connection {
       next = failure
     }
     this.drain(this.isReady ? undefined : failure)
-    this.owner.onClosed(this)
+    this.pool.onClosed(this)
   }
 
-  /**
-   * Stops taking requests, because the connection has reached the node's assumed limit of requests per connection. It
-   * stays open for a while: if the node does not close it, there is no such limit. `connectionsMade` is how many
-   * connections the pool has made so far.
-   */
+  /** Drains at the assumed request limit, but stays open for a while, to see whether the node closes it. */
   linger(connectionsMade: number): void {
-    this.fullBefore = connectionsMade
-    this.drain()
-  }
-
-  /** Takes no more requests, and closes once it has had its replies. */
-  retire(): void {
+    this.connectionsMadeAtLimit = connectionsMade
     this.drain()
   }
 
   /** Lifts the assumed request limit and closes this connection, which the node has left open beyond that limit. */
-  outlive(): void {
-    this.owner.limit.lift()
+  liftLimit(): void {
+    this.pool.limit.lift()
     this.fail(idle)
   }
 
   /** Takes the connection out of the pool. Replies to requests in flight still arrive. */
-  private drain(failure?: Failure): void {
+  drain(failure?: Failure): void {
     if (this.draining) return
     this.draining = true
-    this.owner.onDraining(this, failure)
+    this.pool.onDraining(this, failure)
   }
 
-  /**
-   * Closes the connection if no request has used it for `idleTimeout` milliseconds. Returns when to look again:
-   * infinite once it is closed.
-   */
+  /** Closes the connection after `idleTimeout` milliseconds without use. Returns when to look again, or infinity. */
   closeIfIdle(now: number, idleTimeout: number): number {
     if (!this.isReady || this.inFlight.length > 0) return now + idleTimeout
     const idleAt = this.progressAt + this.endpoint.paused(now) + idleTimeout
     if (now < idleAt) return idleAt
     // From now on, a restart of the node goes unnoticed.
-    this.endpoint.onDisconnect(true)
+    this.endpoint.onDisconnect(/* isIdle */ true)
     this.fail(idle)
     return Infinity
   }
@@ -355,19 +340,19 @@ export class Connection {
     this.fail(idle)
   }
 
-  private count(read: number): void {
+  private reportBytes(read: number): void {
     const written = this.socket?.bytesWritten ?? 0
-    this.endpoint.onBytes(read, written - this.counted)
-    this.counted = written
+    this.endpoint.onBytes(read, written - this.reportedBytes)
+    this.reportedBytes = written
   }
 
   private onData(chunk: Buffer): void {
-    this.count(chunk.length)
+    this.reportBytes(chunk.length)
     const { replies } = this
     const violation = this.parser.push(chunk)
-    this.partial += chunk.length
-    if (this.replies !== replies || this.partial >= progressBytes) {
-      this.partial = 0
+    this.bytesSinceProgress += chunk.length
+    if (this.replies !== replies || this.bytesSinceProgress >= progressBytes) {
+      this.bytesSinceProgress = 0
       if (this.replies !== replies || this.isAwaited) this.onProgress(this.replies - replies)
       else this.skippedAt = this.runningTime()
     }
@@ -381,13 +366,13 @@ export class Connection {
     if (isLast) this.onLastReply(request)
     else if (this.draining) {
       this.closeIfUnused()
-      // The empty list only wakes the pool. This reply may have put a `LaterRequest` back in the queue, which needs
-      // another connection for its remaining requests.
-      this.owner.onUnprocessed([])
+      // The empty list only wakes the pool. This reply may have put the rest of a group of requests back in the queue,
+      // and that needs another connection.
+      this.pool.onUnprocessed([])
     } else {
-      const { limit } = this.owner
-      if (this.replies < limit.requests || limit.isOutlived()) this.owner.onWritable()
-      else this.owner.onFull(this)
+      const { limit } = this.pool
+      if (this.replies < limit.requests || limit.liftIfAnnounced()) this.pool.onWritable()
+      else this.pool.onLimitReached(this)
     }
   }
 
@@ -397,36 +382,33 @@ export class Connection {
    */
   private get isAwaited(): boolean {
     const { oldest } = this.inFlight
-    return oldest?.isWanted === true && !this.owner.isUrgent(oldest)
+    return oldest?.isWanted === true && !this.pool.isUrgent(oldest)
   }
 
   /** Records progress. `replies` is the number of replies read, which is 0 for a large part of a reply. */
   private onProgress(replies: number): void {
     const now = this.endpoint.now()
     const paused = this.endpoint.paused(now)
-    if (paused - this.paused > this.endpoint.attemptTimeout * blockedShare) this.replyRate.blocked()
-    this.paused = paused
+    if (paused - this.pausedAtLastReply > this.endpoint.attemptTimeout * blockedShare) this.replyRate.blocked()
+    this.pausedAtLastReply = paused
     this.progressAt = now - paused
     if (replies > 0) this.repliedAt = this.progressAt
     this.replyRate.measure(replies, this.progressAt)
-    this.owner.replyCount += 1
+    this.pool.replyCount += 1
   }
 
   /** The reply that is being read is too large. Its request fails now, but keeps its place until the reply's end. */
   private onTooLarge(detail: string): void {
-    for (const request of this.inFlight) {
-      request.settle({ reason: "ReplyTooLarge", detail })
-      return
-    }
+    this.inFlight.oldest?.settle({ reason: "ReplyTooLarge", detail })
   }
 
   /** The node has announced that it closes the connection after this reply: it will not process later requests. */
   private onLastReply(request: PendingRequest | undefined): void {
-    this.noteLimit(true, request)
+    this.reportPossibleLimit(true, request)
     const unprocessed = [...this.inFlight]
     this.inFlight.clear()
     this.fail(closedByNode)
-    this.owner.onUnprocessed(unprocessed)
+    this.pool.onUnprocessed(unprocessed)
   }
 
   private onViolation({ detail, reason }: ReplyError): void {
@@ -437,27 +419,27 @@ export class Connection {
   }
 
   private onError(error: Error): void {
-    this.parser.end(true)
+    this.parser.end(/* isBroken */ true)
     const { detail, reason } = failureOfSystemError(error, "Unreachable")
-    this.noteLimit(false)
+    this.reportPossibleLimit(false)
     if (!this.closed) this.endpoint.onDisconnect(false)
     this.fail({ reason: this.isReady ? "Reset" : reason, detail })
   }
 
   private onClosedByNode(): void {
-    this.noteLimit(false)
+    this.reportPossibleLimit(false)
     if (!this.closed) this.endpoint.onDisconnect(false)
     this.fail(this.isReady ? closedByNode : { ...closedByNode, reason: "Unreachable" })
   }
 
   /**
    * Tells the pool that the node is closing the connection, if the node `announced` that or requests are in flight.
-   * Either suggests that the node limits the number of requests per connection, unless the size of the request `at`
-   * which it closes is the likelier cause.
+   * Either suggests a limit on the requests per connection, unless the request `at` which it closes is so large that
+   * its size is the likelier cause.
    */
-  private noteLimit(announced: boolean, at = this.inFlight.oldest): void {
-    if (this.closed || at?.isAlone === true) return
-    if (announced || this.inFlight.length > 0) this.owner.onCutOff(this, this.replies, announced)
+  private reportPossibleLimit(announced: boolean, at = this.inFlight.oldest): void {
+    if (this.closed || at?.needsOwnConnection === true) return
+    if (announced || this.inFlight.length > 0) this.pool.onClosedAfter(this, this.replies, announced)
   }
 }
 

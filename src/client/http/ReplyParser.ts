@@ -11,13 +11,9 @@ import { checkVersion, type Head, maxDigits, maxHeadBytes, parseField, parseHead
 
 /** The callbacks of a parser. */
 export interface ReplyHandler {
-  /**
-   * Gets a whole reply, which answers the oldest unanswered request. Nothing after the connection's last reply is read.
-   */
+  /** Gets a whole reply, which answers the oldest unanswered request. Nothing after the last reply is read. */
   readonly onReply: (status: number, body: string, isLast: boolean) => void
-  /**
-   * The reply that is being read is larger than it may be. Its body is discarded, and at its end `onReply` is called.
-   */
+  /** The reply that is being read is too large. Its body is discarded, and at its end `onReply` is called. */
   readonly onTooLarge: (detail: string) => void
 }
 
@@ -189,7 +185,7 @@ export class ReplyParser {
 
   private takeUntilClose(chunk: Buffer, at: number): number {
     this.remaining = chunk.length - at
-    this.check(this.size + this.remaining)
+    this.checkSize(this.size + this.remaining)
     return this.collect(chunk, at)
   }
 
@@ -234,7 +230,7 @@ export class ReplyParser {
     else if (head.body === "until close") this.state = "until close"
     else {
       this.remaining = head.body === "length" ? lengthIn(head, text, from) : 0
-      this.check(this.remaining)
+      this.checkSize(this.remaining)
       if (this.remaining === 0) this.finish("")
       else this.state = "fixed"
     }
@@ -247,7 +243,7 @@ export class ReplyParser {
         const match = chunkSize.exec(line)
         if (match === null) throw new ReplyError("a malformed chunk size")
         this.remaining = Number.parseInt(match[1] ?? "", 16)
-        this.check(this.size + this.remaining)
+        this.checkSize(this.size + this.remaining)
         this.state = this.remaining === 0 ? "trailers" : "chunk data"
         return
       }
@@ -281,7 +277,7 @@ export class ReplyParser {
     return end
   }
 
-  private check(size: number): void {
+  private checkSize(size: number): void {
     if (size <= this.maxBodyBytes) return
     const detail = `a reply of more than ${this.maxBodyBytes} bytes`
     // The rest can be skipped only if the head has announced a length that is not much larger.

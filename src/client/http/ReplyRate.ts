@@ -22,7 +22,7 @@ export class ReplyRate {
    * Whether the measurement that began at `since` is only an upper bound, because it includes more than the node's
    * work, such as a round trip.
    */
-  private isBound = true
+  private isUpperBound = true
 
   constructor(attemptTimeout: number) {
     this.attemptTimeout = attemptTimeout
@@ -45,7 +45,7 @@ export class ReplyRate {
   resume(now: number): void {
     this.interval /= 2 ** ((now - this.since) / this.attemptTimeout)
     this.since = now
-    this.isBound = true
+    this.isUpperBound = true
   }
 
   /** Records that the socket has taken bytes. The time until `now` was spent by the network, not by the node. */
@@ -55,15 +55,15 @@ export class ReplyRate {
 
   /** This process was blocked, so the next replies may have waited to be read. */
   blocked(): void {
-    this.isBound = true
+    this.isUpperBound = true
   }
 
   /** Updates the estimate. `replies` is the number of replies read, which is 0 for a large part of a reply. */
   measure(replies: number, now: number): void {
     const millis = now - this.since
-    if (!this.isBound) this.interval += (millis - replies * this.interval) / (replies + measuredReplies)
+    if (!this.isUpperBound) this.interval += (millis - replies * this.interval) / (replies + measuredReplies)
     else if (millis < replies * this.interval) this.interval = Math.max(millis / replies, this.interval / 2)
     this.since = now
-    this.isBound = false
+    this.isUpperBound = false
   }
 }

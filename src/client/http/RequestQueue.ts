@@ -24,10 +24,7 @@ export interface Tick {
   readonly blockedSince: number
 }
 
-/**
- * The sender of one request or of many, each known by an index. One sender for many requests costs less than a sender
- * for each.
- */
+/** The sender of one request or of many, each known by an index. That costs less than a sender for each request. */
 export interface Requester {
   /** Makes the body when the request can be written, and again if it is sent again. Undefined: it is not sent. */
   readonly payload: (index: number) => Payload | undefined
@@ -46,8 +43,8 @@ export class PendingRequest {
   readonly deadline: number
   /** When the request was last written, not counting the time in which this process was paused. */
   writtenAt = 0
-  /** Set once the request's body has turned out to be so large that it needs its connection to itself. */
-  isAlone = false
+  /** Set once the request's body has turned out to be larger than `maxSharedBytes`. */
+  needsOwnConnection = false
 
   constructor(head: string, requester: Requester | undefined, index: number, deadline: number) {
     this.head = head
@@ -109,9 +106,9 @@ const none: ReadonlyArray<string> = []
  * pipeline can never hold the whole group, each request is sent when the previous request is answered. The connection's
  * list of requests in flight holds this object once for each request of the group.
  */
-export class LaterRequest extends PendingRequest {
+export class RequestGroup extends PendingRequest {
   private unanswered: ReadonlyArray<string>
-  private sentInPart: RequestQueue | undefined
+  private queueForRest: RequestQueue | undefined
 
   constructor(head: string, requester: Requester, index: number, deadline: number, unanswered: ReadonlyArray<string>) {
     super(head, requester, index, deadline)
@@ -127,7 +124,7 @@ export class LaterRequest extends PendingRequest {
    * front of `queue`, so that the rest is sent.
    */
   sendRest(queue: RequestQueue): void {
-    this.sentInPart = queue
+    this.queueForRest = queue
   }
 
   override settle(outcome: HttpReply | Failure): void {
@@ -136,8 +133,8 @@ export class LaterRequest extends PendingRequest {
       return
     }
     this.unanswered = this.unanswered.slice(1)
-    const queue = this.sentInPart
-    this.sentInPart = undefined
+    const queue = this.queueForRest
+    this.queueForRest = undefined
     queue?.putBack([this])
   }
 }
@@ -155,8 +152,8 @@ export interface Packet {
 /** The whole text of a request with a short body, whose `head` ends before the digits of the Content-Length. */
 export const requestText = (head: string, body: string): string => `${head}${Buffer.byteLength(body)}\r\n\r\n${body}`
 
-/** A batch takes no more requests once it has this many characters. */
-const fullBatch = 64 * 1024
+/** A write takes no more requests once it has this many characters. */
+const maxWriteLength = 64 * 1024
 
 /** Abandoned requests are removed when the queue is this long, and again whenever it has doubled. */
 const minCompactedLength = 1024
@@ -203,25 +200,31 @@ export class RequestQueue {
   }
 
   /**
-   * Takes the requests of the next write, `most` at most, and appends them to `inFlight`. Bodies are made now and not
-   * kept: garbage collections would copy strings that live until the reply. The node takes `interval` milliseconds for
-   * each request. A request that would be answered too late, behind the requests in flight, is not sent, so that it
-   * does not delay others that can be answered. With nothing in flight, a request is always sent: the node may be
-   * faster now. A request with {@link PendingRequest.earlier} requests may take more than `most`, up to the
-   * connection's `room`.
+   * Takes the requests of the next write, and appends them to `inFlight`. It takes `maxRequests` at most, but a group
+   * with {@link PendingRequest.earlier} requests may exceed that, up to the connection's `room`. Bodies are made now
+   * and not kept: garbage collections would copy strings that live until the reply.
+   *
+   * The node takes `interval` milliseconds for each request. A request that would be answered too late, behind those in
+   * flight, fails without being sent, so that it does not delay others. With nothing in flight, a request is always
+   * sent: the node may be faster now.
    */
   take(
-    most: number,
+    maxRequests: number,
     now: number,
     inFlight: Deque<PendingRequest>,
     interval = 0,
-    room = most,
+    room = maxRequests,
     writtenAt = now
   ): Packet | undefined {
     let requests = 0
     let text = ""
     let bytes: Uint8Array | undefined
-    while (requests < most && bytes === undefined && text.length < fullBatch && inFlight.oldest?.isAlone !== true) {
+    while (
+      requests < maxRequests &&
+      bytes === undefined &&
+      text.length < maxWriteLength &&
+      inFlight.oldest?.needsOwnConnection !== true
+    ) {
       const request = this.requests.shift()
       if (request === undefined) break
       if (!request.isWanted) {
@@ -236,7 +239,7 @@ export class RequestQueue {
         continue
       }
       const fits = earlier.length === 0 || requests + earlier.length < room
-      if ((!fits || request.isAlone) && inFlight.length > 0) {
+      if ((!fits || request.needsOwnConnection) && inFlight.length > 0) {
         this.requests.unshift(request)
         break
       }
@@ -245,8 +248,8 @@ export class RequestQueue {
         request.drop()
         continue
       }
-      request.isAlone = this.isTooLargeToShare(payload)
-      if (request.isAlone && inFlight.length > 0) {
+      request.needsOwnConnection = this.isTooLargeToShare(payload)
+      if (request.needsOwnConnection && inFlight.length > 0) {
         this.requests.unshift(request)
         break
       }
@@ -256,7 +259,7 @@ export class RequestQueue {
         text += sent.join("")
         for (let i = 0; i < sent.length; i++) inFlight.push(request)
         requests += sent.length
-        if (!fits && request instanceof LaterRequest) {
+        if (!fits && request instanceof RequestGroup) {
           request.sendRest(this)
           break
         }
@@ -272,9 +275,7 @@ export class RequestQueue {
     return requests === 0 ? undefined : { requests, text, bytes }
   }
 
-  /**
-   * Ends the requests whose deadline has passed. `failure` is given if something other than the queue has held them up.
-   */
+  /** Ends the requests whose deadline has passed. `failure` is given if they were held up by more than the queue. */
   expire(tick: Tick, failure: Failure = queueTimeout): void {
     if (tick.now < this.nextDeadline) return
     for (const request of this.requests) request.expire(tick, failure)

@@ -20,10 +20,10 @@ export class RequestLimit {
   }
 
   /**
-   * Called when a connection has had as many replies as the limit allows, and the last reply does not close it. Returns
-   * whether that lifts the limit.
+   * Called when a connection has had as many replies as the limit allows, and the last reply does not close it. A node
+   * that announces its last reply would have done so now, so then the limit is lifted, and the result is true.
    */
-  isOutlived(): boolean {
+  liftIfAnnounced(): boolean {
     if (this.announced) this.lift()
     return this.announced
   }

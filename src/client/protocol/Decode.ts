@@ -56,17 +56,13 @@ export const faultOfStatus = (status: number): Fault => {
 
 export const notOk = ({ status }: Reply): Decoded<never> => ({ ok: false, fault: faultOfStatus(status) })
 
-/**
- * The fault for a reply with `INVALID_REQUEST_ERR`, by which a node refuses a request in a dialect without HTTP
- * statuses.
- */
+/** By `INVALID_REQUEST_ERR`, a node refuses a request in a dialect that does not use HTTP statuses. */
 export const invalidRequest: Decoded<never> = {
   ok: false,
   fault: { reason: "BadReply", detail: "INVALID_REQUEST_ERR", status: 400 }
 }
 
-// The fault for a reply whose message the command does not expect. It does not quote the message, which may contain a
-// stored value.
+// The fault for a message that the command does not expect. It is not quoted, since it may contain a stored value.
 export const unexpected: Decoded<never> = bad("the message is not an outcome of the command")
 
 const outcome = <A extends string>(outcomes: ReadonlyArray<A>) => {
@@ -83,7 +79,7 @@ const flushed = outcome(["FLUSHED", "ERR_FLUSH"])
 export const flushOutcome = (message: string): Decoded<FlushResult> =>
   flushed(message === "FLUSH" ? "FLUSHED" : message)
 
-/** Whether a document answers some command on a key, in any dialect. */
+/** Whether a reply's body answers some command on a key: by its `Message`, or as a v1 server's key and value. */
 export const answersKey: (document: unknown) => boolean = Schema.is(
   Schema.Union([
     Schema.Struct({ Message: Schema.Literals(["OK", "CACHE_MISS", "STORED", "NOT_STORED", "REMOVED", "NOT_FOUND"]) }),
@@ -92,13 +88,13 @@ export const answersKey: (document: unknown) => boolean = Schema.is(
 )
 
 /** The most rows of metrics in a reply. A server keeps some thousand. */
-const mostRows = 100_000
+const maxRows = 100_000
 
 /** Makes a reader for rows of metrics. A server that has none yet sends `null`. */
 const rows = <Row, I>(row: Schema.Codec<Row, I>): DocumentReader<ReadonlyArray<Row>> => {
   const decode = Schema.decodeUnknownOption(Schema.NullOr(Schema.Array(row)))
   return (document) => {
-    if (Array.isArray(document) && document.length > mostRows) return bad(`more than ${mostRows} rows of metrics`)
+    if (Array.isArray(document) && document.length > maxRows) return bad(`more than ${maxRows} rows of metrics`)
     return Option.match(decode(document), { onNone: () => bad("malformed metrics"), onSome: (all) => ok(all ?? []) })
   }
 }
@@ -115,11 +111,11 @@ export const miss: Decoded<Answer.Miss> = ok(Answer.miss)
  * The path of the first member of `u` that does not match its schema in `fields`, for an error message. The member's
  * value is left out, since it may be a user's data. Empty if `u` is not an object.
  */
-const misfit = (fields: Schema.Struct.Fields, u: unknown): string => {
+const firstInvalidMember = (fields: Schema.Struct.Fields, u: unknown): string => {
   if (!isRecord(u)) return ""
   for (const [name, member] of Object.entries(fields)) {
     if (!Schema.isSchema(member) || (name in u && Schema.is(member)(u[name]))) continue
-    const inner = "fields" in member ? misfit(member.fields as Schema.Struct.Fields, u[name]) : ""
+    const inner = "fields" in member ? firstInvalidMember(member.fields as Schema.Struct.Fields, u[name]) : ""
     return inner === "" ? name : `${name}.${inner}`
   }
   return ""
@@ -143,7 +139,7 @@ export const enveloped = <T, I>(
   return (read) => (document) => {
     if (fits(document)) return read(document)
     if (isRedirect(document)) return redirected(document.Returned)
-    const member = misfit(envelope.fields, document)
+    const member = firstInvalidMember(envelope.fields, document)
     return bad(`the body is not a ${dialect} reply${member === "" ? "" : `: see its ${member}`}`)
   }
 }

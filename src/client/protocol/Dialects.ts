@@ -1,7 +1,4 @@
-/**
- * The protocol of each dialect (a version of GhostDB's servers: `v1`, `v2` or `raft`), and the ping that tells them
- * apart.
- */
+/** The protocol of each dialect (version of GhostDB's servers), and the ping that tells them apart. */
 import * as Schema from "effect/Schema"
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { parse } from "../../core/model/JsonCodec.ts"
@@ -18,7 +15,7 @@ export const protocols: { readonly [D in Dialect]: Protocol } = {
   raft: gobj("raft")
 }
 
-/** The protocol of each dialect for nodes of this package, which have fences. */
+/** The protocols for this package's nodes, which have fences: tokens by which they refuse outdated loaded values. */
 const fencedProtocols: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
 
 /**
@@ -39,10 +36,7 @@ export interface Greeting {
   readonly dialect: Dialect
   /** Whether a `put` replaces the old entry of its key, as on nodes of this package. Go servers keep both. */
   readonly replaces: boolean
-  /**
-   * A fresh fence: a token with which the node can refuse a loaded value if its key was written since. Only nodes of
-   * this package send one.
-   */
+  /** A fresh fence. Only nodes of this package send one. */
   readonly fence: string | undefined
   /**
    * The id of the ring that the node's clients use, if the ping asked for it and the node supports that. It is empty
@@ -65,6 +59,7 @@ export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
     if (reply.status !== 200) return notOk(reply)
     const parsed: unknown = parse(reply.body)
     const replaces = replacesEntries(parsed)
+    // A v1 Go server answers with an empty body, and this package's v1 node with no envelope `Gobj`.
     const isV1 = reply.body === "" || (replaces && lacksGobj(parsed))
     const dialect = isV1 ? "v1" : isV2(parsed) ? "v2" : isRaft(parsed) ? "raft" : undefined
     return dialect === undefined
@@ -89,7 +84,7 @@ export const greetWith = (announcement: Announcement): typeof greet => ({
  * A handshake that also asks whether a client has found another node behind this node's host name. If `Namesake`, as
  * the wire calls that, is true, it reports such a finding to the node.
  */
-export const greetAbout = (Namesake: boolean): typeof greet => ({
+export const greetAboutHostName = (Namesake: boolean): typeof greet => ({
   ...greet,
   encode: () => JSON.stringify({ Replaces: null, Fence: "", Namesake })
 })

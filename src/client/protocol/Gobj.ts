@@ -19,7 +19,7 @@ import {
   watchdogRows
 } from "./Decode.ts"
 import { hasFence } from "./Extensions.ts"
-import { type Decoded, memberOf, membersOf, onKeys, type Protocol, unkeyed } from "./Protocol.ts"
+import { type Decoded, fenceMemberOf, getMembersOf, onKeys, type Protocol, unkeyed } from "./Protocol.ts"
 
 /** The envelope of v2 and raft replies, which write a TTL as a number or as a decimal string. */
 const envelopeOf = <T extends number | string>(TTL: Schema.Codec<T>) =>
@@ -37,9 +37,7 @@ const readers = { v2: enveloped(envelopes.v2, "v2"), raft: enveloped(envelopes.r
 
 type GobjReply = (typeof envelopes)["v2" | "raft"]["Type"]
 
-/**
- * The answer of a raft follower to a write, and of any member while there is no leader. The spelling is the server's.
- */
+/** The answer of a raft follower to a write, and of any member while there is no leader. The typo is the server's. */
 const notLeaderMessage = "Error commiting to raft cluster"
 
 const notLeader: Decoded<never> = {
@@ -80,12 +78,12 @@ const leaderAddress = (reply: GobjReply): Decoded<Option.Option<string>> => {
  * token by which they refuse the value that is then loaded, if its key was written meanwhile.
  */
 export const gobj = (dialect: "v2" | "raft", hasFences = false): Protocol => {
-  const any: <A>(read: (reply: GobjReply) => Decoded<A>) => DocumentReader<A> = readers[dialect]
+  const inEnvelope: <A>(read: (reply: GobjReply) => Decoded<A>) => DocumentReader<A> = readers[dialect]
   const envelope = <A>(read: (reply: GobjReply) => Decoded<A>) =>
-    any((reply) => (isInvalidRequest(reply) ? invalidRequest : read(reply)))
+    inEnvelope((reply) => (isInvalidRequest(reply) ? invalidRequest : read(reply)))
   const envelopeOutcome = <A>(read: (message: string) => Decoded<A>) =>
     envelope((reply) => (isNotLeader(reply) ? notLeader : read(reply.Message)))
-  const own = hasFences ? memberOf : () => ""
+  const fenceMember = hasFences ? fenceMemberOf : () => ""
   const get = envelope(value)
   const store = envelopeOutcome(storeOutcome)
   const metrics = <A>(read: DocumentReader<ReadonlyArray<A>>) =>
@@ -97,17 +95,17 @@ export const gobj = (dialect: "v2" | "raft", hasFences = false): Protocol => {
     dialect,
     allowsEmptyKey: true,
     ...onKeys({
-      key: (key, question) => `{"Gobj":{"Key":${JSON.stringify(key)}}${hasFences ? membersOf(question) : ""}}`,
-      entry: (key, json, ttl, fence) =>
+      keyBody: (key, question) => `{"Gobj":{"Key":${JSON.stringify(key)}}${hasFences ? getMembersOf(question) : ""}}`,
+      entryBody: (key, json, ttl, fence) =>
         wrapped(
           `{"Gobj":{"Key":${JSON.stringify(key)},"Value":`,
           json(),
-          `,"TTL":${dialect === "v2" ? ttl : `"${ttl}"`}}${own(fence)}}`
+          `,"TTL":${dialect === "v2" ? ttl : `"${ttl}"`}}${fenceMember(fence)}}`
         ),
-      found: () => get,
-      put: () => store,
-      added: store,
-      removed: envelopeOutcome(deleteOutcome)
+      readGet: () => get,
+      readPut: () => store,
+      readAdd: store,
+      readDelete: envelopeOutcome(deleteOutcome)
     }),
     flush: unkeyed("flush", "ERR_FLUSH", envelopeOutcome(flushOutcome)),
     nodeSize: unkeyed("nodeSize", Option.none(), envelope(nodeSize)),

@@ -8,9 +8,7 @@ import * as HandoffMessages from "../../core/model/HandoffMessages.ts"
 import { bad, fromJson, ok } from "./Decode.ts"
 import { type Protocol, type Request, withMembers } from "./Protocol.ts"
 
-/**
- * Adds the members `Absent` and `Seen` to a request, which tell a fallback node which owners the client cannot reach.
- */
+/** Adds the members `Absent` and `Seen`, which tell a fallback node which owners the client cannot reach. */
 const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): Request<A> => ({
   command: request.command,
   earlier: request.earlier,
@@ -33,6 +31,7 @@ export const onFallback = (protocol: Protocol, absent: string, seen: () => strin
   flush: inPlaceOf(absent, seen, protocol.flush)
 })
 
+/** A request that the client makes for itself, and that is never too large to send. */
 export type OwnRequest<A> = Omit<Request<A>, "whenTooLarge">
 
 const requestOf = <A>(message: HandoffMessages.Message, read: (document: unknown) => A | undefined): OwnRequest<A> => ({
@@ -46,6 +45,8 @@ const requestOf = <A>(message: HandoffMessages.Message, read: (document: unknown
 
 /** The messages that a node answers with its status. */
 export type WithStatus = Exclude<HandoffMessages.Message, { _tag: "Collect" | "Overtake" | "TakeFences" }>
+
+// `HandoffMessages.Message` says what each of the following requests does.
 
 export const send = (message: WithStatus): OwnRequest<HandoffMessages.Status> =>
   requestOf(message, HandoffMessages.decodeStatus)

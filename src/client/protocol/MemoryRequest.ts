@@ -1,7 +1,4 @@
-/**
- * The request that asks how full a node is. It is a ping with the member `Memory`, which other servers answer as a
- * plain ping.
- */
+/** Asks how full a node is, by a ping with the member `Memory`. Other servers answer it as a plain ping. */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type { NodeMemory } from "../../core/model/NodeMemory.ts"

@@ -46,7 +46,7 @@ export const entriesOf = (size: Option.Option<number>): Option.Option<number> =>
   Option.map(size, (count) => Math.max(0, count))
 
 /** What a `get` may ask besides the value. Only nodes of this package answer it. */
-export interface Question {
+export interface GetOptions {
   /**
    * If set, the node answers whether this fence still holds, which means that the key was not written since the fence
    * was taken, instead of reading the entry.
@@ -58,7 +58,7 @@ export interface Question {
 
 /** The requests of the commands on keys. `json` makes the value's JSON, and `ttl` is whole seconds or -1. */
 interface OnKeys {
-  readonly get: (key: string, question?: Question) => Request<Read>
+  readonly get: (key: string, question?: GetOptions) => Request<Read>
   readonly put: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => Request<Written>
   readonly add: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => Request<Written>
   readonly delete: (key: string, fence?: Fence | undefined) => Request<DeleteResult>
@@ -74,12 +74,12 @@ export const unkeyed = <A>(command: string, whenTooLarge: NoInfer<A>, read: Docu
 
 /** What a dialect says about keys: the bodies of requests, and the meaning of replies. */
 export interface KeyDialect {
-  readonly key: (key: string, question?: Question) => JsonText
-  readonly entry: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => JsonText
-  readonly found: (key: string) => DocumentReader<Read>
-  readonly put: (key: string) => DocumentReader<StoreResult>
-  readonly added: DocumentReader<StoreResult>
-  readonly removed: DocumentReader<DeleteResult>
+  readonly keyBody: (key: string, question?: GetOptions) => JsonText
+  readonly entryBody: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => JsonText
+  readonly readGet: (key: string) => DocumentReader<Read>
+  readonly readPut: (key: string) => DocumentReader<StoreResult>
+  readonly readAdd: DocumentReader<StoreResult>
+  readonly readDelete: DocumentReader<DeleteResult>
 }
 
 /**
@@ -125,12 +125,12 @@ class PutRequest extends KeyRequest<Written> {
  * The JSON member `Fence` of a request, with a leading comma. A write uses it to send back the fence that the node
  * handed out before the load. Even when empty, it tells a node that the client understands fences.
  */
-export const memberOf = (fence?: Fence): string =>
+export const fenceMemberOf = (fence?: Fence): string =>
   fence === undefined ? ',"Fence":""' : `,"Fence":${JSON.stringify(fence.text)}`
 
 /** The JSON members `Fence` and, if the time left is wanted, `Left`, for a request that names only a key. */
-export const membersOf = (question?: Question): string =>
-  question?.withTimeLeft === true ? `${memberOf(question.fence)},"Left":""` : memberOf(question?.fence)
+export const getMembersOf = (question?: GetOptions): string =>
+  question?.withTimeLeft === true ? `${fenceMemberOf(question.fence)},"Left":""` : fenceMemberOf(question?.fence)
 
 /** Adds JSON members, without braces, to the body of a request. */
 export const withMembers = (json: JsonText, members: string): JsonText => {
@@ -157,24 +157,24 @@ const fenced =
 /** The commands on keys, which all dialects have. */
 export const onKeys = (dialect: KeyDialect): OnKeys => {
   const remove = (key: string, fence?: Fence) =>
-    new KeyRequest("delete", () => dialect.key(key, fence && { fence }), "NOT_FOUND", dialect.removed)
+    new KeyRequest("delete", () => dialect.keyBody(key, fence && { fence }), "NOT_FOUND", dialect.readDelete)
   return {
     get: (key, question) => {
-      const read = question?.withTimeLeft === true ? timed(dialect.found(key)) : dialect.found(key)
-      return new KeyRequest<Read>("get", () => dialect.key(key, question), miss, read)
+      const read = question?.withTimeLeft === true ? timed(dialect.readGet(key)) : dialect.readGet(key)
+      return new KeyRequest<Read>("get", () => dialect.keyBody(key, question), miss, read)
     },
     put: (key, json, ttl, fence) => {
-      const read = fence === undefined ? dialect.put(key) : fenced(dialect.put(key))
-      const encode = () => dialect.entry(key, json, ttl, fence)
-      // A `put` with a valid fence is not preceded by a `delete`. A node that hands out fences replaces entries by
-      // itself, and the `delete` would count as a write and invalidate the fence.
+      const read = fence === undefined ? dialect.readPut(key) : fenced(dialect.readPut(key))
+      const encode = () => dialect.entryBody(key, json, ttl, fence)
+      // A `put` with a real fence is not preceded by a `delete`, which would void the fence; a node that hands out
+      // fences replaces entries by itself. The two placeholders that are tested here come from no node.
       return fence === undefined || fence === onlyKeepingVersion || isBroken(fence)
         ? new PutRequest(key, encode, read, remove)
         : new KeyRequest<Written>("put", encode, "TOO_LARGE", read)
     },
     add: (key, json, ttl, fence) => {
-      const read = fence === undefined ? dialect.added : fenced(dialect.added)
-      return new KeyRequest<Written>("add", () => dialect.entry(key, json, ttl, fence), "TOO_LARGE", read)
+      const read = fence === undefined ? dialect.readAdd : fenced(dialect.readAdd)
+      return new KeyRequest<Written>("add", () => dialect.entryBody(key, json, ttl, fence), "TOO_LARGE", read)
     },
     delete: remove
   }

@@ -1,7 +1,4 @@
-/**
- * The command `count`, by which this package's nodes count a rate limit. It is written like an `add`, and answered like
- * a `get`.
- */
+/** The command `count`, by which this package's nodes count a rate limit: sent like `add`, answered like `get`. */
 import * as Schema from "effect/Schema"
 import { parse } from "../../core/model/JsonCodec.ts"
 import type { CountReply, CountRequest } from "../../core/model/RateLimitProtocol.ts"

@@ -1,6 +1,4 @@
-/**
- * The command `ring`, by which a client tells a node the id of its hash ring, to learn whether other clients differ.
- */
+/** The command `ring`, by which a client sends a node the id of its hash ring, to learn if other clients differ. */
 import type { Announcement } from "../../core/model/RingId.ts"
 import { bad, fromJson, ok } from "./Decode.ts"
 import { hasRing } from "./Extensions.ts"

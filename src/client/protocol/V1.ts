@@ -20,9 +20,9 @@ import {
 } from "./Decode.ts"
 import {
   type Decoded,
+  fenceMemberOf,
+  getMembersOf,
   type KeyDialect,
-  memberOf,
-  membersOf,
   onKeys,
   type Protocol,
   type Request,
@@ -33,7 +33,7 @@ import {
  * A v1 server's reply about a key: to `get` and, as an echo, to `put`. Only a miss on a node of this package has a
  * fence: a token by which it refuses the value that is then loaded, if the key was written meanwhile.
  */
-const pair = enveloped(
+const keyValueReply = enveloped(
   Schema.Struct({
     Key: Schema.String,
     Value: Schema.String,
@@ -50,8 +50,8 @@ const message = enveloped(Schema.Struct({ Message: Schema.String, Gobj: Schema.o
 const messageRows = <A>(read: DocumentReader<A>) => message((reply) => read(parse(reply.Message)))
 
 /** Reads a reply about one key. A reply with another key belongs to another request. */
-const pairOf = <A>(key: string, read: (value: string, fence: string | undefined) => Decoded<A>) =>
-  pair((reply) => (reply.Key === key ? read(reply.Value, reply.Fence) : bad("the reply is about another key")))
+const replyAbout = <A>(key: string, read: (value: string, fence: string | undefined) => Decoded<A>) =>
+  keyValueReply((reply) => (reply.Key === key ? read(reply.Value, reply.Fence) : bad("the reply is about another key")))
 
 const readValue = (text: string, fence: string | undefined): Decoded<Read> => {
   if (text === "CACHE_MISS") return fence === undefined ? miss : ok(new Miss({ text: fence }))
@@ -63,26 +63,26 @@ const readValue = (text: string, fence: string | undefined): Decoded<Read> => {
 const stored: Decoded<"STORED"> = ok("STORED")
 
 const keyDialect = (hasFences: boolean): KeyDialect => {
-  const own = hasFences ? memberOf : () => ""
+  const fenceMember = hasFences ? fenceMemberOf : () => ""
   return {
-    key: (key, question) => `{"Key":${JSON.stringify(key)}${hasFences ? membersOf(question) : ""}}`,
-    entry: (key, json, ttl, fence) =>
+    keyBody: (key, question) => `{"Key":${JSON.stringify(key)}${hasFences ? getMembersOf(question) : ""}}`,
+    entryBody: (key, json, ttl, fence) =>
       wrapped(
         `{"Key":${JSON.stringify(key)},"Value":`,
         jsonText(JSON.stringify(stringOf(json()))),
-        `,"TTL":${ttl}${own(fence)}}`
+        `,"TTL":${ttl}${fenceMember(fence)}}`
       ),
-    found: (key) => pairOf(key, readValue),
-    put: (key) => pairOf(key, () => stored),
-    added: message((reply) => storeOutcome(reply.Message)),
-    removed: message((reply) => deleteOutcome(reply.Message))
+    readGet: (key) => replyAbout(key, readValue),
+    readPut: (key) => replyAbout(key, () => stored),
+    readAdd: message((reply) => storeOutcome(reply.Message)),
+    readDelete: message((reply) => deleteOutcome(reply.Message))
   }
 }
 
 const keyCommands = onKeys(keyDialect(false))
 
 /** A request for a command that v1 servers lack. Their status 404 is read as an empty answer. */
-const lacking = (command: string): Request<Option.Option<never>> => ({
+const unsupported = (command: string): Request<Option.Option<never>> => ({
   command,
   encode: () => "{}",
   whenTooLarge: Option.none(),
@@ -105,8 +105,8 @@ export const v1: Protocol = {
     whenTooLarge: "ERR_FLUSH",
     decode: fromJson(message((reply) => flushOutcome(reply.Message)))
   },
-  nodeSize: lacking("nodeSize"),
-  getLeader: lacking("getLeader"),
+  nodeSize: unsupported("nodeSize"),
+  getLeader: unsupported("getLeader"),
   getSnitchMetrics: unkeyed("getSnitchMetrics", [], messageRows(snitchRows)),
   getWatchdogMetrics: unkeyed("getWatchdogMetrics", [], messageRows(watchdogRows))
 }

@@ -1,8 +1,8 @@
 /**
- * When a DNS lookup is slow, a connection may use the addresses of the previous one. But another node may have one of
- * them by now, and would confirm writes that the named node never gets. So this file pings such an address first, and
- * allows it only if the node that the process knows under that name answers. Otherwise the connection waits for the
- * lookup, or times out.
+ * When a DNS lookup is slow, a connection may use the addresses of the previous lookup. But another node may have one
+ * of them by now, and would confirm writes that the named node never gets. So this file pings such an address first,
+ * and allows it only if the answer has the identity that the process knows under that name. Otherwise the connection
+ * waits for the lookup, or times out. The identity is part of the fence, a token in each answer to a ping.
  *
  * A restart changes a node's identity too. So a lookup that ends after such a check makes the process forget the
  * identity, or a name whose lookups are all slow would never connect again. Go servers have no identity to check.
@@ -24,12 +24,12 @@ const identityIn = (reply: Reply): string | undefined => {
 }
 
 /** Records which node has answered a ping under a name. */
-export const greeted = (name: string, reply: Reply): void => {
+export const recordIdentity = (name: string, reply: Reply): void => {
   const identity = identityIn(reply)
   if (identity !== undefined) identities().set(name, identity)
 }
 
-/** Adds the check to the lookups of a name. */
+/** Wraps a name's `resolve` so that cached addresses are checked. `onCorrection` gets the lookup's late result. */
 export const guarded =
   (
     name: string,
@@ -39,12 +39,12 @@ export const guarded =
   (callback, user) => {
     let isChecking = false
     let verified: string | undefined
-    const give = (addresses: ReadonlyArray<string>) => {
+    const connectTo = (addresses: ReadonlyArray<string>) => {
       isChecking = false
       callback(null, addresses)
     }
-    const onAnswer: typeof callback = (error, addresses, areLast) => {
-      const known = areLast === true ? identities().use(name) : undefined
+    const onAnswer: typeof callback = (error, addresses, areCached) => {
+      const known = areCached === true ? identities().use(name) : undefined
       if (known === undefined) return callback(error, addresses)
       isChecking = true
       let refusals = 0
@@ -52,17 +52,17 @@ export const guarded =
         ping(address, (outcome) => {
           if (!isChecking) return
           if ("reason" in outcome) {
-            // The connection is refused in turn, which shows that the node is down.
-            if (outcome.reason === "Refused" && ++refusals === addresses.length) give(addresses)
+            // If all addresses refuse, the connection may try them: it is refused too, and reports the node as down.
+            if (outcome.reason === "Refused" && ++refusals === addresses.length) connectTo(addresses)
           } else if (identityIn(outcome) === known) {
             verified = address
-            give([address])
+            connectTo([address])
           }
         })
     }
     const onCorrection = (addresses: ReadonlyArray<string>) => {
       if (isChecking || (verified !== undefined && !addresses.includes(verified))) identities().delete(name)
-      if (isChecking) give(addresses)
+      if (isChecking) connectTo(addresses)
       else user.onCorrection(addresses)
     }
     resolve(onAnswer, { ...user, onCorrection })

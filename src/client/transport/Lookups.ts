@@ -1,8 +1,8 @@
 /**
  * Looks up the names of nodes and of Redis servers. Node.js cannot cancel a lookup, and runs only two at a time in the
  * whole process. So all clients share one of the two threads, and the program keeps the other thread however many names
- * get no answer. A lookup outlives the attempt to connect that has asked for it, and its answer serves the later
- * attempts.
+ * get no answer. A lookup may **borrow** the program's thread only if it is predicted to be quick. A lookup outlives
+ * the attempt to connect that has asked for it, and its answer serves the later attempts.
  *
  * The addresses from a name's previous lookup are reused only where the attempt to connect would fail otherwise. They
  * may belong to another server by then, which would confirm a delete that the named server never gets.
@@ -14,11 +14,11 @@ import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import type { AddressUser } from "../http/Dialing.ts"
 import * as NameServers from "./NameServers.ts"
 
-/** With `areLast`, the addresses are those of the name's previous lookup. */
+/** With `areCached`, the addresses are those of the name's previous lookup. */
 export type OnAnswer = (
   error: NodeJS.ErrnoException | null,
   addresses: ReadonlyArray<LookupAddress>,
-  areLast?: boolean
+  areCached?: boolean
 ) => void
 
 type Options = Pick<dns.LookupOptions, "family" | "hints">
@@ -33,18 +33,14 @@ const awaitedShare = 3 / 4
  * If a name's last lookup was slow and has just ended, the next attempt waits only this many milliseconds before it
  * uses the previous addresses.
  */
-const shortPatience = 20
+const waitAfterSlow = 20
 
-/**
- * After waiting this many milliseconds for a thread, a lookup tries to borrow the lookup thread that is normally left
- * to the rest of the program.
- */
+/** After waiting this many milliseconds for a thread, a lookup tries to borrow one. */
 const borrowAfter = 50
 
 /**
- * A lookup that has run for this many milliseconds may have lost its packet. It then tries to run a second time, on the
- * lookup thread that is normally left to the rest of the program. This is also the pause between two tries to borrow
- * that thread.
+ * A lookup that has run for this many milliseconds may have lost its packet, and tries to run a second time on the
+ * borrowed thread. This is also the pause between two tries to borrow.
  */
 const repeatAfter = 900
 
@@ -69,57 +65,50 @@ const ownThreads = (): number => Math.max(Math.ceil((Number(process.env.UV_THREA
 const after = (millis: number, f: () => void) => AsyncContext.outside(() => setTimeout(f, millis).unref())
 
 interface Waiter extends AddressUser {
-  /**
-   * The callback for the addresses. Undefined once it has been called, which may be with the name's previous addresses.
-   */
+  /** The callback for the addresses. Undefined once it has been called, perhaps with the name's previous addresses. */
   onAnswer: OnAnswer | undefined
 }
 
 class Name {
   readonly host: string
   readonly options: Options
-  /**
-   * The addresses from the last successful lookup. They are forgotten when the name servers say that the name does not
-   * exist.
-   */
-  last: ReadonlyArray<LookupAddress> | undefined
+  /** The addresses from the last successful lookup. They are forgotten when the name turns out not to exist. */
+  cached: ReadonlyArray<LookupAddress> | undefined
   waiters: Array<Waiter> = []
   /** When the pending lookup was first asked for (`since`), and when last (`askedAt`). */
   since = 0
   askedAt = 0
+  /** How many lookups of this name are running. */
   running = 0
   /** When the last lookup has ended, and whether it was slow. */
   endedAt = 0
   wasSlow = false
-  /**
-   * Whether `NameServers.knowAtOnce` has just predicted a quick lookup for this name. Its lookup may then borrow the
-   * thread that is normally left to the rest of the program.
-   */
+  /** Whether a quick lookup has just been predicted for this name, so that it may borrow a thread. */
   isPredictedQuick = false
-  predictAt = 0
+  nextPredictionAt = 0
   /**
    * Whether a lookup was slow on the borrowed thread, although it was predicted to be quick. The name may borrow that
    * thread again only after a quick lookup.
    */
-  hasMisled = false
+  wasMispredicted = false
 
   constructor(host: string, options: Options) {
     this.host = host
     this.options = options
   }
 
-  standIn(waiter: Waiter): void {
+  answerFromCache(waiter: Waiter): void {
     const { onAnswer } = waiter
-    if (this.last === undefined || onAnswer === undefined) return
+    if (this.cached === undefined || onAnswer === undefined) return
     waiter.onAnswer = undefined
-    onAnswer(null, this.last, true)
+    onAnswer(null, this.cached, true)
   }
 
   answer(...[error, addresses]: Parameters<OnAnswer>): void {
-    if (error === null) this.last = addresses
-    else if (error.code === "ENOTFOUND") this.last = undefined
+    if (error === null) this.cached = addresses
+    else if (error.code === "ENOTFOUND") this.cached = undefined
     for (const waiter of this.waiters.splice(0)) {
-      if (error !== null) this.standIn(waiter)
+      if (error !== null) this.answerFromCache(waiter)
       const { onAnswer } = waiter
       waiter.onAnswer = undefined
       if (onAnswer !== undefined) onAnswer(error, addresses)
@@ -131,23 +120,23 @@ class Name {
 class Lookups {
   private readonly names = new Map<string, Name>()
   /** The names whose lookup waits or runs, in the order in which they were asked for. */
-  private readonly due = new Set<Name>()
+  private readonly pending = new Set<Name>()
   private running = 0
 
   lookUp(host: string, options: Options, onAnswer: OnAnswer, user: AddressUser): void {
     const name = this.nameOf(host, options)
     const now = performance.now()
     const waiter: Waiter = { ...user, onAnswer }
-    if (!this.due.has(name)) name.since = now
+    if (!this.pending.has(name)) name.since = now
     name.askedAt = now
     name.waiters = [...name.waiters.filter(({ isWaiting }) => isWaiting()), waiter]
-    this.due.add(name)
+    this.pending.add(name)
     const followsSlow = name.wasSlow && now < name.endedAt + nextAttemptWithin
-    const patience = followsSlow ? shortPatience : Math.min(awaitedShare * user.attemptTimeout, lostAfter)
+    const wait = followsSlow ? waitAfterSlow : Math.min(awaitedShare * user.attemptTimeout, lostAfter)
     // An answer that has arrived while the process was blocked is read first.
-    after(Math.max(name.since + patience - now, 0), () => setImmediate(() => name.standIn(waiter)))
+    after(Math.max(name.since + wait - now, 0), () => setImmediate(() => name.answerFromCache(waiter)))
     after(borrowAfter, () => this.predictSpeed(name))
-    this.proceed()
+    this.startPending()
   }
 
   private nameOf(host: string, { family = 0, hints = 0 }: Options): Name {
@@ -166,29 +155,29 @@ class Lookups {
   private predictSpeed(name: Name): void {
     const now = performance.now()
     const isHeldUp = name.running === 0 || (name.running === 1 && now >= name.since + repeatAfter)
-    if (!this.due.has(name) || !isHeldUp || name.hasMisled || now < name.predictAt) return
-    name.predictAt = now + repeatAfter
-    NameServers.knowAtOnce(name.host).then(
+    if (!this.pending.has(name) || !isHeldUp || name.wasMispredicted || now < name.nextPredictionAt) return
+    name.nextPredictionAt = now + repeatAfter
+    NameServers.resolvesQuickly(name.host).then(
       (isKnown) => {
-        name.isPredictedQuick = isKnown && this.due.has(name)
-        this.proceed()
+        name.isPredictedQuick = isKnown && this.pending.has(name)
+        this.startPending()
       },
       () => {}
     )
   }
 
-  private proceed(): void {
+  private startPending(): void {
     const now = performance.now()
-    for (const name of this.due) {
+    for (const name of this.pending) {
       // The next attempt will need the answer, even if the attempt that has asked is over.
       const isWanted = now < name.askedAt + nextAttemptWithin || name.waiters.some(({ isWaiting }) => isWaiting())
-      if (!isWanted && name.running === 0) this.due.delete(name)
+      if (!isWanted && name.running === 0) this.pending.delete(name)
     }
     while (this.running <= ownThreads()) {
       const isBorrowed = this.running === ownThreads()
-      const waiting = isBorrowed ? [] : [...this.due].filter(({ running }) => running === 0)
+      const waiting = isBorrowed ? [] : [...this.pending].filter(({ running }) => running === 0)
       const next =
-        [...this.due].find(({ isPredictedQuick }) => isPredictedQuick) ??
+        [...this.pending].find(({ isPredictedQuick }) => isPredictedQuick) ??
         waiting.find(({ wasSlow }) => !wasSlow) ??
         waiting[0]
       if (next === undefined) return
@@ -206,14 +195,14 @@ class Lookups {
       this.running--
       name.running--
       // If a second lookup of the name has answered before this one, this answer is the older one, and is ignored.
-      if (name.since <= startedAt && this.due.delete(name)) {
+      if (name.since <= startedAt && this.pending.delete(name)) {
         name.endedAt = performance.now()
         name.wasSlow = name.endedAt > startedAt + slowAfter
-        name.hasMisled = name.wasSlow && (isBorrowed || name.hasMisled)
+        name.wasMispredicted = name.wasSlow && (isBorrowed || name.wasMispredicted)
         name.isPredictedQuick = false
         name.answer(error, addresses)
       }
-      this.proceed()
+      this.startPending()
     }
     const timer = after(lostAfter, () => end(Object.assign(new Error("no answer"), { code: "EAI_AGAIN" }), []))
     this.running++

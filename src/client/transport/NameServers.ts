@@ -1,7 +1,8 @@
 /**
- * Foresees whether the system would find a name at once. `dns.Resolver` asks the name servers without a thread, but
- * knows neither the hosts file nor the search list, so both are read here. Its addresses are never used: the system
- * may have other sources.
+ * Predicts whether `dns.lookup` would find a name quickly. A lookup cannot be cancelled, and takes one of very few
+ * threads, so only a quick one may use the thread that is left to the program. `dns.Resolver` needs no thread, but
+ * knows neither the hosts file nor the search list, so both are read here. Its addresses are never used: the system may
+ * have other sources.
  */
 import dns from "node:dns"
 import { readFile } from "node:fs/promises"
@@ -19,7 +20,7 @@ const linesOf = async (path: string): Promise<ReadonlyArray<ReadonlyArray<string
  * The names that the system's resolver tries for `name`, with and without each search domain, in the order that
  * `resolv.conf(5)` defines.
  */
-const spellingsOf = async (name: string): Promise<ReadonlyArray<string>> => {
+const candidatesOf = async (name: string): Promise<ReadonlyArray<string>> => {
   if (name.endsWith(".")) return [name]
   const lines = await linesOf("/etc/resolv.conf")
   const [, ...domains] = lines.findLast(([word]) => word === "search" || word === "domain") ?? []
@@ -28,22 +29,22 @@ const spellingsOf = async (name: string): Promise<ReadonlyArray<string>> => {
   return name.split(".").length > Number(dots) ? [name, ...searched] : [...searched, name]
 }
 
-const isDenial = (error: NodeJS.ErrnoException): boolean => error.code === dns.NOTFOUND || error.code === dns.NODATA
+const isNotFound = (error: NodeJS.ErrnoException): boolean => error.code === dns.NOTFOUND || error.code === dns.NODATA
 
 /**
  * Whether a lookup of the name would succeed quickly: the hosts file has it, or the name servers answer within
  * `maxWait` for each name that the resolver would try, up to one that has an address.
  */
-export const knowAtOnce = async (name: string): Promise<boolean> => {
+export const resolvesQuickly = async (name: string): Promise<boolean> => {
   if ((await linesOf("/etc/hosts")).some((words) => words.includes(name.toLowerCase(), 1))) return true
-  const spellings = await spellingsOf(name)
+  const candidates = await candidatesOf(name)
   const resolver = new dns.promises.Resolver({ tries: 1 })
   resolver.setServers(dns.getServers())
   const timer = setTimeout(() => resolver.cancel(), maxWait)
   try {
-    for (const spelling of spellings) {
-      const answers = await Promise.allSettled([resolver.resolve4(spelling), resolver.resolve6(spelling)])
-      if (answers.some((answer) => answer.status === "rejected" && !isDenial(answer.reason))) return false
+    for (const candidate of candidates) {
+      const answers = await Promise.allSettled([resolver.resolve4(candidate), resolver.resolve6(candidate)])
+      if (answers.some((answer) => answer.status === "rejected" && !isNotFound(answer.reason))) return false
       if (answers.some(({ status }) => status === "fulfilled")) return true
     }
     return false

@@ -15,7 +15,7 @@ import { queueTimeout } from "./TransportFaults.ts"
 
 /**
  * Posts the earlier requests, each after the reply to the previous request, and then the request itself. If `body`
- * returns undefined, none of them is sent.
+ * returns undefined, none of them is sent, and the reply is `withheld`.
  */
 export const inOrder = (
   post: (command: string, body: () => JsonText | undefined) => Effect.Effect<Reply, Fault>,
@@ -32,7 +32,7 @@ export const inOrder = (
     post(command, body)
   )
 
-/** The transport's own `exchange`, or one made from its `post`. */
+/** The transport's own `exchange`, or one made from its `post` if it has none or cannot send `earlier` requests. */
 export const exchangeOf = ({ exchange, post, handlesEarlier }: Connections): NonNullable<Connections["exchange"]> => {
   const posting: NonNullable<Connections["exchange"]> = (node, command, exchange, deadline) =>
     Effect.matchEffect(
@@ -66,7 +66,7 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
     const open = new Map<() => void, string>()
     const endAll = (node: string) =>
       Effect.sync(() => {
-        for (const [end, of] of [...open]) if (of === node) end()
+        for (const [end, itsNode] of [...open]) if (itsNode === node) end()
       })
     const postAll: ManyConnections["postMany"] = (node, command, exchanges, deadline) => {
       const waiting = new Set(Array.from({ length: exchanges.size }, (_, index) => index))
@@ -81,9 +81,7 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
       }
       const postOne = (index: number) =>
         Effect.suspend(() => {
-          if (Fibers.now(clock) >= deadline) {
-            return Effect.sync(() => fail(index, queueTimeout))
-          }
+          if (Fibers.now(clock) >= deadline) return Effect.sync(() => fail(index, queueTimeout))
           const posted = inOrder(
             (command, body) => post(node, command, body, deadline),
             command,
@@ -119,13 +117,10 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
     }
     return {
       ...connections,
-      postMany: (node, command, exchanges, deadline) =>
-        (exchanges.earlier === undefined && postMany !== undefined ? postMany : postAll)(
-          node,
-          command,
-          exchanges,
-          deadline
-        ),
+      postMany: (node, command, exchanges, deadline) => {
+        const send = exchanges.earlier === undefined && postMany !== undefined ? postMany : postAll
+        return send(node, command, exchanges, deadline)
+      },
       interrupt: (node) => Effect.andThen(connections.interrupt(node), endAll(node)),
       release: (node) => Effect.andThen(connections.release(node), endAll(node))
     }

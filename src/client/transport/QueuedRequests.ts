@@ -31,9 +31,7 @@ export type Send = (
   onProgress: () => void
 ) => Promise<Exit.Exit<Reply, Fault>>
 
-/**
- * Each time this many bytes of a reply have arrived, the attempt's timeout starts again, as in the socket transport.
- */
+/** Each time this many bytes of a reply have arrived, the attempt's timeout starts again. */
 const progressBytes = 64 * 1024
 
 /** Whether a reply of this length may take longer than an attempt, and so must be read in parts. */
@@ -62,11 +60,10 @@ export interface Requests extends Required<Pick<Connections, "interrupt" | "rele
   readonly post: (send: Send, ...request: Parameters<Connections["post"]>) => Effect.Effect<Reply, Fault>
 }
 
-/** How the requests are sent. */
 export interface RequestsOptions {
   /** The maximum number of requests in flight to one node. */
   readonly concurrency: number
-  /** See {@link Connections.isolatesCallers}. */
+  /** Whether one caller's work may end with that caller, as on Cloudflare Workers, so that they share no timers. */
   readonly isolatesCallers: boolean
 }
 
@@ -74,19 +71,17 @@ export interface RequestsOptions {
 interface OpenRequest {
   /** Ends the request, unless it has ended already. */
   readonly end: (exit: Exit.Exit<Reply, Fault>) => void
-  /**
-   * The time after which a request that is still open counts as abandoned by its caller, in milliseconds of the
-   * monotonic clock.
-   */
-  goneAt: number
+  /** After this time of the monotonic clock, a request that is still open must have lost its caller and its timer. */
+  abandonedAt: number
 }
 
 /** A node's requests. */
 interface NodeRequests {
   /** The node's base URL, to which the command's name is appended. */
   readonly url: string
-  readonly turns: ReturnType<typeof makeTurns>
+  readonly slots: ReturnType<typeof makeSlots>
   readonly open: Set<OpenRequest>
+  /** Counts the node's replies, and the parts of long ones. A node whose count grows is not silent. */
   replyCount: number
 }
 
@@ -113,7 +108,7 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Clock.Clock
   const nodes = new Map<string, NodeRequests>()
   const now = () => Fibers.now(clock)
-  const deadlines = yield* DeadlineTimers.make(true)
+  const deadlines = yield* DeadlineTimers.make(/* isolated */ true)
   const timers = makeTimers(deadlines, now, attemptTimeout)
   let isClosed = false
 
@@ -122,11 +117,11 @@ export const make = Effect.fnUntraced(function* (
     if (known !== undefined) return known
     const { host, port } = parseAddress(address, defaultPort)
     const url = `${protocol}://${format(host, port)}/`
-    const node: NodeRequests = { url, turns: makeTurns(concurrency), open: new Set(), replyCount: 0 }
+    const node: NodeRequests = { url, slots: makeSlots(concurrency), open: new Set(), replyCount: 0 }
     nodes.set(address, node)
     return node
   }
-  const drop = (address: string, fault: Fault) =>
+  const endAll = (address: string, fault: Fault) =>
     Effect.sync(() => {
       const open = nodes.get(address)?.open ?? []
       nodes.delete(address)
@@ -136,14 +131,14 @@ export const make = Effect.fnUntraced(function* (
    * Ends the requests that their callers have abandoned. When Cloudflare Workers cancels an incoming request, it drops
    * that request's timers too, so nothing else would end them.
    */
-  const dropGone = ({ open }: NodeRequests) => {
+  const endAbandoned = ({ open }: NodeRequests) => {
     const time = now()
-    for (const request of [...open]) if (request.goneAt < time) request.end(Exit.fail(closed))
+    for (const request of [...open]) if (request.abandonedAt < time) request.end(Exit.fail(closed))
   }
   yield* Effect.addFinalizer(() => {
     isClosed = true
     timers.stop()
-    return Effect.forEach([...nodes.keys()], (address) => drop(address, closed), { discard: true })
+    return Effect.forEach([...nodes.keys()], (address) => endAll(address, closed), { discard: true })
   })
 
   return {
@@ -151,11 +146,11 @@ export const make = Effect.fnUntraced(function* (
       Effect.callback<Reply, Fault>((resume) => {
         if (isClosed) return resume(Exit.fail(closed))
         const node = nodeOf(address)
-        if (isolatesCallers) dropGone(node)
+        if (isolatesCallers) endAbandoned(node)
         /** Set once the request has been sent. */
         let abort: AbortController | undefined
         const ownTimers = isolatesCallers ? makeTimers(deadlines, now, attemptTimeout) : timers
-        const settle = bound(isolatesCallers, (exit: Exit.Exit<Reply, Fault>) => {
+        const settle = inCallersContext(isolatesCallers, (exit: Exit.Exit<Reply, Fault>) => {
           if (isolatesCallers) ownTimers.stop()
           if (Exit.isFailure(exit)) abort?.abort()
           resume(exit)
@@ -163,15 +158,15 @@ export const make = Effect.fnUntraced(function* (
         const end = (exit: Exit.Exit<Reply, Fault>) => {
           if (!node.open.delete(request)) return
           ownTimers.remove(timer)
-          if (!urgent) node.turns.give(start)
+          if (!urgent) node.slots.release(start)
           settle(exit)
         }
-        const request: OpenRequest = { end, goneAt: deadline + attemptTimeout }
-        const start = bound(isolatesCallers, () => {
+        const request: OpenRequest = { end, abandonedAt: deadline + attemptTimeout }
+        const start = inCallersContext(isolatesCallers, () => {
           if (!node.open.has(request)) return
           const time = now()
           if (time >= deadline) return end(Exit.fail(queueTimeout))
-          request.goneAt = Math.min(deadline, time + attemptTimeout) + attemptTimeout
+          request.abandonedAt = Math.min(deadline, time + attemptTimeout) + attemptTimeout
           ownTimers.sent(timer)
           abort = new AbortController()
           const onProgress = () => {
@@ -186,12 +181,12 @@ export const make = Effect.fnUntraced(function* (
         node.open.add(request)
         const timer = ownTimers.add(deadline, (fault) => end(Exit.fail(fault)))
         if (urgent) start()
-        else if (!node.turns.take(start)) ownTimers.waiting(timer)
+        else if (!node.slots.acquire(start)) ownTimers.waiting(timer)
         return Effect.sync(() => end(Exit.interrupt()))
       }),
     replyCount: (address) => nodes.get(address)?.replyCount ?? 0,
-    interrupt: (address) => drop(address, foundDead),
-    release: (address) => drop(address, closed)
+    interrupt: (address) => endAll(address, foundDead),
+    release: (address) => endAll(address, closed)
   }
 })
 
@@ -208,6 +203,7 @@ const encodeAndSend = async (
   } catch (defect) {
     return Exit.die(defect)
   }
+  // A request without a body is not sent. `withheld` stands in for its reply.
   return json === undefined ? Exit.succeed(withheld) : send(url, json, signal, onProgress)
 }
 
@@ -216,23 +212,20 @@ const encodeAndSend = async (
  * through a promise that is made here, because on Cloudflare Workers a promise continues in the incoming request that
  * made it.
  */
-const bound = <A = void>(isolatesCallers: boolean, f: (a: A) => void): ((a: A) => void) => {
+const inCallersContext = <A = void>(isolatesCallers: boolean, f: (a: A) => void): ((a: A) => void) => {
   if (!isolatesCallers) return AsyncContext.bind(f)
   const { promise, resolve } = Promise.withResolvers<A>()
   void promise.then(f)
   return resolve
 }
 
-/**
- * Requests take turns in the order of their arrival, `limit` at a time. Each is identified by the function that starts
- * it.
- */
-const makeTurns = (limit: number) => {
+/** A first-in, first-out semaphore with `limit` slots. A request is identified by the function that starts it. */
+const makeSlots = (limit: number) => {
   let free = limit
   const waiting = new Set<() => void>()
   return {
-    /** Starts a request if it is its turn. Otherwise it waits, and the result is false. */
-    take: (start: () => void): boolean => {
+    /** Starts a request if a slot is free. Otherwise it waits, and the result is false. */
+    acquire: (start: () => void): boolean => {
       if (free === 0) {
         waiting.add(start)
         return false
@@ -241,15 +234,14 @@ const makeTurns = (limit: number) => {
       start()
       return true
     },
-    /** Ends a request's turn, or takes it out of the queue. */
-    give: (start: () => void): void => {
+    /** Frees a request's slot, or takes the request out of the queue. */
+    release: (start: () => void): void => {
       if (waiting.delete(start)) return
       const [next] = waiting
       if (next === undefined) free++
       else {
         waiting.delete(next)
-        // The start is deferred, so that a caller that ends all requests of a node can end the next request before it
-        // starts.
+        // The start is deferred, so that whoever ends all requests of a node can end the next one before it starts.
         queueMicrotask(next)
       }
     }

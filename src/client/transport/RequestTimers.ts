@@ -7,14 +7,11 @@ import { lateForDeadline, queueTimeout } from "./TransportFaults.ts"
 export interface RequestTimer {
   readonly deadline: number
   readonly expire: (fault: Fault) => void
-  /**
-   * How many of the `slicesOfAttempt` equal parts of the attempt's timeout are left; 0 while the request waits to be
-   * sent.
-   */
-  slices: number
+  /** How many slices of the attempt's timeout are left; 0 while the request waits to be sent. */
+  slicesLeft: number
   sliceEndsAt: number
   /** The number of slices that the attempt has used. It exceeds `slicesOfAttempt` only while a reply arrives slowly. */
-  used: number
+  slicesUsed: number
 }
 
 export interface Timers {
@@ -52,7 +49,7 @@ export const makeTimers = (deadlines: DeadlineTimers.Deadlines, now: () => numbe
   }
   const timeout: Fault = { reason: "AttemptTimeout", detail: `no reply in ${attemptTimeout} ms` }
   const begin = (timer: RequestTimer) => {
-    timer.slices = slicesOfAttempt
+    timer.slicesLeft = slicesOfAttempt
     timer.sliceEndsAt = now() + slice
   }
   const expire = (timer: RequestTimer, fault: Fault) => {
@@ -65,12 +62,13 @@ export const makeTimers = (deadlines: DeadlineTimers.Deadlines, now: () => numbe
     const time = now()
     for (const timer of running) {
       if (timer.deadline <= time) {
-        expire(timer, timer.slices === 0 ? queueTimeout : timer.used < slicesOfAttempt ? lateForDeadline : timeout)
+        const faultIfSent = timer.slicesUsed < slicesOfAttempt ? lateForDeadline : timeout
+        expire(timer, timer.slicesLeft === 0 ? queueTimeout : faultIfSent)
       } else if (timer.sliceEndsAt <= time) {
-        timer.slices--
-        timer.used++
+        timer.slicesLeft--
+        timer.slicesUsed++
         timer.sliceEndsAt = time + slice
-        if (timer.slices === 0) expire(timer, timeout)
+        if (timer.slicesLeft === 0) expire(timer, timeout)
       }
     }
     let next = Infinity
@@ -80,7 +78,7 @@ export const makeTimers = (deadlines: DeadlineTimers.Deadlines, now: () => numbe
 
   return {
     add: (deadline, expire) => {
-      const timer: RequestTimer = { deadline, expire, slices: 0, sliceEndsAt: Infinity, used: 0 }
+      const timer: RequestTimer = { deadline, expire, slicesLeft: 0, sliceEndsAt: Infinity, slicesUsed: 0 }
       running.add(timer)
       return timer
     },

@@ -101,8 +101,8 @@ export interface Names {
   readonly addressesOf: (node: string) => Effect.Effect<ReadonlyArray<string> | undefined>
   /** Posts on a new connection to one address of a node's name. A failure says nothing about the node. */
   readonly postAt: (address: string) => Connections["post"]
-  /** Listeners for when a server has answered at a cached address that DNS no longer gives for the node. */
-  readonly onMisled: Set<(node: string) => void>
+  /** They are called when a server has answered at a cached address that DNS no longer gives for the node. */
+  readonly wrongAddressListeners: Set<(node: string) => void>
 }
 
 /**
@@ -182,8 +182,9 @@ export interface Connections {
    */
   readonly replyCount?: ((node: string) => number) | undefined
   /**
-   * Makes an exchange that works like `replaces`, but tells a listener the outcomes that no caller waits for. Without
-   * it, the client needs a fiber for each request to learn them.
+   * `to(listener)` gives a variant of the transport's `exchange` that tells the listener the outcomes that no caller
+   * waits for. Without it, the client needs a fiber for each request to learn them. `replaces` is the `exchange` that
+   * it stands for, which shows whether a wrapper has changed that.
    *
    * @internal
    */
@@ -195,9 +196,7 @@ export interface Connections {
     | undefined
   /** @internal */
   readonly names?: Names | undefined
-  /**
-   * @internal True while all nodes answer without any delay, as those in this process do, so that reads need no timer.
-   */
+  /** @internal True while all nodes answer without delay, as those in this process do, so that reads need no timer. */
   readonly answersAtOnce?: (() => boolean) | undefined
   /**
    * Ends every request in flight to a node with `Reset`, at once, and closes its connections; for a node that has been

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
-import { atMost, type Reading } from "../../../src/client/cluster/ClockOffset.ts"
+import { type Reading, upperBound } from "../../../src/client/cluster/ClockOffset.ts"
 
 type Readings = ReadonlyArray<number | Reading | "fails">
 
@@ -12,7 +12,7 @@ const boundOf = (readings: Readings) => {
     if (reading === "fails") return Effect.fail({ reason: "Reset", detail: "" } as const)
     return Effect.succeed(typeof reading === "number" ? { clock: reading, incarnation: "first" } : reading)
   })
-  return Effect.flatMap(next, (first) => Clock.clockWith((clock) => atMost(first, next, next, clock)))
+  return Effect.flatMap(next, (first) => Clock.clockWith((clock) => upperBound(first, next, next, clock)))
 }
 
 describe("the most by which an owner's clock is ahead", () => {

@@ -611,8 +611,8 @@ describe("ClusterState", () => {
 it("a node that has no fences is asked for them again when its connection has ended", () => {
   const node = "10.0.0.1"
   const start = ClusterState.make([node], { replicas: 1, dialect: "v2", now: 0 })
-  const greeted = ClusterState.greeted(start, node, { replaces: false, fence: undefined })
-  const states = [greeted, ClusterState.mayBeUpgraded(greeted, node)]
+  const greeted = ClusterState.capabilitiesKnown(start, node, { replaces: false, fence: undefined })
+  const states = [greeted, ClusterState.forgetLackOfFences(greeted, node)]
   deepStrictEqual(
     states.map(({ nodes }) => nodes.get(node)?.fences),
     [false, undefined]

@@ -38,8 +38,8 @@ describe("Votes", () => {
   })
 
   it("show that there is a leader once any member names one", () => {
-    assertFalse(votesOf(3).isLed)
-    assertTrue(votesOf(3, "a:10").isLed)
+    assertFalse(votesOf(3).namesAnyLeader)
+    assertTrue(votesOf(3, "a:10").namesAnyLeader)
   })
 })
 

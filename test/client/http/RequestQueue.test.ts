@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Deque } from "../../../src/client/http/Deque.ts"
-import { LaterRequest, PendingRequest, RequestQueue } from "../../../src/client/http/RequestQueue.ts"
+import { PendingRequest, RequestGroup, RequestQueue } from "../../../src/client/http/RequestQueue.ts"
 
 const unblocked = Number.POSITIVE_INFINITY
 
@@ -98,7 +98,7 @@ describe("RequestQueue", () => {
       isWanted: () => true,
       settle: (_: number, outcome: unknown) => void ends.push([name, outcome])
     }
-    queue.push(new LaterRequest("", requester, 0, 100, ["first ", "second "]))
+    queue.push(new RequestGroup("", requester, 0, 100, ["first ", "second "]))
   }
   const reply = (body: string) => ({ status: 200, body })
 
