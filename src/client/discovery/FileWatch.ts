@@ -16,11 +16,11 @@ import { type Directory, directoriesOf } from "./directories.ts"
 import type { Changes, Files, Paths } from "./Files.ts"
 import type { Parsed } from "./Parse.ts"
 import { nodesFileError } from "./Parse.ts"
-import { decodeText, mistaken, redact } from "./PathOrUrl.ts"
+import { adviceForMistake, decodeText, redact } from "./PathOrUrl.ts"
 import { maxFileBytes, TooLarge, tooLarge } from "./SizeLimit.ts"
 import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./WatchedSource.ts"
 
-const firstSteps =
+const missingFileAdvice =
   "there is no such file: npx ghostdb serve starts nodes for development and writes it (with --data or GHOSTDB_TOKEN, add --file); for a list of nodes, use Client.layer({ nodes })"
 
 /** Says why the file cannot be read. It leaves out the system's message, whose path may hold a secret. */
@@ -29,7 +29,7 @@ const reasonOf = (file: string, error: Error): string => {
   switch (code) {
     case "ENOENT":
     case "NotFound":
-      return `${code}: ${mistaken(file) ?? firstSteps}`
+      return `${code}: ${adviceForMistake(file) ?? missingFileAdvice}`
     case "EACCES":
     case "PermissionDenied":
       return `${code}: this process may not read it`
@@ -89,10 +89,8 @@ export const pin = (path: Paths, file: string): PinnedFile => {
 /** Reads the file, and reads it again if the working directory has changed meanwhile. */
 const readPinned = (fs: Files, locate: () => string): Effect.Effect<string, Error> =>
   Effect.suspend(() => {
-    const place = locate()
-    return Effect.flatMap(Effect.exit(readAny(fs, place)), (text) =>
-      locate() === place ? text : readPinned(fs, locate)
-    )
+    const path = locate()
+    return Effect.flatMap(Effect.exit(readAny(fs, path)), (text) => (locate() === path ? text : readPinned(fs, locate)))
   })
 
 const readContent = (fs: Files, { file, locate }: PinnedFile, timeout: number): Effect.Effect<string, NodesFileError> =>
@@ -180,7 +178,7 @@ export const watch = Effect.fnUntraced(function* (
       )
     }
     const watched = yield* Ref.make<ReadonlyArray<Directory>>([])
-    const moved = yield* Queue.sliding<void>(1)
+    const restarts = yield* Queue.sliding<void>(1)
     const watch = directories.pipe(
       Effect.tap((all) => Ref.set(watched, all)),
       Effect.map((all) =>
@@ -192,18 +190,18 @@ export const watch = Effect.fnUntraced(function* (
       Stream.unwrap
     )
     // If a link leads elsewhere, or a directory has been replaced, the watch starts again on the new directories.
-    const follow = Effect.gen(function* () {
+    const restartIfMoved = Effect.gen(function* () {
       const [before, now] = [yield* Ref.get(watched), yield* directories]
       if (before.map(({ id }) => id).join("\n") !== now.map(({ id }) => id).join("\n"))
-        yield* Queue.offer(moved, undefined)
+        yield* Queue.offer(restarts, undefined)
     })
     const starts = Stream.merge(
       Stream.concat(Stream.succeed(undefined), Stream.fromSchedule(options?.poll ?? defaultPoll)),
-      Stream.fromQueue(moved)
+      Stream.fromQueue(restarts)
     )
     return {
       triggers: Stream.switchMap(starts, () => watch),
-      read: Effect.delay(Effect.andThen(follow, Effect.result(read)), debounce)
+      read: Effect.delay(Effect.andThen(restartIfMoved, Effect.result(read)), debounce)
     }
   })
   return yield* watched({ file: shown, content: yield* read, readings }, options)

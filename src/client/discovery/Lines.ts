@@ -4,7 +4,8 @@ import * as NodeList from "../../core/model/NodeList.ts"
 import { shorten } from "../../core/model/shown.ts"
 
 /**
- * A line that has no effect, and the reason: it repeats an address, or has a comment that looks like a setting and is none.
+ * A line that has no effect, and the reason: it repeats an address, or has a comment that looks like a setting and is
+ * none.
  *
  * @category models
  * @since 0.1.0
@@ -63,15 +64,15 @@ const replicasForm = `replicas must be a whole number between 1 and ${NodeList.m
 
 const misspelled = `this comment does not set replicas, which takes the form "${example}"`
 
-const unknown = `this comment sets nothing: the only setting is "${example}", and a port goes after its host`
+const unknownSetting = `this comment sets nothing: the only setting is "${example}", and a port goes after its host`
 
 const collect = (
   entries: ReadonlyArray<NodeLine>,
   replicas: number | undefined,
-  ofComments: ReadonlyArray<Warning> = []
+  commentWarnings: ReadonlyArray<Warning> = []
 ): Result => {
   const lines = new Map<string, number>()
-  const warnings = [...ofComments]
+  const warnings = [...commentWarnings]
   for (const { address, line, text } of entries) {
     const reason = addressProblem(address)
     if (reason !== undefined) return refused(line, text, /\breplicas[\s=:]/i.test(address) ? replicasForm : reason)
@@ -122,17 +123,17 @@ export const ofList = (addresses: Iterable<string> & Pick<NodeList.NodeList, "re
       )
     : { ok: false, problem: { reason: replicasForm } }
 
-const firstOf = ([first, ...others]: ReadonlyArray<Warning>, alike: string): ReadonlyArray<string> => {
+const summaryOf = ([first, ...others]: ReadonlyArray<Warning>, whatOthersDo: string): ReadonlyArray<string> => {
   if (first === undefined) return []
-  const more = others.length === 0 ? "" : `; ${others.length} more lines ${alike}`
+  const more = others.length === 0 ? "" : `; ${others.length} more lines ${whatOthersDo}`
   return [`${first.line}: ${first.reason}: ${JSON.stringify(shorten(first.text))}${more}`]
 }
 
-const isMisspelling = ({ reason }: Warning): boolean => reason === misspelled || reason === unknown
+const isMisspelling = ({ reason }: Warning): boolean => reason === misspelled || reason === unknownSetting
 
 /** A log message about the comments that look like a setting and are none; an empty array if there are none. */
 export const misspellings = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> =>
-  firstOf(warnings.filter(isMisspelling), "have such a comment")
+  summaryOf(warnings.filter(isMisspelling), "have such a comment")
 
 /**
  * Summarizes the warnings in one log message for each kind, since a file that a script appends to may repeat its lines
@@ -140,7 +141,7 @@ export const misspellings = (warnings: ReadonlyArray<Warning>): ReadonlyArray<st
  */
 export const summaries = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> => [
   ...misspellings(warnings),
-  ...firstOf(
+  ...summaryOf(
     warnings.filter((warning) => !isMisspelling(warning)),
     "repeat an address"
   )
@@ -161,8 +162,6 @@ export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): s
   return `${first.join(" and ")} are one server, but ${first.length} nodes of the ring: write one of them${more}`
 }
 
-// A comment that was meant to set something, and does not
-
 /**
  * Matches a whole comment that looks like a setting, such as `ghostdb: replicas=500`. It captures an optional first
  * word, the setting's name, and the separator before the number.
@@ -170,14 +169,12 @@ export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): s
 const setting = /^\s*(?:([a-z][a-z-]{3,14})[\s:;,.=_-]+)?([a-z]{6,10})([\s:=_"'-]*)\d+\W*$/
 
 /** The number of letters of `word` that `other` lacks. A letter counts as often as it occurs. */
-const surplus = (word: string, other: string): number =>
+const extraLetters = (word: string, other: string): number =>
   [...other].reduce((rest, letter) => rest.replace(letter, ""), word).length
 
-/**
- * Whether `word` may be a typo of `meant`: it has the same letters in any order, with at most one extra and one
- * missing.
- */
-const resembles = (word: string, meant: string): boolean => surplus(word, meant) <= 1 && surplus(meant, word) <= 1
+/** Whether `word` may be a typo of `meant`: the same letters in any order, with at most one extra and one missing. */
+const resembles = (word: string, meant: string): boolean =>
+  extraLetters(word, meant) <= 1 && extraLetters(meant, word) <= 1
 
 /**
  * Whether a comment looks like `# ghostdb: replicas=500`. Without GhostDB's name, it counts only with `=` or `:` and
@@ -192,19 +189,21 @@ const resemblesReplicas = (comment: string, isAlone: boolean): boolean => {
 /** Matches a comment that gives GhostDB any setting, such as `ghostdb: port 7992` or `GHOSTDB_PROTOCOL=https`. */
 const anySetting = /^\W*ghost-?db(?:[\s:._-]+[a-z][\w.-]*\s*=|\s*:\s*[a-z][\w.-]*(?::\s*\w+|\s+\d+)\W*$)/i
 
-/** Why a setting in the comments of a line has no effect, if there is one. The first comment may have been `isUsed`. */
+/**
+ * Why a setting in a line's comments has no effect, if there is one. With `isUsed`, the first comment is a valid one.
+ */
 const unusedSettingIn = (line: string, isUsed: boolean): string | undefined => {
   const [address = "", ...comments] = line.split(/#+/)
-  // A second sign after a space is how a line is commented out.
+  // `# # …` is a line that has been commented out.
   if (comments[0]?.trim() === "") return undefined
   for (const [at, comment] of comments.entries()) {
     if (at === 0 && isUsed) continue
     if (resemblesReplicas(comment, at === 0 && address.trim() === "")) return misspelled
-    if (anySetting.test(comment)) return unknown
+    if (anySetting.test(comment)) return unknownSetting
   }
   return undefined
 }
 
 /** The value of an unknown setting is not shown, since it may be a token. */
 const withoutValue = (line: string, reason: string): string =>
-  reason === unknown ? line.replace(/(ghost-?db\W*[\w.-]+\s*[\s=:]).*/is, "$1…") : line
+  reason === unknownSetting ? line.replace(/(ghost-?db\W*[\w.-]+\s*[\s=:]).*/is, "$1…") : line

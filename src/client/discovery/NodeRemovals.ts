@@ -14,7 +14,7 @@ export interface Removals {
   /** Each node that is missing since it was listed, with the time of the first reading without it. */
   readonly missing: ReadonlyMap<string, number>
   /** The last address of `listed`, if it may be the beginning of a longer address that is still being written. */
-  readonly cut: string | undefined
+  readonly partialAddress: string | undefined
   /** When `listed` was first read; undefined if a later reading could not be used. */
   readonly since: number | undefined
 }
@@ -22,25 +22,25 @@ export interface Removals {
 /** The result of reading the nodes file, if it could be read and parsed. */
 export interface UsableReading {
   readonly nodes: NodeList.NodeList
-  /** Whether the last line has no line break, as in a file that is being written. */
-  readonly endsOpen: boolean
+  /** A file that is being written may end in the middle of a line. */
+  readonly lacksFinalNewline: boolean
 }
 
 /** A node that is missing for this many milliseconds is removed, even if the source keeps changing. */
-export const longest = 30_000
+export const maxMissingTime = 30_000
 
 /** The initial state: the source lists these nodes, and no others were listed before. */
 export const make = (listed: NodeList.NodeList): Removals => ({
   listed,
   replicas: listed.replicas,
   missing: new Map(),
-  cut: undefined,
+  partialAddress: undefined,
   since: undefined
 })
 
 /** The nodes to use: those that are listed, then those whose removal is not confirmed. */
-export const nodes = ({ cut, listed, missing, replicas }: Removals): NodeList.NodeList =>
-  NodeList.make([...(cut === undefined ? listed : listed.slice(0, -1)), ...missing.keys()], replicas)
+export const nodes = ({ partialAddress, listed, missing, replicas }: Removals): NodeList.NodeList =>
+  NodeList.make([...(partialAddress === undefined ? listed : listed.slice(0, -1)), ...missing.keys()], replicas)
 
 /**
  * The state after a reading at `now`. A missing node is removed once the source has been unchanged for `confirmAfter`.
@@ -48,7 +48,7 @@ export const nodes = ({ cut, listed, missing, replicas }: Removals): NodeList.No
  */
 export const read = (
   self: Removals,
-  { endsOpen, nodes: listed }: UsableReading,
+  { lacksFinalNewline, nodes: listed }: UsableReading,
   now: number,
   confirmAfter: number
 ): Removals => {
@@ -58,12 +58,13 @@ export const read = (
   const present = new Set(listed)
   const missing = new Map<string, number>()
   for (const node of used) {
-    const missed = self.missing.get(node) ?? now
-    if (!present.has(node) && now - missed < longest) missing.set(node, missed)
+    const missingSince = self.missing.get(node) ?? now
+    if (!present.has(node) && now - missingSince < maxMissingTime) missing.set(node, missingSince)
   }
   const last = listed.at(-1) ?? ""
-  const isCut = endsOpen && !used.includes(last) && [...missing.keys()].some((node) => node.startsWith(last))
-  return { listed, replicas: self.replicas, missing, cut: isCut ? last : undefined, since }
+  const isPartial =
+    lacksFinalNewline && !used.includes(last) && [...missing.keys()].some((node) => node.startsWith(last))
+  return { listed, replicas: self.replicas, missing, partialAddress: isPartial ? last : undefined, since }
 }
 
 /** The state after a reading that could not be used. The next usable reading then confirms no removal. */

@@ -46,7 +46,7 @@ export const redact = (source: string): string => {
 const isAddress = (path: string): boolean => /[:,]|^[\d.]+$/.test(path) && Result.isSuccess(validate(path.split(",")))
 
 /** Advice for a path that looks like a mistake, such as a misspelt URL or a node's address. Otherwise undefined. */
-export const mistaken = (path: string): string | undefined => {
+export const adviceForMistake = (path: string): string | undefined => {
   if (isRedisUrl(path)) return ofRedis
   if (redact(path) !== path) return "there is no such file, and this is not a URL that begins with http:// or https://"
   if (isAddress(path)) return "this is an address, not a file: for a list of nodes, use Client.layer({ nodes })"

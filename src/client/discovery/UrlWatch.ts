@@ -75,7 +75,7 @@ const parseUrl = (source: string): Result.Result<NodesUrl, NodesFileError> => {
 
 const redirections: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
 
-const mostRedirections = 10
+const maxRedirections = 10
 
 /** The target of a redirect, or why it is refused. A redirect from https to http is never followed. */
 const redirected = ({ authorization, shown, url }: NodesUrl, location: string): Result.Result<NodesUrl, string> => {
@@ -159,7 +159,7 @@ const fetchUrl = (
         }))
       if (location === undefined || !redirections.has(response.status))
         return Effect.fail(fail(`the server answers HTTP ${response.status}`))
-      return redirects === mostRedirections
+      return redirects === maxRedirections
         ? Effect.fail(fail("the server redirects again and again"))
         : Result.match(redirected(from, location), {
             onFailure: (reason) => Effect.fail(fail(reason)),
@@ -183,14 +183,11 @@ const fetchUrl = (
   )
 }
 
-/**
- * Stops `fetch` from following redirections by itself, since it would also follow one from https to http. Its other
- * options stay.
- */
+/** Stops `fetch` from following redirections, since it would follow one from https to http. Other options stay. */
 const withoutRedirects = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.flatMap(Effect.serviceOption(FetchHttpClient.RequestInit), (given) =>
+  Effect.flatMap(Effect.serviceOption(FetchHttpClient.RequestInit), (init) =>
     Effect.provideService(self, FetchHttpClient.RequestInit, {
-      ...Option.getOrUndefined(given),
+      ...Option.getOrUndefined(init),
       redirect: "manual"
     })
   )
@@ -205,12 +202,12 @@ const hasDigit = (node: string): boolean => /\d/.test(node)
  * name. Such a reply lists none of the nodes in use (`present`). It has only words without a digit, or a single word
  * although no present node is a plain word.
  */
-const isPage = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): boolean =>
+const isErrorPage = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): boolean =>
   nodes.every((node) => isWord(node) && !present.includes(node)) &&
   (!nodes.some(hasDigit) || (nodes.length === 1 && !present.some(isWord)))
 
-const doubt = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): string | undefined =>
-  isPage(present, nodes)
+const reasonToIgnore = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): string | undefined =>
+  isErrorPage(present, nodes)
     ? `${JSON.stringify(shorten(nodes.join(" ")))} looks like an error page, not like the new nodes: to replace all nodes by such names, list one of the present ones beside them for a while`
     : undefined
 
@@ -239,9 +236,9 @@ export const watchUrl = Effect.fnUntraced(function* (
       Effect.result
     )
   }))
-  const result = yield* watched({ file: source.shown, content: first.content, readings, doubt }, options)
+  const result = yield* watched({ file: source.shown, content: first.content, readings, reasonToIgnore }, options)
   // This is only a warning: without earlier nodes, an error page of one word cannot be told from a host name.
-  if (first.isHtml && isPage([], result.nodes))
+  if (first.isHtml && isErrorPage([], result.nodes))
     yield* Effect.logWarning(
       `${source.shown}: a web page names the nodes ${result.nodes.join(", ")}: if it is an error page, they are replaced once the URL has the nodes`
     )

@@ -52,8 +52,6 @@ export interface RemovalOptions {
   readonly onWarnings?: ((warnings: ReadonlyArray<Warning>) => Effect.Effect<void>) | undefined
 }
 
-// Sources
-
 /** Parses what was read and logs the parser's warnings. */
 export const load = (file: string, content: string): Effect.Effect<Parsed, NodesFileError> =>
   Effect.tap(Effect.fromResult(parse(file, content)), ({ warnings }) =>
@@ -68,7 +66,7 @@ const sameReading = Result.makeEquivalence(
   Equivalence.mapInput(Equivalence.String, (error: NodesFileError) => error.message)
 )
 
-const endsOpen = (reading: Reading): boolean => Result.isSuccess(reading) && !/[\r\n]$/.test(reading.success)
+const lacksFinalNewline = (reading: Reading): boolean => Result.isSuccess(reading) && !/[\r\n]$/.test(reading.success)
 
 /** How a source is read again and again. */
 export interface Readings {
@@ -84,19 +82,16 @@ export interface Source {
   readonly content: string
   /** Sets up the later readings. It runs once for each run of the stream `changes`. */
   readonly readings: Effect.Effect<Readings>
-  /**
-   * Checks a new list, `nodes`, against the `present` one. Returns the reason to ignore the new list, if there is one.
-   */
-  readonly doubt?: ((present: ReadonlyArray<string>, nodes: ReadonlyArray<string>) => string | undefined) | undefined
+  /** Compares a new list, `nodes`, with the `present` one. Returns the reason to ignore it, if there is one. */
+  readonly reasonToIgnore?:
+    | ((present: ReadonlyArray<string>, nodes: ReadonlyArray<string>) => string | undefined)
+    | undefined
 }
 
 /** The monotonic time in milliseconds. It measures intervals, since setting the wall clock does not change it. */
 export const monotonicMillis = Effect.map(Clock.monotonicTimeNanos, (nanos) => Number(nanos) / 1e6)
 
-/**
- * Makes an alarm, whose `ticks` emits at the time given to `set`. Setting a new time replaces one that is still
- * pending.
- */
+/** Makes an alarm, whose `ticks` emits at the time given to `set`. A new time replaces one that is still pending. */
 const makeAlarm = Effect.map(Latch.make(false), (isSet) => {
   let at = 0
   const tick = isSet.await.pipe(
@@ -123,7 +118,7 @@ interface WatchState {
 
 /** The nodes of the first reading, and the changes that later readings find. */
 export const watched = Effect.fnUntraced(function* (
-  { content, doubt, file, readings }: Source,
+  { content, reasonToIgnore, file, readings }: Source,
   options?: RemovalOptions
 ): Effect.fn.Return<Watched, NodesFileError> {
   const { nodes, warnings } = yield* load(file, content)
@@ -138,7 +133,7 @@ export const watched = Effect.fnUntraced(function* (
     Effect.fromResult(reading).pipe(
       Effect.flatMap((content) => load(file, content)),
       Effect.flatMap(({ nodes }) => {
-        const reason = doubt?.(present, nodes)
+        const reason = reasonToIgnore?.(present, nodes)
         return reason === undefined ? Effect.succeed(Option.some(nodes)) : Effect.fail(nodesFileError(file, { reason }))
       }),
       Effect.catch((error) =>
@@ -150,7 +145,8 @@ export const watched = Effect.fnUntraced(function* (
     const now = yield* monotonicMillis
     const removals = Option.match(listed, {
       onNone: () => NodeRemovals.unusable(last.removals),
-      onSome: (nodes) => NodeRemovals.read(last.removals, { nodes, endsOpen: endsOpen(reading) }, now, confirmAfter)
+      onSome: (nodes) =>
+        NodeRemovals.read(last.removals, { nodes, lacksFinalNewline: lacksFinalNewline(reading) }, now, confirmAfter)
     })
     return { reading, listed, removals }
   })

@@ -8,7 +8,7 @@ import { tooLarge } from "./SizeLimit.ts"
 import { monotonicMillis, type Watched } from "./WatchedSource.ts"
 
 /** How the first reading of a source is repeated. Times are in milliseconds. */
-export interface Patience {
+export interface WaitOptions {
   /** For how long the reading is retried at short intervals; 0 for a single reading. */
   readonly waitFor: number
   /**
@@ -19,10 +19,10 @@ export interface Patience {
   readonly withoutNodes?: { readonly startAfter: number; readonly every: number } | undefined
 }
 
-/** The first pause between two readings; each later pause is 1.5 times the one before, up to `longest`. */
-const shortest = 100
+/** Each later pause between two readings is 1.5 times the one before, up to `maxPause`. */
+const firstPause = 100
 
-const longest = 1000
+const maxPause = 1000
 
 /** Whether waiting may fix the error. That holds for a missing source, but not for an invalid line or a huge file. */
 const isAbsent = ({ line, reason }: NodesFileError): boolean => line === undefined && reason !== tooLarge
@@ -34,41 +34,41 @@ const isAbsent = ({ line, reason }: NodesFileError): boolean => line === undefin
 export const awaited = Effect.fnUntraced(function* (
   name: string,
   source: Effect.Effect<Watched, NodesFileError>,
-  { waitFor, withoutNodes }: Patience
+  { waitFor, withoutNodes }: WaitOptions
 ): Effect.fn.Return<Watched, NodesFileError> {
   const end = (yield* monotonicMillis) + waitFor
-  let explained = ""
-  const explain = (message: string, then: string) =>
+  let lastWarning = ""
+  const warnOnce = (message: string, then: string) =>
     Effect.suspend(() => {
-      if (message === explained) return Effect.void
-      explained = message
+      if (message === lastWarning) return Effect.void
+      lastWarning = message
       return Effect.logWarning(`${message}; ${then}`)
     })
 
   if (withoutNodes === undefined) {
-    for (let pause = shortest; ; pause = Math.min(pause * 1.5, longest)) {
+    for (let pause = firstPause; ; pause = Math.min(pause * 1.5, maxPause)) {
       const reading = yield* Effect.result(source)
       if (Result.isSuccess(reading)) return reading.success
       const left = end - (yield* monotonicMillis)
       if (left <= 0 || !isAbsent(reading.failure)) return yield* Effect.fail(reading.failure)
-      yield* explain(reading.failure.message, `trying again for ${Math.ceil(left / 1000)} s`)
+      yield* warnOnce(reading.failure.message, `trying again for ${Math.ceil(left / 1000)} s`)
       yield* Effect.sleep(Math.min(pause, left))
     }
   }
 
-  const without = "until the nodes are there, commands answer as in an outage"
+  const outageNotice = "until the nodes are there, commands answer as in an outage"
   const first = yield* Effect.timeoutOption(Effect.result(source), withoutNodes.startAfter)
   if (Option.isSome(first)) {
     if (Result.isSuccess(first.value)) return first.value.success
     if (!isAbsent(first.value.failure)) return yield* Effect.fail(first.value.failure)
-    yield* explain(first.value.failure.message, without)
-  } else yield* explain(`${name}: no answer yet`, without)
+    yield* warnOnce(first.value.failure.message, outageNotice)
+  } else yield* warnOnce(`${name}: no answer yet`, outageNotice)
   const later = Effect.gen(function* () {
-    for (let pause = shortest; ; pause = Math.min(pause * 1.5, longest)) {
+    for (let pause = firstPause; ; pause = Math.min(pause * 1.5, maxPause)) {
       yield* Effect.sleep((yield* monotonicMillis) < end ? pause : withoutNodes.every)
       const reading = yield* Effect.result(source)
       if (Result.isSuccess(reading)) return reading.success
-      yield* explain(reading.failure.message, without)
+      yield* warnOnce(reading.failure.message, outageNotice)
     }
   })
   return {

@@ -4,7 +4,7 @@ import * as Option from "effect/Option"
 import type { Files, Paths } from "./Files.ts"
 
 /** As many links as Linux follows in a path. */
-const mostLinks = 40
+const maxLinks = 40
 
 /** A directory to watch. Its `id` changes if another directory replaces it. */
 export interface Directory {
@@ -14,10 +14,7 @@ export interface Directory {
   readonly matters: (changed: string) => boolean
 }
 
-/**
- * Normalizes a file name for comparison. Some file systems report a name in another case or normal form than the one
- * that opens the file.
- */
+/** Normalizes a file name, since some file systems report another case or normal form than the one that opens it. */
 const folded = (name: string): string => name.normalize().toLowerCase()
 
 /**
@@ -29,31 +26,32 @@ export const directoriesOf = Effect.fnUntraced(function* (
   path: Paths,
   file: string
 ): Effect.fn.Return<ReadonlyArray<Directory>> {
-  const found = new Set<string>()
+  const directories = new Set<string>()
+  /** Each name on the way to the file, with the directory that has it. */
   const steps: Array<readonly [directory: string, name: string]> = []
   const partsOf = (place: string) => place.slice(path.parse(place).root.length).split(path.sep)
   const start = path.resolve(file)
-  let at = path.parse(start).root
+  let current = path.parse(start).root
   let rest = partsOf(start)
   for (let links = 0; rest.length > 0;) {
     const [part = "", ...others] = rest
-    const next = path.join(at, part)
-    steps.push([at, part])
-    const target = links < mostLinks ? yield* Effect.option(fs.readLink(next)) : Option.none()
+    const next = path.join(current, part)
+    steps.push([current, part])
+    const target = links < maxLinks ? yield* Effect.option(fs.readLink(next)) : Option.none()
     if (Option.isSome(target)) {
       links++
-      found.add(at)
-      const place = path.resolve(at, target.value)
-      at = path.parse(place).root
+      directories.add(current)
+      const place = path.resolve(current, target.value)
+      current = path.parse(place).root
       rest = [...partsOf(place), ...others]
     } else {
-      if (others.length === 0) found.add(at)
-      at = next
+      if (others.length === 0) directories.add(current)
+      current = next
       rest = others
     }
   }
   const nameOf = (place: string) => folded(path.parse(place).base)
-  return yield* Effect.forEach(found, (directory) => {
+  return yield* Effect.forEach(directories, (directory) => {
     const onTheWay = steps.flatMap(([at, name]) => (at === directory ? [folded(name)] : []))
     // The event of a directory that is moved or removed has its own name, or none.
     const names = new Set([...onTheWay, nameOf(directory), "", "."])

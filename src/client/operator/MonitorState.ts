@@ -45,7 +45,7 @@ export interface NodeView {
   readonly lost: number
   /** The number of its entries; none if it does not report it. */
   readonly entries: Option.Option<number>
-  /** The last rows of metrics that were fetched, the oldest first. */
+  /** The last rows that were fetched, the oldest first, of system (`snitch`) and application (`watchdog`) metrics. */
   readonly snitch: ReadonlyArray<SnitchMetrics>
   readonly watchdog: ReadonlyArray<WatchdogMetrics>
   /** When to fetch the rows again, in epoch milliseconds. */
@@ -106,7 +106,10 @@ export const history = 240
 /** The maximum number of events that are kept. */
 export const maxEvents = 500
 
-const keep = <A>(items: ReadonlyArray<A>, item: A, most: number): ReadonlyArray<A> => [...items.slice(1 - most), item]
+const appendUpTo = <A>(items: ReadonlyArray<A>, item: A, limit: number): ReadonlyArray<A> => [
+  ...items.slice(1 - limit),
+  item
+]
 
 const newNode = (node: string, now: number): NodeView => ({
   node,
@@ -133,7 +136,7 @@ export const make = (nodes: ReadonlyArray<string>, now: number): MonitorState =>
 
 const addEvent = (self: MonitorState, event: MonitorEvent): MonitorState => ({
   ...self,
-  events: keep(self.events, event, maxEvents)
+  events: appendUpTo(self.events, event, maxEvents)
 })
 
 const update = (self: MonitorState, node: string, change: (view: NodeView) => NodeView): MonitorState => {
@@ -169,7 +172,7 @@ export const answered = (
     since: view.status === "live" ? view.since : now,
     dialect: Option.some(dialect),
     failure: Option.none(),
-    roundTrips: keep(view.roundTrips, { at: now, millis }, history),
+    roundTrips: appendUpTo(view.roundTrips, { at: now, millis }, history),
     pings: view.pings + 1,
     // A node that was down may have been restarted.
     rowsDue: view.status === "live" ? view.rowsDue : 0
@@ -191,7 +194,7 @@ export const unanswered = (self: MonitorState, node: string, fault: Fault, now: 
     failure: Option.some(fault),
     leads: false,
     entries: Option.none(),
-    roundTrips: keep(view.roundTrips, { at: now, millis: Number.NaN }, history),
+    roundTrips: appendUpTo(view.roundTrips, { at: now, millis: Number.NaN }, history),
     pings: view.pings + 1,
     lost: view.lost + 1
   }))
@@ -215,20 +218,20 @@ export const counted = (
 }
 
 /** How often a node's metrics are fetched, in milliseconds, until the interval between its rows is known. */
-const firstRows = 5000
+const defaultFetchInterval = 5000
 
-const leastWait = 1000
+const minFetchInterval = 1000
 
 /**
  * When to fetch a node's metrics next. A server writes a row at the end of each interval, often every five minutes.
  * `isNew` is whether the last fetch found a new row: if not, the next fetch follows soon.
  */
-const nextRows = (rows: ReadonlyArray<Rates.Row>, isNew: boolean, now: number): number => {
+const nextFetchAt = (rows: ReadonlyArray<Rates.Row>, isNew: boolean, now: number): number => {
   const period = Rates.period(rows)
-  if (Number.isNaN(period)) return now + firstRows
-  if (!isNew) return now + Math.min(Math.max(period / 10, leastWait), 30_000)
+  if (Number.isNaN(period)) return now + defaultFetchInterval
+  if (!isNew) return now + Math.min(Math.max(period / 10, minFetchInterval), 30_000)
   const age = Math.min(Math.max(Rates.age(rows, now), 0), period)
-  return now + Math.max(period - age, leastWait)
+  return now + Math.max(period - age, minFetchInterval)
 }
 
 /** Records a node's rows of metrics, and when to fetch them next. */
@@ -240,7 +243,7 @@ export const rowsRead = (
 ): MonitorState =>
   update(self, node, (view) => {
     const isNew = rows.snitch.at(-1)?.Timestamp !== view.snitch.at(-1)?.Timestamp
-    return { ...view, ...rows, rowsDue: nextRows(rows.snitch, isNew, now) }
+    return { ...view, ...rows, rowsDue: nextFetchAt(rows.snitch, isNew, now) }
   })
 
 /** Whether it is time to fetch a node's rows. */
@@ -292,7 +295,7 @@ export const totals = (self: MonitorState, now: number): Totals => {
 /** Adds the current totals to the history, at the end of an interval. */
 export const ticked = (self: MonitorState, now: number): MonitorState => ({
   ...self,
-  totals: keep(self.totals, totals(self, now), history)
+  totals: appendUpTo(self.totals, totals(self, now), history)
 })
 
 /**

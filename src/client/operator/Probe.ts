@@ -1,6 +1,4 @@
-/**
- * Requests to single nodes, for monitors and operators of a cluster. Their results never change the state of a client.
- */
+/** Requests to single nodes, for monitors and operators of a cluster. They never change the state of a client. */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

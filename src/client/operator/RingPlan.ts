@@ -62,7 +62,8 @@ interface Moving {
 export const compare = (before: Ring.Ring, after: Ring.Ring): Change => {
   const moving = new Map<number, Moving>()
   const lastOf = ({ points }: Ring.Ring) => points.at(-1) ?? 0
-  let reached = Ring.rank(Math.max(lastOf(before), lastOf(after))) - space
+  // A point's rank is its position in the hash space. The first range begins at the last point, one turn earlier.
+  let previousRank = Ring.rank(Math.max(lastOf(before), lastOf(after))) - space
   // This walks the points of both rings in order. In each ring, all hashes between two consecutive points of the walk
   // belong to the owner of that ring's next point.
   for (let i = 0, j = 0; i < before.points.length || j < after.points.length;) {
@@ -71,16 +72,16 @@ export const compare = (before: Ring.Ring, after: Ring.Ring): Change => {
     // After the last point follows the first one.
     const old = before.owners[i] ?? before.owners[0]
     const next = after.owners[j] ?? after.owners[0]
-    if (old !== undefined && next !== undefined && end > reached) {
+    if (old !== undefined && next !== undefined && end > previousRank) {
       const [from, to] = [before.addresses[old]!, after.addresses[next]!]
       if (from !== to) {
         const pair = old * after.addresses.length + next
         const move = moving.get(pair)
-        if (move === undefined) moving.set(pair, { from, to, hashes: end - reached })
-        else move.hashes += end - reached
+        if (move === undefined) moving.set(pair, { from, to, hashes: end - previousRank })
+        else move.hashes += end - previousRank
       }
     }
-    reached = end
+    previousRank = end
     while (before.points[i] === point) i++
     while (after.points[j] === point) j++
   }
@@ -132,19 +133,19 @@ export interface Death {
  * For each node, how many hashes each other node would take over if it died. Nodes are given by their indexes in
  * `addresses`.
  */
-const inheritances = ({ addresses, owners, points }: Ring.Ring): ReadonlyArray<ReadonlyMap<number, number>> => {
+const takeovers = ({ addresses, owners, points }: Ring.Ring): ReadonlyArray<ReadonlyMap<number, number>> => {
   const all = addresses.map(() => new Map<number, number>())
   const last = points.length - 1
-  // A dead node's points are skipped: the next point of another node takes over. Found backwards, from the last point.
-  let heir = owners.find((owner) => owner !== owners[last])
-  if (heir === undefined) return all
+  // The keys of a dead node's point go to the next point of another node, which a backward walk knows at each step.
+  let successor = owners.find((owner) => owner !== owners[last])
+  if (successor === undefined) return all
   const lastRank = Ring.rank(points[last]!)
   let end = lastRank
   for (let i = last; i >= 0; i--) {
     const owner = owners[i]!
-    if (i < last && owners[i + 1] !== owner) heir = owners[i + 1]!
+    if (i < last && owners[i + 1] !== owner) successor = owners[i + 1]!
     const start = i === 0 ? lastRank - space : Ring.rank(points[i - 1]!)
-    if (end > start) all[owner]!.set(heir, (all[owner]!.get(heir) ?? 0) + end - start)
+    if (end > start) all[owner]!.set(successor, (all[owner]!.get(successor) ?? 0) + end - start)
     end = start
   }
   return all
@@ -160,10 +161,10 @@ const inheritances = ({ addresses, owners, points }: Ring.Ring): ReadonlyArray<R
 export const deaths = (ring: Ring.Ring): ReadonlyArray<Death> => {
   const shares = Array.from(Ring.shares(ring), ([node, share]) => ({ node, share }))
   const [first, second] = shares.toSorted((a, b) => b.share - a.share)
-  return inheritances(ring).map((inherited, dead) => {
+  return takeovers(ring).map((inherited, dead) => {
     const { node } = shares[dead]!
     const heirs = Array.from(inherited, ([heir, hashes]) => ({ node: shares[heir]!.node, share: hashes / space, heir }))
-    // The busiest is an heir, or the node that had the largest share.
+    // The busiest node is one that takes over keys, or the one that had the largest share.
     let busiest = first?.node === node ? second : first
     for (const { heir, node, share } of heirs) {
       const sum = shares[heir]!.share + share

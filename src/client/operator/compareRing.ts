@@ -7,10 +7,7 @@ import { idOf } from "../cluster/RingCheck.ts"
 import { greetWith } from "../protocol/Dialects.ts"
 import type { Connections } from "../transport/Transport.ts"
 
-/**
- * Asks each node in `asked` which ring its clients use, and calls `onDifference` if that differs from `ring`. A node
- * that does not say is skipped.
- */
+/** Asks each of the nodes `asked` for its clients' ring, and calls `onDifference` if it names another than `ring`. */
 export const compareRing = (
   connections: Connections,
   ring: Ring,
@@ -19,6 +16,7 @@ export const compareRing = (
 ): Effect.Effect<void> => {
   const own = idOf(ring)
   const compare = (node: string) =>
+    // An empty `Ring` only asks, so the node does not record the caller's ring.
     Effect.flatMap(request(connections, node, greetWith({ Ring: "" })), ({ ring: others }) =>
       others && others !== own ? onDifference(node, own, others) : Effect.void
     )

@@ -114,7 +114,7 @@ describe("the line with replicas in a nodes file", () => {
   it("changes the number only when the file has been stable, because it may be half written", () => {
     let state = NodeRemovals.make(listIn("a\n# ghostdb: replicas=40"))
     const read = (content: string, now: number) => {
-      state = NodeRemovals.read(state, { nodes: listIn(content), endsOpen: true }, now, 2000)
+      state = NodeRemovals.read(state, { nodes: listIn(content), lacksFinalNewline: true }, now, 2000)
       return [NodeRemovals.nodes(state).replicas, NodeRemovals.confirmAt(state, 2000)]
     }
     expect(read("a", 0)).toEqual([40, 2000])
