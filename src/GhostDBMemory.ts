@@ -28,12 +28,12 @@ export interface MemoryOptions {
   readonly maxBytes?: number | undefined
 }
 
-/**
- * The maximum number of entries in the node. A `Map` can hold twice as many, but needs the room for its deleted
- * entries.
- */
+/** The node's limit on entries. A `Map` can hold twice as many, but needs that room for its deleted entries. */
 const maxEntries = 2 ** 23
 
+/**
+ * A transport that calls the node directly. It ignores `earlier` requests, since the node's `put` needs no `delete`.
+ */
 const connectionsTo = (node: CacheNode.CacheNode): Connections & Line & { readonly isMemory: true } => ({
   isInProcess: true,
   isMemory: true,

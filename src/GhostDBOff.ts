@@ -20,15 +20,15 @@ import * as Memory from "./GhostDBMemory.ts"
  */
 const switchedOff = (memory: Backend): Backend => {
   const context = { ...memory.context, isOff: true, isMemory: false }
-  const counting = <A, E>(command: Effect.Effect<A, E>) =>
+  const withWarning = <A, E>(command: Effect.Effect<A, E>) =>
     Effect.andThen(
       Effect.suspend(() => Warnings.localRateLimits(context)),
       command
     )
-  const answer = <A>(keys: ReadonlyArray<string>, nothing: A, inMemory: () => Results<A>): Results<A> => {
-    if (keys.some(ReservedKeys.isOfRateLimit)) return counting(inMemory())
+  const answer = <A>(keys: ReadonlyArray<string>, emptyAnswer: A, inMemory: () => Results<A>): Results<A> => {
+    if (keys.some(ReservedKeys.isOfRateLimit)) return withWarning(inMemory())
     return Effect.succeed(
-      keys.map(keyError).map((error) => (error === undefined ? Result.succeed(nothing) : Result.fail(error)))
+      keys.map(keyError).map((error) => (error === undefined ? Result.succeed(emptyAnswer) : Result.fail(error)))
     )
   }
   const store = (command: "put" | "add") => (entries: ReadonlyArray<Entry>) =>
@@ -49,7 +49,7 @@ const switchedOff = (memory: Backend): Backend => {
     fences: (keys) => Effect.succeed(keys.map(() => undefined)),
     holds: (fenced) => Effect.succeed(fenced.map(() => false)),
     release: () => Effect.void,
-    count: count && ((key, request) => counting(count(key, request)))
+    count: count && ((key, request) => withWarning(count(key, request)))
   })
 }
 
