@@ -15,7 +15,7 @@ export interface Database {
   readonly id: string
   /** Whether the id of another process may stand for this database. */
   mayBe(id: string): boolean
-  /** Is told of a miss whose entry has other ids for one of its tables, and whose tags are valid. */
+  /** Called when an entry is a miss only because it names other databases for this table. */
   onForeign(table: string, ids: ReadonlyArray<string>): void
 }
 
@@ -30,7 +30,7 @@ export const of: (context: ClientContext) => Set<Database> = perOwner("Databases
 
 const withTable = (all: ReadonlySet<Database>, table: string) => [...all].filter(({ tables }) => tables.has(table))
 
-/** What an entry with these tags stores. Inherited tags count, since their entries have passed {@link isForeign}. */
+/** The ids that an entry with these tags stores. Inherited tags count, since their entries passed {@link isForeign}. */
 export const idsFor = (context: ClientContext, tags: ReadonlyArray<string>): Ids | undefined => {
   const all = of(context)
   if (all.size === 0) return undefined

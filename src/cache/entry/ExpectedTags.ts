@@ -24,7 +24,7 @@ import { TagPatterns } from "../tags/TagPatterns.ts"
 import { type Entries, loadsFollowOutside } from "./Entries.ts"
 
 /** A store as one call uses it. */
-interface Use<A, R> {
+interface StoreCall<A, R> {
   readonly backend: Backend
   readonly entries: Entries<A, R>
   readonly settings: Settings<A>
@@ -37,7 +37,7 @@ const none: ReadonlyArray<string> = []
 const nothing: Expected = { named: none, guessed: none }
 
 /** A key is remembered with at most this many tags. For an entry with more tags, a second round trip matters little. */
-const mostTags = 200
+const maxTags = 200
 
 /**
  * What a client has learned about tags, in order to guess them. It keeps the tag patterns of at most 500 stores, and
@@ -60,7 +60,7 @@ const learnedBy = ClientContext.slot(() => new Learned())
  * The name under which a key's patterns are kept. A `forSchema` store with an empty prefix has no name, so the
  * start of a key such as `user:7` stands in for the name.
  */
-const familyOf = <A, R>({ asked, entries: { name } }: Use<A, R>, key: string): string => {
+const familyOf = <A, R>({ asked, entries: { name } }: StoreCall<A, R>, key: string): string => {
   if (name.text !== StoreStats.unnamed) return name.text
   const id = asked.idOf(key)
   return typeof id === "string" ? id.slice(0, Math.min(id.indexOf(":") + 1, 100)) : ""
@@ -77,36 +77,36 @@ export const named = <A, R>(
   return entries.tagKeys(fixedTags.length === 0 && ofKey.length < 2 ? ofKey : [...new Set([...fixedTags, ...ofKey])])
 }
 
-/** Whether a tenant's entry may depend on the same key outside namespaces. Not if the store has shown only puts. */
-const mayFollowOutside = <A, R>({ backend, entries }: Use<A, R>): boolean => {
+/** Whether a tenant's entry may depend on the same key outside namespaces. Values that were only put do not. */
+const mayFollowOutside = <A, R>({ backend, entries }: StoreCall<A, R>): boolean => {
   if (!loadsFollowOutside(entries)) return false
   const { hasFollowers, hasWrittenValues } = StoreUse.of(backend.context, entries.name.text)
   return hasFollowers || !hasWrittenValues
 }
 
-export const of = <A, R>(use: Use<A, R>, key: string): Expected => {
-  const { asked, entries, settings } = use
+export const of = <A, R>(call: StoreCall<A, R>, key: string): Expected => {
+  const { asked, entries, settings } = call
   const ofOptions = named(entries, settings, settings.tagsOfKey && asked.idOf(key))
-  const own = mayFollowOutside(use) ? [...ofOptions, ReservedKeys.outsideVersion(key)] : ofOptions
-  const guessed = guess(use, key)
+  const own = mayFollowOutside(call) ? [...ofOptions, ReservedKeys.outsideVersion(key)] : ofOptions
+  const guessed = guess(call, key)
   return own.length === 0 && guessed.length === 0 ? nothing : { named: own, guessed }
 }
 
-const patternsOf = <A, R>(use: Use<A, R>, key: string): TagPatterns | undefined => {
-  const { patterns } = learnedBy(use.backend.context)
-  return patterns.size === 0 ? undefined : patterns.use(familyOf(use, key))
+const patternsOf = <A, R>(call: StoreCall<A, R>, key: string): TagPatterns | undefined => {
+  const { patterns } = learnedBy(call.backend.context)
+  return patterns.size === 0 ? undefined : patterns.use(familyOf(call, key))
 }
 
-const subjectOf = <A, R>({ asked, entries }: Use<A, R>, key: string): Subject => ({
+const subjectOf = <A, R>({ asked, entries }: StoreCall<A, R>, key: string): Subject => ({
   id: asked.idOf(key),
   owner: entries.owner,
   isSecret: KeyText.hasDigest(key)
 })
 
-const guess = <A, R>(use: Use<A, R>, key: string): ReadonlyArray<string> => {
-  const ofStore = mayGuess(use) ? patternsOf(use, key) : undefined
+const guess = <A, R>(call: StoreCall<A, R>, key: string): ReadonlyArray<string> => {
+  const ofStore = mayGuess(call) ? patternsOf(call, key) : undefined
   if (ofStore === undefined) return none
-  return learnedBy(use.backend.context).byKey.use(key) ?? ofStore.guess(subjectOf(use, key))
+  return learnedBy(call.backend.context).byKey.use(key) ?? ofStore.guess(subjectOf(call, key))
 }
 
 /** Merges the expected tags of a batch's keys. A tag that is named for any key does not count as guessed. */
@@ -121,19 +121,20 @@ export const union = (all: ReadonlyArray<Expected>): Expected => {
  * Whether tags are guessed for this store. Behind a user's own service around the client, versions are never read with
  * their entries, so a guess would be of no use.
  */
-const mayGuess = <A, R>({ backend, entries }: Use<A, R>) => backend.wrapper === undefined && entries.format.isExact
+const mayGuess = <A, R>({ backend, entries }: StoreCall<A, R>) =>
+  backend.wrapper === undefined && entries.format.isExact
 
 /** Learns from a key's entry, which has turned out to record the versions with the keys `actual`. */
 export const learn = <A, R>(
-  use: Use<A, R>,
+  call: StoreCall<A, R>,
   key: string,
   expected: Expected,
   actual: ReadonlyArray<string> = none
 ): void => {
   const wasRight = isExactly(expected, actual)
-  if ((wasRight && expected.guessed.length === 0) || !mayGuess(use)) return
-  const { byKey, patterns } = learnedBy(use.backend.context)
-  const family = familyOf(use, key)
+  if ((wasRight && expected.guessed.length === 0) || !mayGuess(call)) return
+  const { byKey, patterns } = learnedBy(call.backend.context)
+  const family = familyOf(call, key)
   const known = patterns.get(family)
   if (wasRight) {
     if (known === undefined || byKey.get(key) !== undefined) return
@@ -146,20 +147,21 @@ export const learn = <A, R>(
   if (known === undefined && others.length === 0) return
   const ofStore = known ?? new TagPatterns()
   if (known === undefined) patterns.set(family, ofStore)
-  ofStore.learn(subjectOf(use, key), others)
-  if (others.length > mostTags) byKey.delete(key)
+  ofStore.learn(subjectOf(call, key), others)
+  if (others.length > maxTags) byKey.delete(key)
   else byKey.set(key, others)
 }
 
 /** Whether a load of the key may make the missing versions of guessed tags before it knows that it needs them. */
-export const isReliable = <A, R>(use: Use<A, R>, key: string): boolean => patternsOf(use, key)?.isReliable === true
+export const isReliable = <A, R>(call: StoreCall<A, R>, key: string): boolean =>
+  patternsOf(call, key)?.isReliable === true
 
 /**
  * Records the outcome of a load whose lookup found no version for some guessed tags. `wasRight` is true if the load
  * needed all of those versions.
  */
-export const recordLoad = <A, R>(use: Use<A, R>, key: string, wasRight: boolean): void =>
-  patternsOf(use, key)?.recordLoad(wasRight)
+export const recordLoad = <A, R>(call: StoreCall<A, R>, key: string, wasRight: boolean): void =>
+  patternsOf(call, key)?.recordLoad(wasRight)
 
 /**
  * Whether `actual` has exactly the expected tag keys. `named` and `guessed` both keep the order of the entry's tags, so

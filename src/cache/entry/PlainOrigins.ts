@@ -7,13 +7,13 @@ export class PlainOrigins {
   /** Whether a load can bring back every value, if the options say so. */
   readonly declared: boolean | undefined
   hasLoaded = false
-  hasWritten = false
+  hasPut = false
 
   constructor(declared: boolean | undefined) {
     this.declared = declared
   }
 
   get areLoaded(): boolean {
-    return this.declared ?? (this.hasLoaded && !this.hasWritten)
+    return this.declared ?? (this.hasLoaded && !this.hasPut)
   }
 }

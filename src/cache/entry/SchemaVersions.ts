@@ -38,7 +38,7 @@ import {
  * At most this many other schema versions are kept beside a newly written one. Without a limit, a value that never
  * expires would gain a version with each deploy.
  */
-const mostOthers = 2
+const maxOthers = 2
 
 /**
  * The entry format of a store with a schema version. Whatever else is stored under a key counts as a miss, unless
@@ -61,7 +61,7 @@ const formatOf = (version: () => string, otherwise?: (json: Json) => StoredEntry
   }
 }
 
-/** An automatic version has 32 bits in base 36. One in 90,000 is shorter, as names that users choose often are. */
+/** An automatic version has 32 bits in base 36. One in 90,000 is too short to match, as users' names often are. */
 const automaticName = /^[\da-z]{4,7}$/
 
 /** How many versions were stored under a key after this one. Servers keep no order of members. */
@@ -97,7 +97,10 @@ const entriesIn = (json: Json) => {
   return Object.entries<Json>({ ...versionsIn(json), "": unnamed }).filter(([, entry]) => isEnvelope(entry))
 }
 
-/** The format for the results of one `ArgumentOrder`. Each order is a version, so a write of the key ends them all. */
+/**
+ * A cached function's result may depend on the order of its arguments' properties, which the key ignores. Each order is
+ * a version, so that a write of the key removes them all.
+ */
 export const ofOrder = ({ version }: Format, order: string): Format => formatOf(() => `${version?.() ?? ""}${order}`)
 
 /** The other schema versions in a stored entry that expire later than `after`, the latest first. */
@@ -109,8 +112,8 @@ const othersIn = (json: Json, version: string, after: number) =>
 /** The other versions that stay beside a new one. A written one is among them, since no load would bring it back. */
 const keptOf = (json: Json, others: ReturnType<typeof othersIn>) => {
   const [name] = writtenVersion(json) ?? []
-  const written = others.slice(mostOthers).filter(([other]) => other === name)
-  return [...others.slice(0, mostOthers - written.length), ...written]
+  const written = others.slice(maxOthers).filter(([other]) => other === name)
+  return [...others.slice(0, maxOthers - written.length), ...written]
 }
 
 /** The entry of a loaded value, with what the lookup before the load has found under its key. */
@@ -125,7 +128,7 @@ interface Write {
  * the lookup found none, because the fence (the token for a conditional write) guards only what is read after it was
  * handed out.
  */
-const besideOthers = Effect.fnUntraced(function* (
+const withOtherVersions = Effect.fnUntraced(function* (
   backend: Backend,
   store: string,
   version: string,
@@ -144,7 +147,7 @@ const besideOthers = Effect.fnUntraced(function* (
     const json = found?._tag === "Success" && found.success._tag === "Hit" ? found.success.value : null
     const others = othersIn(json, version, oldest)
     if (others.length === 0) return write
-    dropsOrder ||= others.filter(([name]) => ArgumentOrder.isSibling(name, version)).length > mostOthers
+    dropsOrder ||= others.filter(([name]) => ArgumentOrder.isSibling(name, version)).length > maxOthers
     const ranked = keptOf(json, others).map(
       ([name, entry], at) => [name, { ...membersOf(entry), rank: at + 1 }] as const
     )
@@ -177,7 +180,7 @@ export const store = (
   }
   const isAlone = version === undefined || writes.every(({ found }) => found === undefined)
   if (isAlone) return Effect.flatMap(put(writes), reported)
-  return Effect.flatMap(besideOthers(backend, name.text, version(), writes, staleFor), (merged) =>
+  return Effect.flatMap(withOtherVersions(backend, name.text, version(), writes, staleFor), (merged) =>
     Effect.flatMap(put(merged), (answers) => {
       const crowdedOut = writes.filter((write, at) => {
         const whole = merged[at] ?? write

@@ -1,18 +1,16 @@
 /**
  * Keeps clients from serving old values after the set of nodes has changed. Whenever a node may have missed a removal,
  * a new **fault epoch** begins for the keys concerned (its **scope**), and their entries that were loaded before become
- * misses. The **ledger** lists those epochs, and each node holds a copy, which a client reads and updates in a
- * **sync**.
+ * misses. The **ledger** lists those epochs. Each node holds a copy, which a client reads and updates in a **sync**.
  *
  * A node misses a removal when the writer sends the key elsewhere: by another list of nodes, or past a dead Go server,
- * for which nobody keeps the missed writes (**hints**). So each copy of the ledger names its `holder`, the placement
- * (the ring) by which clients have written lately, and a client with another placement begins an epoch for that one:
- * which clients have written lately, and a client with another placement begins an epoch for that one:
+ * for which nobody keeps the missed writes (**hints**). A **placement** is the hash ring that a client uses, as a text.
+ * As a scope, it means the keys that it puts on other nodes than the reader's ring does. Each copy of the ledger names
+ * its **holder**, the placement by which clients have written lately:
  *
  * 1. Clients write by the ring A, which becomes the holder.
  * 2. A fourth node is added. A client with the ring B begins an epoch for A, and writes, so B becomes the holder.
- * 3. The node is taken out. A client with the ring A begins an epoch for B, so the keys that have moved back are
- *    misses.
+ * 3. The node is taken out. A client with the ring A begins an epoch for B, so the keys that moved back are misses.
  *
  * While two placements write, they take turns, and the keys between them are loaded again about every second.
  */
@@ -42,7 +40,12 @@ const sampleSize = 5
 /** Once one node has answered, or most have, the others get this share of `deadline`: 100 or 10 ms by default. */
 const grace = { one: 1 / 50, most: 1 / 500 }
 
+/** Stands in for a placement where there is none. */
+const none = ""
+
 const atOnce = { concurrency: "unbounded", discard: true } as const
+
+const isGateway = ({ fencesByKey }: NodeView) => fencesByKey === true
 
 const isDown = (state: NodeView | undefined) => state?.death?.reason === "Refused"
 
@@ -61,65 +64,66 @@ class NodeKeeper implements Keeper {
   readonly #upkeep: Upkeep
   readonly #clock: Clock.Clock
   readonly #rings = new Lru<string, Ring.Ring>(32)
-  /** The nodes as they were last seen, and all of them as a placement. */
+  /** The nodes as they were last seen, and the placement of them all, dead or alive. */
   #states: ReadonlyArray<NodeView> = []
-  #listed = ""
-  /** The client's placement. It is empty where every node has every key: in a raft cluster, and behind gateways. */
-  #own = ""
+  #listed = none
+  /** The client's placement. It is `none` where every node has every key: with raft, and behind gateways. */
+  #own = none
   #lacksHints = false
   /** Nodes in this process have no other clients that need telling, until the first fault. */
-  #isQuiet: boolean
+  #skipsSyncs: boolean
   /** The holder that the last sync has left. */
-  #holder = ""
+  #holder = none
   /** The placements by which the client has written since then, and the time of the last write. */
   readonly #written = new Set<string>()
   #wroteAt = -Infinity
-  #isFollowing = false
-  readonly #hidden = new Map<string, () => void>()
+  #isSyncScheduled = false
+  /** For each node whose name leads to several servers, the function that lets its entries be served again. */
+  readonly #unhide = new Map<string, () => void>()
 
   constructor(context: ClientContext, nodes: Nodes) {
     this.#context = context
     this.#nodes = nodes
     this.#upkeep = new Upkeep(context, nodes)
     this.#clock = Context.get(nodes.services, Clock.Clock)
-    this.#isQuiet = context.isInProcess === true
+    this.#skipsSyncs = context.isInProcess === true
     this.isolatesCallers = context.isolatesCallers
     this.faultEpochs = new FaultEpochs(this, this.#clock)
-    this.#look()
-    nodes.state.onChange(() => this.#look())
-    nodes.names.listeners.add((node) => this.#onMisled(node))
-    for (const node of nodes.names.shared) this.#onMisled(node)
+    this.#onNodesChanged()
+    nodes.state.onChange(() => this.#onNodesChanged())
+    nodes.names.listeners.add((node) => this.#onNameFault(node))
+    for (const node of nodes.names.shared) this.#onNameFault(node)
     context.writeListeners.push({
-      beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.#wrote()),
+      beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.#onWrite()),
       beforeFlush: () => {
         this.#written.clear()
-        this.#holder = ""
+        this.#holder = none
       }
     })
     this.#upkeep.onClose(
-      Effect.suspend(() => (this.#owes ? context.forkWrite(Effect.flatten(this.#round())) : Effect.void))
+      Effect.suspend(() => (this.#needsSync ? context.forkWrite(Effect.flatten(this.#syncRound())) : Effect.void))
     )
   }
 
   maxAge(): number {
-    if (this.#isQuiet) return Infinity
-    if (this.#lacksHints || this.#states.some(({ fencesByKey }) => fencesByKey === true)) return maxAges.unseen
+    if (this.#skipsSyncs) return Infinity
+    if (this.#lacksHints || this.#states.some(isGateway)) return maxAges.unseen
     return Placement.nodesOf(this.#own).length > 1 ? maxAges.ring : maxAges.single
   }
 
   covers(scope: string, key: string): boolean {
     if (!Placement.is(scope)) return true
-    return this.#own !== "" && scope !== this.#own && this.#ownerIn(scope, key) !== this.#ownerIn(this.#own, key)
+    return this.#own !== none && scope !== this.#own && this.#ownerIn(scope, key) !== this.#ownerIn(this.#own, key)
   }
 
   sync(onRead: () => void): void {
-    this.#isQuiet &&= !this.#lacksHints && !this.faultEpochs.hasReportedFaults && this.faultEpochs.latest === 0
-    if (this.#isQuiet || this.#context.tasks.isClosed) onRead()
-    else this.#upkeep.fork(Effect.flatMap(this.#round(), this.#context.forkWrite)).addObserver(onRead)
+    this.#skipsSyncs &&= !this.#lacksHints && !this.faultEpochs.hasReportedFaults && this.faultEpochs.latest === 0
+    if (this.#skipsSyncs || this.#context.tasks.isClosed) onRead()
+    else this.#upkeep.fork(Effect.flatMap(this.#syncRound(), this.#context.forkWrite)).addObserver(onRead)
   }
 
-  get #owes(): boolean {
-    return !this.#isQuiet && (this.#written.size > 0 || this.faultEpochs.hasReportedFaults)
+  get #needsSync(): boolean {
+    return !this.#skipsSyncs && (this.#written.size > 0 || this.faultEpochs.hasReportedFaults)
   }
 
   #ownerIn(placement: string, key: string): string | undefined {
@@ -131,23 +135,23 @@ class NodeKeeper implements Keeper {
     return Ring.owner(ring, key)
   }
 
-  /** Follows the client's view of its nodes. */
-  #look(): void {
+  /** Updates the placements, and reports the faults that their change implies. */
+  #onNodesChanged(): void {
     const { failover, state } = this.#nodes
     const { nodes, ring } = state.current
     const [before, listedBefore, statesBefore, lackedHints] = [this.#own, this.#listed, this.#states, this.#lacksHints]
     const { states } = nodes
-    const isReplicated = states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey === true)
-    // The client forgets that a node has no fences (conditional writes) whenever its connection ends.
+    const isReplicated = states.some((one) => one.dialect === "raft" || isGateway(one))
+    // Only Go servers lack fences (conditional writes). The client forgets that whenever a node's connection ends.
     this.#lacksHints =
       !isReplicated && states.some(({ fences }) => fences === false || (lackedHints && fences === undefined))
     const failsOver = (one: NodeView) =>
       this.#lacksHints && (failover === "standIn" ? one.death !== undefined : failover === "whenDown" && isDown(one))
     const absent = states.filter(failsOver).map(({ node }) => node)
     this.#states = states
-    this.#listed = isReplicated || states.length === 0 ? "" : Placement.make(ring.replicas, Ring.nodes(ring))
+    this.#listed = isReplicated || states.length === 0 ? none : Placement.make(ring.replicas, Ring.nodes(ring))
     this.#own = this.#listed && Placement.without(this.#listed, absent)
-    if (this.#own !== "" && before !== "" && this.#own !== before) {
+    if (this.#own !== none && before !== none && this.#own !== before) {
       // A write that is on its way may take the new placement.
       if (this.#clock.currentTimeMillisUnsafe() < this.#wroteAt + this.#context.deadline) this.#written.add(this.#own)
       // Processes that do not keep the ledger may have written by the former list too.
@@ -174,33 +178,33 @@ class NodeKeeper implements Keeper {
     return losesHints ? [placement, Placement.without(placement, absent)] : [placement]
   }
 
-  /** A node's name has led to another server. While it leads to several, none of the node's loaded entries is served. */
-  #onMisled(node: string): void {
-    if (this.#own === "") return
+  /** A node's host name has led to another server. While it leads to several, the node's loaded entries are misses. */
+  #onNameFault(node: string): void {
+    if (this.#own === none) return
     const scope = Placement.without(this.#own, [node])
     this.faultEpochs.reportFault(scope)
-    this.#hidden.get(node)?.()
-    if (this.#nodes.names.shared.has(node)) this.#hidden.set(node, this.faultEpochs.hideLocally(scope))
-    else this.#hidden.delete(node)
+    this.#unhide.get(node)?.()
+    if (this.#nodes.names.shared.has(node)) this.#unhide.set(node, this.faultEpochs.hideLocally(scope))
+    else this.#unhide.delete(node)
   }
 
-  /** Sees to it that a sync follows a write: at once if its placement is not the holder, and otherwise in time. */
-  #wrote(): void {
-    if (this.#own === "") return
-    const isNew = this.#holder !== this.#own && !this.#written.has(this.#own) && !this.#isAlone(this.#own)
+  /** Makes a sync follow a write: at once if its placement is not the holder, and otherwise after an interval. */
+  #onWrite(): void {
+    if (this.#own === none) return
+    const isNew = this.#holder !== this.#own && !this.#written.has(this.#own) && !this.#isSingleNode(this.#own)
     this.#written.add(this.#own)
     this.#wroteAt = this.#clock.currentTimeMillisUnsafe()
     if (isNew) this.faultEpochs.sync()
-    if (this.#isQuiet || this.#isFollowing || this.isolatesCallers) return
-    this.#isFollowing = true
+    if (this.#skipsSyncs || this.#isSyncScheduled || this.isolatesCallers) return
+    this.#isSyncScheduled = true
     this.#upkeep.fork(Effect.sleep(this.faultEpochs.interval)).addObserver(() => {
-      this.#isFollowing = false
-      if (this.#owes) this.faultEpochs.sync()
+      this.#isSyncScheduled = false
+      if (this.#needsSync) this.faultEpochs.sync()
     })
   }
 
   /** Whether a placement has a single node, like the client's list. It is then the same node, under whatever name. */
-  #isAlone(placement: string): boolean {
+  #isSingleNode(placement: string): boolean {
     return this.#states.length === 1 && Placement.nodesOf(placement).length === 1
   }
 
@@ -227,7 +231,7 @@ class NodeKeeper implements Keeper {
   })
 
   /** Brings the client's copy up to date, and gives the effect that does the same for the nodes. */
-  #round = Effect.fnUntraced(function* (this: NodeKeeper) {
+  #syncRound = Effect.fnUntraced(function* (this: NodeKeeper) {
     const live = () => this.#states.flatMap(({ death, node }) => (death === undefined ? node : []))
     const { answers, failed } = yield* this.#read(sampleOf(live()))
     if (answers.size === 0) return Effect.void
@@ -235,25 +239,26 @@ class NodeKeeper implements Keeper {
     const own = this.#own
     const copies = [...answers.values()].filter((copy) => copy !== undefined)
     for (const { ledger } of copies) faultEpochs.merge(ledger)
-    // A process that only loads leaves the first copy too, or a client of one of its nodes would see no need for a holder.
-    if (copies.length === 0 && !this.#isAlone(own)) this.#written.add(own)
+    // A process that only loads stores the first copy too, or a client of just one of its nodes would name no holder.
+    if (copies.length === 0 && !this.#isSingleNode(own)) this.#written.add(own)
     // A copy that has missed its holder's epoch is outdated, as on a node that refuses writes.
     const holders = copies.flatMap(({ holder, ledger }) =>
       Placement.is(holder) && epochOf(ledger, holder) === epochOf(faultEpochs.ledger, holder) ? holder : []
     )
-    const writers = own === "" ? [] : [...holders.map((one) => (this.#isAlone(one) ? own : one)), ...this.#written]
+    const writers =
+      own === none ? [] : [...holders.map((one) => (this.#isSingleNode(one) ? own : one)), ...this.#written]
     const others = new Set(writers.filter((placement) => placement !== own))
     faultEpochs.settle(...[...others].flatMap((placement) => this.#missedBy(placement, failed)))
     this.#written.clear()
-    this.#holder = writers.includes(own) ? own : ""
+    this.#holder = writers.includes(own) ? own : none
     const next = { ledger: faultEpochs.ledger, holder: this.#holder }
     // A single node needs no holder until a client with other nodes has left a copy there.
-    if (next.ledger.size === 0 && (next.holder === "" || (copies.length === 0 && this.#isAlone(own))))
+    if (next.ledger.size === 0 && (next.holder === none || (copies.length === 0 && this.#isSingleNode(own))))
       return Effect.void
     const isCurrent = (copy: Ledger.Copy | undefined) =>
       copy !== undefined &&
       Ledger.isSame(copy.ledger, next.ledger) &&
-      (copy.holder === next.holder || (this.#isAlone(copy.holder) && this.#isAlone(next.holder)))
+      (copy.holder === next.holder || (this.#isSingleNode(copy.holder) && this.#isSingleNode(next.holder)))
     if ([...answers.values()].every(isCurrent)) return Effect.void
     const behind = live().filter((node) => !isCurrent(answers.get(node)) && !failed.includes(node))
     const put = (node: string) => Effect.ignore(this.#nodes.put(node, Ledger.key, Ledger.toJson(next)))
@@ -263,10 +268,10 @@ class NodeKeeper implements Keeper {
 
 /**
  * Starts a client's fault epochs, and gives them. Those of nodes are made here, so that a program without stores does
- * not bundle this code.
+ * not bundle this code. For a service that a user has written, the client is the one `behind` it.
  */
-export const use = (given: ClientContext): FaultEpochs | undefined => {
-  const context = given.behind ?? given
+export const use = (outer: ClientContext): FaultEpochs | undefined => {
+  const context = outer.behind ?? outer
   context.faultEpochs ??= context.nodes && new NodeKeeper(context, context.nodes).faultEpochs
   context.faultEpochs?.use()
   return context.faultEpochs

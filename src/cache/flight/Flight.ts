@@ -28,24 +28,15 @@ export type Kind = "lookup" | "load" | "refresh" | "expiry"
  */
 export type Role = "first" | "takeover" | "abandoned"
 
-type Wake = "hung" | "value"
+type WakeReason = "hung" | "value"
 
 /** A caller who asks for a key, with the facts that decide which flights it may share. */
 export interface Asker {
-  /**
-   * The caller's back end. The back ends of one client may answer differently, so only callers of the same back end
-   * share a flight.
-   */
+  /** The back ends of one client may answer differently, so only callers of the same back end share a flight. */
   readonly backend: Backend
-  /**
-   * Identifies the store's schema and entry format. Stores with the same shape have interchangeable entries, and share
-   * flights.
-   */
+  /** Identifies the store's schema and entry format. Stores with the same shape share entries and flights. */
   readonly shape: string
-  /**
-   * The caller's fiber and clock, and the loads that it runs inside. The fiber and the loads decide whether callers may
-   * share a lookup that a near cache may answer.
-   */
+  /** The fiber, and the loads that the caller runs inside, decide whether it may share a lookup in a near cache. */
   readonly caller: {
     readonly fiber: Fiber.Fiber<unknown, unknown>
     readonly clock: Clock.Clock
@@ -53,9 +44,7 @@ export interface Asker {
   }
   /** After this many milliseconds, other callers treat this caller's load as hung. */
   readonly patience: number
-  /**
-   * The value of `SingleFlight.count` when the caller began. Any flight that starts later is new enough for the caller.
-   */
+  /** How many flights the client had started when the caller began. Any later flight is new enough for the caller. */
   readonly began: number
   /**
    * True once the caller has waited for a flight that may be about another tenant's entry. It does so only once, or
@@ -78,18 +67,15 @@ export interface Flight extends Framed {
   readonly reason: MissReason
   /** When the load was started, by the leader's monotonic clock. */
   readonly startedAt: number
-  /**
-   * The callers who joined the load after it began and still wait for it. They may know of a write that it has missed.
-   */
+  /** The waiting callers who joined after the load began. They may know of a write that it has missed. */
   readonly lateCallers: ReadonlySet<Asker> | undefined
-  /** Whether another caller has joined it. */
   readonly isJoined: boolean
   readonly role: Role
   /**
    * Why the waiting callers were woken before the end: the load seems `"hung"`, by its age or because a pool is stuck,
    * or the key has a `"value"`.
    */
-  readonly wokenBy: Wake | undefined
+  readonly wokenBy: WakeReason | undefined
   /**
    * The origins of the loads of the key that stored their values while this lookup ran, if there were any. The lookup
    * may have missed those values. A load that does not know its origin is listed as `undefined`.
@@ -124,13 +110,13 @@ export class OwnedFlight implements Flight {
   lateCallers: Set<Asker> | undefined = undefined
   isJoined = false
   role: Role = "first"
-  wokenBy: Wake | undefined = undefined
+  wokenBy: WakeReason | undefined = undefined
   /** When the load counts as slow and as hung, by the leader's monotonic clock. See {@link setPatience}. */
   slowAt = Infinity
   hungAt = Infinity
   isHung = false
-  /** The value of `StuckPools.reports` when the load began. */
-  reports = 0
+  /** How often a database pool had been stuck when the load began. No caller joins it once that number has risen. */
+  stuckPoolReports = 0
   overtakenBy: Set<string | undefined> | undefined = undefined
   load: Load | undefined = undefined
   /** Set if the leader's read through a user's service has not shown which entry the key stands for. */
@@ -180,9 +166,12 @@ export type Waiter = ReadonlyArray<Flight>
 export interface Joined {
   readonly flight: Flight
   /**
-   * When the caller came to the flight. With `start`, it started the flight in the background. With `earlier`, it began
-   * before the flight did. Otherwise it joined `before`, `during` or `after` the flight's work. If it is `unsure`
-   * whether the flight is about its own entry, it never gets the result, and reads again.
+   * When the caller came to the flight:
+   *
+   * - `start`: it has started the flight, in the background.
+   * - `earlier`: it began before the flight did.
+   * - `before`, `during` or `after` the flight's work.
+   * - `unsure`: it cannot tell whether the flight is about its own entry, so it ignores the result, and reads again.
    */
   readonly since: "start" | "earlier" | "before" | "during" | "after" | "unsure"
 }
@@ -224,7 +213,7 @@ export const isPast = ({ asker, state }: OwnedFlight, time: number): boolean =>
   time !== Infinity && asker !== undefined && FlightState.isRunning(state) && Fibers.now(asker.caller.clock) >= time
 
 /** Wakes the callers who wait for a flight, although the flight has not ended. */
-export const wake = (flight: OwnedFlight, reason: Wake): void => {
+export const wake = (flight: OwnedFlight, reason: WakeReason): void => {
   const { waitList } = flight
   if (waitList === undefined || waitList.waiters.size === 0) return
   if (flight.wokenBy !== "value") flight.wokenBy = reason
@@ -233,5 +222,4 @@ export const wake = (flight: OwnedFlight, reason: Wake): void => {
   Later.complete(ended, Exit.void)
 }
 
-/** Whether a caller who has joined a load late still waits for it. */
 export const hasLateCallers = ({ lateCallers }: Flight): boolean => lateCallers !== undefined && lateCallers.size > 0

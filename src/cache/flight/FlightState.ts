@@ -54,10 +54,7 @@ export const begin = (self: FlightState): FlightState => (self._tag === "loading
 /** Moves a load to `storing`, once the user's effect has ended. */
 export const store = (self: FlightState): FlightState => (self._tag === "loading" ? storing : self)
 
-/**
- * Moves a storing load to `refused`: its key was written during the load, one of its tags was expired, or no server
- * could rule these out.
- */
+/** A storing load's key was written during the load, one of its tags was expired, or no server could rule that out. */
 export const refuse = (self: FlightState): FlightState => (self._tag === "storing" ? refused : self)
 
 /** Detaches a flight, because this process writes its key or another flight replaces it. */

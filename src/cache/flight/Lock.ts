@@ -161,7 +161,7 @@ export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>(
         return held || Option.isSome(found)
       })
     })
-    const turns = Effect.repeat(turn, { schedule: options.poll, until: (isOver) => isOver })
+    const turns = Effect.repeat(turn, { schedule: options.poll, until: (isDone) => isDone })
     const turnOrTimeout = Effect.map(Effect.timeoutOption(turns, options.wait), () => answer)
     return turnOrTimeout.pipe(
       Effect.catchIf(isOutage, (error) => {

@@ -11,13 +11,13 @@ const shared = perProcess("Flight/stuckPools", () => ({ reports: 0, waits: new S
 
 /**
  * How often a pool has been stuck. No caller joins a load from before the last time, since the transactions that get
- * the connections next would stand still again.
+ * the connections next would deadlock in the same way.
  */
 export const reports = (): number => shared.reports
 
 export const report = (): void => {
   shared.reports++
-  for (const end of [...shared.waits]) end()
+  for (const endWait of [...shared.waits]) endWait()
 }
 
 /**
@@ -27,16 +27,16 @@ export const report = (): void => {
 export const watch = (joined: ReadonlyArray<Joined>): (() => boolean) | undefined => {
   if (joined.every(({ flight, since }) => flight.kind === "lookup" || since === "start")) return undefined
   const { reports: before, waits } = shared
-  const end = () => {
+  const endWait = () => {
     for (const { flight } of joined.filter(({ flight }) => FlightState.isRunning(flight.state))) {
-      // Beside a hung load, later callers ask the cache before they join the loads of those who give up here.
+      // While a key has a hung load, new callers ask the cache before they join one of the loads that start now.
       owned(flight).isHung = true
       wake(owned(flight), "hung")
     }
   }
-  waits.add(end)
+  waits.add(endWait)
   return () => {
-    waits.delete(end)
+    waits.delete(endWait)
     return shared.reports > before
   }
 }

@@ -10,13 +10,15 @@ import type { Settings } from "../options/Settings.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
 import type { Source, Wanted } from "./LoadSource.ts"
 
+type Argument<A, E, R> = Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
+
 export class EffectSource<A, E, R> implements Source<A, E, R> {
   private readonly key: string
   private readonly id: unknown
   private readonly entries: Entries.Entries<A, R>
   private readonly settings: Settings<A>
-  private readonly effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
-  readonly way = "one"
+  private readonly effect: Argument<A, E, R>
+  readonly method = "getOrElse"
   readonly isOwnFailure = true
 
   constructor(
@@ -24,7 +26,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     id: unknown,
     entries: Entries.Entries<A, R>,
     settings: Settings<A>,
-    effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
+    effect: Argument<A, E, R>
   ) {
     this.key = key
     this.id = id
@@ -43,31 +45,28 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     return Effect.map(value, (value) => new Map([[key, value]]))
   }
 
-  /**
-   * Runs the user's function of the previous value. If the new value is made of the old one, the new entry keeps the
-   * old entry's tags.
-   */
+  /** Runs the user's function of the previous value. A new value that is made of the old one inherits the old tags. */
   #fromPrevious(one: Wanted | undefined): Effect.Effect<A, E, R> {
     const { effect, entries, id } = this
-    if (one?.previous === undefined) return Effect.suspend(() => applied(effect, id, Option.none()))
+    if (one?.previous === undefined) return Effect.suspend(() => callWithPrevious(effect, id, Option.none()))
     const { isOfOtherVersion, json } = one.previous
     const decoded = isOfOtherVersion === true ? entries.decodeStrictly(json) : entries.decode(json)
     return Effect.flatMap(ValueCodec.orNone(decoded), (previous) => {
       let isRead = false
-      const loaded = applied(effect, id, previous, () => {
+      const loaded = callWithPrevious(effect, id, previous, () => {
         isRead = true
       })
       return Effect.zipWith(loaded, EnclosingLoads.current, (value, loads) => {
         if (!isRead || Option.isNone(previous)) return value
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
         const { shared, tagKeys = [] } = one.compared?.entry ?? {}
-        const kept = tagKeys.filter((key) => !ofOptions.has(key)).concat(shared?.tagKeys ?? [])
-        // A load that has its own tags, and kept nothing of the previous value, has made a wholly new value. The same
-        // goes for the cached keys that it has read (`innerKeys`), whose writes invalidate it as tags do.
+        const oldTagKeys = tagKeys.filter((key) => !ofOptions.has(key)).concat(shared?.tagKeys ?? [])
+        // `gained` has the tags that a load has declared or inherited. If it has some, and has kept nothing of the
+        // previous value, its value is wholly new. The same goes for the cached keys that it has read (`innerKeys`).
         for (const { gained, parts } of loads.filter(EnclosingLoads.isOfStore)) {
           const [hasTags, hasKeys] = [parts.tagKeys.length > 0, parts.innerKeys.length > 0]
           const hasPart = gained.size > 0 && hasPartOf(previous.value, value)
-          for (const key of kept) if (hasPart || !(KeyVersion.is(key) ? hasKeys : hasTags)) gained.add(key)
+          for (const key of oldTagKeys) if (hasPart || !(KeyVersion.is(key) ? hasKeys : hasTags)) gained.add(key)
         }
         return value
       })
@@ -91,8 +90,8 @@ const hasPartOf = (previous: unknown, value: unknown): boolean => {
  * `${argument}` pass, which would give all keys the same value. So converting the `Option` to a primitive gives the
  * key. `onRead` is called when the function reads the previous value.
  */
-const applied = <A, E, R>(
-  effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>),
+const callWithPrevious = <A, E, R>(
+  effect: Argument<A, E, R>,
   id: unknown,
   previous: Option.Option<A>,
   onRead?: () => void

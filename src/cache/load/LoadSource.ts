@@ -77,8 +77,7 @@ export type LookupError = KeyError | NoMoreServers | Schema.SchemaError | LoadTi
 /**
  * What a failure is due to. A failure is shared only with callers whose types allow it. The failures of an `effect` and
  * of a `loader` have different types, and the failure of a `batch` may be due to any of the loader's keys. A failure
- * that comes from the leader's `settings`, such as `onOutage: "fail"`, is the leader's alone. The leader is the caller
- * that started the load.
+ * that comes from the `settings` of the caller who started the load, such as `onOutage: "fail"`, is not shared.
  */
 export type Culprit = "effect" | "loader" | "batch" | "settings"
 
@@ -96,10 +95,10 @@ export interface Loaded<A> extends Ended {
   readonly _tag: "Loaded"
   readonly value: A
   /**
-   * The caller whose load has run may get `value` itself, and change it. Callers who waited for that load decode their
-   * own copies from `json`. If there is no `json`, they copy this one, which was made before `value` was handed out.
+   * A copy of `value` from before it was handed out, since the caller whose load has run may change it. Callers who
+   * waited for that load decode their own values from `json`, or copy this one if there is no `json`.
    */
-  spare?: A
+  pristine?: A
   readonly json?: Json | undefined
   /** What `json` decodes to, if that is at hand. It is for the caller whose effect has run. */
   readonly copy?: A | undefined
@@ -128,9 +127,8 @@ export const causeOf = <A, E, R>(
   key: string
 ): Cause.Cause<E> | undefined => (Exit.isFailure(exit) ? exit.cause : source.failureOf?.(key))
 
-/** What a failed run of the source is due to. */
-export const culpritOf = <A, E, R>({ isOwnFailure, way }: Source<A, E, R>): Culprit =>
-  way === "one" ? "effect" : isOwnFailure ? "loader" : "batch"
+export const culpritOf = <A, E, R>({ isOwnFailure, method }: Source<A, E, R>): Culprit =>
+  method === "getOrElse" ? "effect" : isOwnFailure ? "loader" : "batch"
 
 type Failure = Pick<Failed<unknown>, "cause" | "of">
 

@@ -1,7 +1,7 @@
 /**
  * The interface of the **local path**, by which a query with `local: true` keeps its values in this process alone. It
  * takes the place of the servers in a read and after a load, and all else works as in any store. A consistent near
- * cache provides it, in `near/local/`, since the servers report each write of a tag to that.
+ * cache provides it, in `near/local/`, because the servers report each write of a tag to such a cache.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -30,8 +30,8 @@ export interface TagWatch {
 
 export interface LocalPath {
   /**
-   * The one entrance. It gives true once every write from before the running fiber's read has been reported, and false
-   * if that read must take the shared path.
+   * Each read begins here. It gives true once the servers have reported every write from before the read, and false if
+   * the read must use the entries on the servers instead.
    */
   enter<A, R>(use: Use<A, R>, fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<boolean>
   find<A, R>(use: Use<A, R>, key: string): Found | Miss
@@ -40,9 +40,7 @@ export interface LocalPath {
    * writes one of them, no further caller joins the load.
    */
   watch<A, R>(use: Use<A, R>, known: ReadonlySet<string>, flight: Flight): TagWatch
-  /**
-   * Keeps an entry, which nobody else may refer to, or says why not. A watch must just have found its tags unwritten.
-   */
+  /** Keeps an entry that nobody else refers to, or says why not. A watch must just have found its tags unwritten. */
   keep<A, R>(use: Use<A, R>, prepared: Prepared): NotStoredReason | undefined
   remove<A, R>(use: Use<A, R>, key: string): void
 }

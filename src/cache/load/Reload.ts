@@ -14,10 +14,10 @@ import * as ReloadLimit from "./ReloadLimit.ts"
 import * as ReloadPauses from "./ReloadPauses.ts"
 
 /**
- * Callers wait for a reload that has outlived the old value, but only until it has run for this many milliseconds:
- * their own timeouts cannot end a reload that hangs.
+ * Callers may join a reload while the old value is served, and at least for this many milliseconds. After that they
+ * load for themselves, since their own timeouts cannot end a reload that hangs.
  */
-const patience = 5000
+const minJoinableFor = 5000
 
 /** Joins this process's reload of a key, or starts one. It gives undefined if `maxReloads` holds the reload back. */
 export const joinOrStart = <A, E, R>(
@@ -27,10 +27,10 @@ export const joinOrStart = <A, E, R>(
   call.flights.joinOr(call, old, "refresh", (): Effect.Effect<Joined | undefined, never, R> => {
     const { backend, caller, settings } = call
     const servedFor = old.previous.expiresAt + settings.staleFor - caller.clock.currentTimeMillisUnsafe()
-    const [joinableFor, limit] = [Math.max(servedFor, patience), Load.backgroundLimit]
+    const [joinableFor, limit] = [Math.max(servedFor, minJoinableFor), Load.backgroundLimit]
     const permit = ReloadLimit.acquire(call, old, Math.min(joinableFor, limit))
     if (permit === undefined) return Effect.succeed(undefined)
-    return Load.fork(call, { ...old, isServed: true }, { kind: "refresh", limit, joinableFor }, (one) =>
+    return Load.fork(call, { ...old, isReload: true }, { kind: "refresh", limit, joinableFor }, (one) =>
       unlessLocked(call, one, Load.runOne(call, one, { ready: permit.ready })).pipe(
         Effect.tap((result) => report(call, one.key, result)),
         Effect.onExit((exit) =>

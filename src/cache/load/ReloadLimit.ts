@@ -54,7 +54,7 @@ interface Reloads {
   readonly turns: ReloadTurns
 }
 
-/** The reloads by their stores' names, since each tenant has its own view, and a store may be made for each call. */
+/** By the store's name, since one store has an object for each tenant, or may even be made for each call. */
 const storesOf = ClientContext.slot(() => new Lru<string, Reloads>(1000))
 
 const unlimited: Permit = { release: () => {} }
@@ -71,7 +71,7 @@ export const acquire = <A, E, R>(call: Call<A, E, R>, old: Missing, patience: nu
   const { running, turns }: Reloads = stores.get(entries.name.text) ?? { running: new Map(), turns: new ReloadTurns() }
   stores.set(entries.name.text, { running, turns })
 
-  const [key, now] = [ReloadPauses.placeOf(old), Fibers.now(caller.clock)]
+  const [key, now] = [ReloadPauses.identityOf(old), Fibers.now(caller.clock)]
   for (const { hungAt, permits } of running.values()) {
     if (now >= hungAt) for (const permit of permits) permit.release(true)
   }

@@ -1,6 +1,7 @@
 /**
- * Lets a store's keys take turns under `maxReloads`. A page reads its keys in the same order each time, so its first ones
- * would get every permit if their reloads fail or their values expire soon, and the others would stay stale.
+ * Lets a store's keys take turns under `maxReloads`, which gives each running reload a **permit**. A page reads its
+ * keys in the same order each time, so its first ones would get every permit if their reloads fail or their values
+ * expire soon, and the others would stay stale.
  *
  * **Invariant: a key leaves a free permit unused only for the sake of a key that was already waiting at its own last
  * turn, and only for a limited number of reads.** There is no queue, because a refused key may never be read again, and
@@ -8,8 +9,8 @@
  *
  * For example, a store has one permit, and a page reads A and then B, which are stale at each visit. Twice, A reloads
  * and B is refused. B was already waiting at A's second turn, so on the third visit A skips its reload and B gets the
- * permit. Had B not been read in time, A would skip four reads the next time, and while its own reloads fail, 16, 64 and
- * so on. At most one read a second counts, and the skipping ends as soon as B is reloaded.
+ * permit. Had B not been read in time, A would skip four reads the next time, and while its own reloads fail, 16, 64
+ * and so on. At most one read a second counts, and the skipping ends as soon as B is reloaded.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 
@@ -20,7 +21,7 @@ interface Wait {
   isOver: boolean
 }
 
-/** What is known of a key. */
+/** A key that competes for permits. Its times are counts of refusals too. */
 class Contender {
   /** The start of its last reload, or the end if that has failed. */
   lastTurn = 0
@@ -47,7 +48,7 @@ const growth = 4
 const millisPerSkip = 1000
 
 /** A key remembers its skips for this many others, since some of them never come back. */
-const mostWaits = 8
+const maxWaits = 8
 
 export class ReloadTurns {
   #refusals = 0
@@ -57,24 +58,24 @@ export class ReloadTurns {
 
   /** Records that a key has found no free permit. */
   refuse(key: string): void {
-    const own = this.#contenderOf(key)
+    const contender = this.#contenderOf(key)
     const refusedAt = ++this.#refusals
-    own.wait ??= { since: refusedAt, refusedAt, isOver: false }
-    own.wait.refusedAt = refusedAt
-    this.#refused.set(key, own.wait)
+    contender.wait ??= { since: refusedAt, refusedAt, isOver: false }
+    contender.wait.refusedAt = refusedAt
+    this.#refused.set(key, contender.wait)
   }
 
   /** Whether a key leaves a free permit to others. If so, this read counts as skipped. */
   skips(key: string, now: number): boolean {
-    const own = this.#contenderOf(key)
-    const ahead = this.#firstAheadOf(own)
-    own.askedAt = this.#refusals
-    for (const other of own.givesWayTo.keys()) {
-      if (other.isOver || own.givesWayTo.size > mostWaits) own.givesWayTo.delete(other)
+    const contender = this.#contenderOf(key)
+    const ahead = this.#firstAheadOf(contender)
+    contender.askedAt = this.#refusals
+    for (const other of contender.givesWayTo.keys()) {
+      if (other.isOver || contender.givesWayTo.size > maxWaits) contender.givesWayTo.delete(other)
     }
-    if (ahead !== undefined) giveWay(own, ahead, now)
+    if (ahead !== undefined) giveWay(contender, ahead, now)
 
-    const open = [...own.givesWayTo.values()].filter(({ left }) => left > 0)
+    const open = [...contender.givesWayTo.values()].filter(({ left }) => left > 0)
     for (const skips of open.filter(({ nextAt }) => now >= nextAt)) {
       skips.left--
       skips.nextAt = now + millisPerSkip
@@ -84,23 +85,23 @@ export class ReloadTurns {
 
   /** Records the start of a key's reload, and returns the function that records its end. */
   begin(key: string): (hasFailed: boolean) => void {
-    const own = this.#contenderOf(key)
-    own.lastTurn = this.#refusals
-    if (own.wait !== undefined) own.wait.isOver = true
-    own.wait = undefined
+    const contender = this.#contenderOf(key)
+    contender.lastTurn = this.#refusals
+    if (contender.wait !== undefined) contender.wait.isOver = true
+    contender.wait = undefined
     this.#refused.delete(key)
     return (hasFailed) => {
-      own.hasFailed = hasFailed
-      if (hasFailed) own.lastTurn = this.#refusals
+      contender.hasFailed = hasFailed
+      if (hasFailed) contender.lastTurn = this.#refusals
     }
   }
 
   /** Of the keys that were waiting at a key's last turn, and were refused since it last asked, the longest waiting. */
-  #firstAheadOf(own: Contender): Wait | undefined {
+  #firstAheadOf(contender: Contender): Wait | undefined {
     let first: Wait | undefined
     for (const [, other] of this.#refused) {
-      const isAhead = other.since <= own.lastTurn && other.refusedAt > own.askedAt
-      if (isAhead && other.since < ((first ?? own.wait)?.since ?? Infinity)) first = other
+      const isAhead = other.since <= contender.lastTurn && other.refusedAt > contender.askedAt
+      if (isAhead && other.since < ((first ?? contender.wait)?.since ?? Infinity)) first = other
     }
     return first
   }

@@ -1,9 +1,9 @@
 /**
- * The first step of a lookup: it says whether a server's reply is a hit or a miss for a call, and why, and decodes the
- * entry that answers it.
+ * The first step of a lookup: it turns a server's reply into a **verdict** for one call, which is a hit or a miss with
+ * its reason, and decodes the entry of a hit.
  *
  * A **loaded** entry comes from a load, so in doubt it is a miss. A **written** one was put by the program, may have no
- * other source, and is mostly served. An entry has **ended** once it has expired or was invalidated.
+ * other source, and is mostly served. `found.compared` has the tags that the entry was checked against.
  *
  * A call has an `isolation` if it must not use loaded entries: it is in a transaction, or its tenant is in doubt. A
  * **transparent** store, which `GhostDB.store` makes, hides the cache: its reads fail only if their loads do.
@@ -31,19 +31,16 @@ import * as PlainCopies from "../partitions/PlainCopies.ts"
 import type { MissReason } from "../stats/Reasons.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 import * as TagState from "../tags/TagState.ts"
-import type { Call, Changing } from "./Call.ts"
+import type { Call, OwnWrites } from "./Call.ts"
 import * as Caller from "./Caller.ts"
 import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./LookupVerdict.ts"
 import * as Trust from "./Trust.ts"
 
-type Meaning<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
+type Judged<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
 
-/**
- * Turns the reply for a key into a verdict, such as a hit or a miss. `random` is from 0 to 1, and decides whether a
- * fresh value is refreshed ahead.
- */
-export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, random = 1): Meaning<A, E, R> => {
-  if (reply._tag === "Found") return (isDoubted(call, reply) ? ofDoubted : ofEntry)(call, reply, random)
+/** `random` is from 0 to 1, and decides whether a fresh value is refreshed ahead. */
+export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, random = 1): Judged<A, E, R> => {
+  if (reply._tag === "Found") return (isSuspectInPartition(call, reply) ? afterGossip : ofEntry)(call, reply, random)
   if (reply._tag === "Error") return ofError(call, key, reply.error)
   const { compared, fence, isOutage, origin } = reply
   const reason = call.bypass ?? (isOutage === true ? "outage" : (call.isolation ?? "absent"))
@@ -60,25 +57,25 @@ export const ofError = <A, E, R>(
   error: CommandError
 ): Miss<never> => {
   if (error._tag === "KeyError") return { _tag: "Miss", key, reason: "key", error }
-  const goesOn = settings.onOutage === "run" && (asked.way !== "get" || entries.isTransparent)
+  const hidesOutage = settings.onOutage === "run" && (asked.method !== "get" || entries.isTransparent)
   return {
     _tag: "Miss",
     key,
     reason: "outage",
     outage: error,
     origin: originOf(error),
-    error: goesOn ? undefined : error
+    error: hidesOutage ? undefined : error
   }
 }
 
-const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, hasWaited = false): Meaning<A, E, R> => {
+const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, hasWaited = false): Judged<A, E, R> => {
   const { asked, backend, caller, settings } = call
   if (call.isolation !== undefined && isSurelyLoaded(call, found)) return unusable(found, call.isolation)
   if (caller.driverTransaction !== undefined && mayHideWrite(call, found))
     return { ...unusable(found, "transaction"), keepsEntry: true }
-  if (call.changing !== undefined && isChanging(call, call.changing, found)) return unusable(found, "invalidated")
+  if (call.ownWrites !== undefined && isBeingChanged(call, call.ownWrites, found)) return unusable(found, "invalidated")
   const databases = Result.isSuccess(found.entry) ? found.entry.success.databases : undefined
-  // The load does not get another database's value as the previous one either.
+  // An entry from another database on the same cache is a miss, and the load does not get it as the previous value.
   if (databases !== undefined && Databases.isForeign(backend.context, databases, found.isInvalidated))
     return unusable(found, reasonOfEnded({ ...found, isInvalidated: true }))
   // The query now declares rows whose tags the entry lacks, so the entry has missed their changes.
@@ -87,15 +84,15 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
     settings.query?.isCovered(found.entry.success.tags, asked.idOf(found.key)) === false
   )
     return unusable(found, "version")
-  const { way } = asked
-  const reloads = way === "one" || way === "many"
+  const { method } = asked
+  const reloads = method === "getOrElse" || method === "getOrElseMany"
   const now = caller.clock.currentTimeMillisUnsafe()
   // A server may miss removals, as by a restart from a snapshot. Such faults are numbered, and `faultEpoch` is the last
-  // one before the entry's load. `isEvident` holds if none is known to have followed, and no news of one is due. A
-  // written entry may have no other source, so it is served whatever its server has missed.
+  // one before the entry's load. If another may have followed, the call waits for news of faults once, and then checks
+  // whether one concerns this entry. A written entry is served whatever its server has missed.
   if (found.entry._tag === "Success" && found.entry.success.isLoaded && !found.isInvalidated) {
     const { faultEpoch = 0, expiresAt } = found.entry.success
-    if (!Trust.isEvident(call, found, faultEpoch, now) && expiresAt !== nothing.expiresAt) {
+    if (!Trust.isSurelyTrusted(call, found, faultEpoch, now) && expiresAt !== nothing.expiresAt) {
       const news = hasWaited ? undefined : Trust.catchUp(call, [found], now)
       if (news !== undefined) return Effect.flatMap(news, () => Eager.toEffect(ofEntry(call, found, random, true)))
       if (Trust.mayHaveMissedRemoval(call, found, faultEpoch)) return unusable(found, "invalidated")
@@ -110,11 +107,13 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
     case "Failure":
       // `getOrElseMany` uses only failures that a loader has cached. The failure of a `getOrElse` often says that a row
       // is missing, and a loader would just leave that row out.
-      return way === "one" || (way === "many" && freshness.entry.isOfLoader === true)
+      return method === "getOrElse" || (method === "getOrElseMany" && freshness.entry.isOfLoader === true)
         ? ofFailure(call, found, freshness.entry)
         : unusable(found, "negative")
     case "Absence":
-      return way === "many" && settings.absenceLifetime > 0 ? { _tag: "Absence", found } : unusable(found, "negative")
+      return method === "getOrElseMany" && settings.absenceLifetime > 0
+        ? { _tag: "Absence", found }
+        : unusable(found, "negative")
     case "Broken":
       return undecodable(call, found, freshness.error)
     case "Expired": {
@@ -128,7 +127,7 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
   }
 }
 
-/** Whether a load can bring an entry back. Plain JSON has no flag of a load, and in doubt counts as written. */
+/** Whether a load can bring an entry back. Plain JSON has no flag for that, and in doubt counts as written. */
 const isSurelyLoaded = <A, E, R>({ backend, caller, entries }: Call<A, E, R>, { entry, json, key }: Found): boolean => {
   if (Result.isFailure(entry)) return false
   // A written copy of a row would hide a transaction's write as a loaded one does.
@@ -137,30 +136,30 @@ const isSurelyLoaded = <A, E, R>({ backend, caller, entries }: Call<A, E, R>, { 
   return entries.origins.declared === true || PlainCopies.beforeRead(backend.context, [key])(key, json)
 }
 
-/** Whether an entry may hide a write from a caller who may be in a transaction. It is still right after a rollback. */
+/** Whether an entry may be older than a write of the caller's transaction. It stays, being right after a rollback. */
 const mayHideWrite = <A, E, R>(call: Call<A, E, R>, found: Found): boolean => {
   const entry = found.compared?.entry
   const tagKeys = () => [...(entry?.tagKeys ?? []), ...(entry?.shared?.tagKeys ?? [])]
   return Caller.mayMissWrite(call.caller, call.entries, tagKeys) && isSurelyLoaded(call, found)
 }
 
-/** Whether an entry was loaded from data that the caller is changing. A written one has no other source, and is served. */
-const isChanging = <A, E, R>(call: Call<A, E, R>, changing: Changing, found: Found): boolean => {
+/** Whether an entry was loaded from data that the caller is changing. A written one is served all the same. */
+const isBeingChanged = <A, E, R>(call: Call<A, E, R>, ownWrites: OwnWrites, found: Found): boolean => {
   const { compared, entry, key } = found
   const { areCopies, format, origins } = call.entries
   if (Result.isFailure(entry) || !(format.isExact ? entry.success.isLoaded || areCopies === true : origins.areLoaded))
     return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  const concern = (keys: ReadonlyArray<string>) =>
-    keys.some((one) => Changes.include(changing.changes, KeyVersion.ownerOf(one), changing.side))
+  const isAffected = (keys: ReadonlyArray<string>) =>
+    keys.some((one) => Changes.include(ownWrites.changes, KeyVersion.ownerOf(one), ownWrites.side))
   const shared = compared?.entry?.shared
-  if (shared === undefined) return concern(keys)
-  changing.batches ??= new Map()
-  return concern(keys) || changing.batches.getOrInsertComputed(shared.tagKeys, concern)
+  if (shared === undefined) return isAffected(keys)
+  ownWrites.bySharedKeys ??= new Map()
+  return isAffected(keys) || ownWrites.bySharedKeys.getOrInsertComputed(shared.tagKeys, isAffected)
 }
 
 /** Whether a loaded entry may have missed a write by a client that reaches other nodes than this one does. */
-const isDoubted = <A, E, R>({ backend: { context }, entries }: Call<A, E, R>, found: Found): boolean => {
+const isSuspectInPartition = <A, E, R>({ backend: { context }, entries }: Call<A, E, R>, found: Found): boolean => {
   if (Result.isFailure(found.entry) || entries.isOnlyCopy === true) return false
   const entry = found.entry.success
   const tagKeys = found.compared?.entry?.tagKeys
@@ -173,29 +172,32 @@ const isDoubted = <A, E, R>({ backend: { context }, entries }: Call<A, E, R>, fo
 }
 
 /**
- * A doubted entry is a miss, unless the clients' next exchange about unreachable nodes (gossip) clears it. If this
- * lookup has just found a node dead, the others may not reach it either, and then none of them has written there.
+ * Such an entry is a miss, unless the clients' next exchange about unreachable nodes (gossip) clears it. If this lookup
+ * has just found a node dead, the other clients may not reach it either, and then none of them has written there.
  */
-const ofDoubted = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
+const afterGossip = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Judged<A, E, R> => {
   const miss = unusable(found, "outage")
   const wait = Gossip.beforeRead(call.backend.context, call.entries.settings.readTimeout)
   if (wait === undefined) return miss
-  return Effect.flatMap(wait, () => Eager.toEffect(isDoubted(call, found) ? miss : ofEntry(call, found, random)))
+  return Effect.flatMap(wait, () =>
+    Eager.toEffect(isSuspectInPartition(call, found) ? miss : ofEntry(call, found, random))
+  )
 }
 
-/** Why an entry has ended. */
+/** Why an entry that has expired or was invalidated is a miss. */
 export const reasonOfEnded = (found: Found): MissReason => {
   const { compared, entry } = found
+  // The placeholder `nothing` is left by a repeated removal, or stands for a key with only other schema versions.
   if (Result.isSuccess(entry) && entry.success._tag === "Failure" && entry.success.expiresAt === nothing.expiresAt)
     return isNothing(found.json) ? "absent" : "version"
-  const isUnread = (key: string) => {
+  const isUnreachable = (key: string) => {
     const state = compared?.states.get(key)
     return state?._tag === "Unknown" && state.error?._tag === "NoMoreServers"
   }
   // While a table's invalidation is still outstanding, lookups give its tags the state `unknown`, with no error.
   const isUnapplied = (key: string) => compared?.states.get(key) === TagState.unknown && TableTagPrefix.isKey(key)
   const tagKeys = found.isInvalidated ? (compared?.entry?.tagKeys ?? []) : []
-  if (tagKeys.some(isUnread)) return "outage"
+  if (tagKeys.some(isUnreachable)) return "outage"
   return tagKeys.some(isUnapplied) ? "unapplied" : reasonOfOld(found)
 }
 
@@ -210,12 +212,12 @@ const undecodable = <A, E, R>(
 ): Miss<never> => {
   const miss = unusable(found, "undecodable")
   if (settings.onDecodeError === "miss") return miss
-  const loads = asked.way === "one" || asked.way === "many"
+  const loads = asked.method === "getOrElse" || asked.method === "getOrElseMany"
   return loads && settings.onDecodeError === undefined ? { ...miss, keepsEntry: true } : { ...miss, error }
 }
 
 /** A cached failure that does not decode is a miss, since the effect will give a new failure. */
-const ofFailure = <A, E, R>(call: Call<A, E, R>, found: Found, { json }: StoredEntry): Meaning<A, E, R> => {
+const ofFailure = <A, E, R>(call: Call<A, E, R>, found: Found, { json }: StoredEntry): Judged<A, E, R> => {
   const { failures } = call.settings
   if (failures === undefined) return unusable(found, "negative")
   return Effect.mapEager(orNone(call, failures.decode(json)), (error) =>
@@ -229,7 +231,7 @@ const ofValue = <A, E, R>(
   _tag: "Hit" | "Stale",
   entry: StoredEntry,
   needsReload: boolean
-): Meaning<A, E, R> => {
+): Judged<A, E, R> => {
   const reloaded = needsReload ? entry : undefined
   if (entry.isOfOtherVersion === true) {
     const decoded = call.entries.decodeStrictly(entry.json)
@@ -250,6 +252,7 @@ const ofValue = <A, E, R>(
       )
 }
 
+/** Serves a value. An enclosing load must not store an invalidated one, so there it is only `kept` as a fallback. */
 const served = <A, E, R>(
   { caller }: Call<A, E, R>,
   found: Found,

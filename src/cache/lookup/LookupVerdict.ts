@@ -11,9 +11,7 @@ import type { Compared } from "../tags/SeenVersions.ts"
 /** What a server has said about a key. Callers may share it, and each comes to its own verdict. */
 export type Reply = Found | Missed | { readonly _tag: "Error"; readonly error: CommandError }
 
-/**
- * Wraps an error as a reply. The error itself is an Effect, and would be mistaken for a reply that is still to come.
- */
+/** Wraps an error as a reply. The error itself is an Effect, and would be mistaken for a reply that is yet to come. */
 export const errorReply = (error: CommandError): Reply => ({ _tag: "Error", error })
 
 export type Verdict<A, E> = Answer<A, E> | Miss<A>
@@ -59,7 +57,7 @@ export interface Missing extends Located {
   /** The entry in `found`, if it holds an old value. */
   readonly previous?: StoredEntry | undefined
   /** True if the value in `previous` is still served, so that the load is a reload. */
-  readonly isServed?: boolean | undefined
+  readonly isReload?: boolean | undefined
   /** The error of the lookup, if it failed in an outage. The loaded value is then not stored. */
   readonly outage?: NoMoreServers | undefined
   /** True if the entry in `found` must stay, so that the loaded value is not stored. */
@@ -76,7 +74,7 @@ export const unusable = (found: Found, reason: MissReason, previous?: StoredEntr
   return { _tag: "Miss", key, reason, origin, compared, found, previous }
 }
 
-/** Why a value is no longer fresh. */
+/** Why a value is no longer fresh. `staleSince` and `isKept` mean that it was invalidated with `keepStale`. */
 export const reasonOfOld = ({ entry, isInvalidated, staleSince }: Found): MissReason =>
   isInvalidated || Number.isFinite(staleSince) || (entry._tag === "Success" && entry.success.isKept === true)
     ? "invalidated"

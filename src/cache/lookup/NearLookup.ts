@@ -1,7 +1,7 @@
 /**
- * Answers lookups from a near cache, called **memory** here. It answers a key if it has the entry and the current
- * versions of all its tags, which show that the entry is valid. For any other key, the versions still come from memory,
- * if that is consistent or the read cannot load.
+ * Answers lookups from a near cache, called **memory** here. Memory answers a key if it has the entry and the current
+ * versions of all its tags, which show that the entry is valid. Memory is **consistent** if the servers report each
+ * write to it, and a **confirmation** is a round trip which checks that it has heard of all earlier writes.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -13,14 +13,12 @@ import type { Expected } from "../tags/Prefetched.ts"
 import type { Call } from "./Call.ts"
 import type { Reply } from "./LookupVerdict.ts"
 
-/**
- * The replies from memory, in the order of the keys. A key without one is read with the options that come with them.
- */
+/** The replies from memory, in the order of the keys. The list is empty if memory may not be used. */
 export type Held = ReadonlyArray<Reply | undefined>
 
 const none: Held = []
 
-/** Asks memory for keys, and goes on with its replies. `fiber` is the running one. */
+/** Calls `next` with memory's replies, and the options for reading the other keys. `fiber` is the running one. */
 export const consult = <A, E, R, B, F, S>(
   call: Call<A, E, R>,
   fiber: Fiber.Fiber<unknown, unknown>,
@@ -32,8 +30,7 @@ export const consult = <A, E, R, B, F, S>(
   if (memory === undefined || readOptions.fresh === true || keys.length === 0) return next(none, readOptions)
   const access = memory.accessOf(fiber)
   if (access === "open") return next(serve(call, memory, keys), readOptions)
-  // A confirmation, which checks that memory has heard of all earlier writes, takes a round trip too. So a call waits
-  // for one only if memory has all its keys.
+  // A confirmation costs as much as a read, so a call waits for one only if memory has all its keys.
   if (access === "closed" || find(call, memory, keys).includes(undefined)) return next(none, readOptions)
   return Effect.flatMap(memory.confirm(entries.settings.readTimeout), (isConfirmed) =>
     isConfirmed
@@ -61,9 +58,7 @@ const serve = <A, E, R>(call: Call<A, E, R>, memory: Memory, keys: ReadonlyArray
   return held
 }
 
-/**
- * Adds the versions of tags that the call names and the entry lacks, whose own read would take a second confirmation.
- */
+/** Adds the versions of tags that the call names and the entry lacks. A later read would need a second confirmation. */
 const withNamedTags = <A, E, R>(
   { asked, backend, entries, settings }: Call<A, E, R>,
   memory: Memory,
@@ -74,8 +69,8 @@ const withNamedTags = <A, E, R>(
 }
 
 /**
- * Runs the read of keys that memory has not answered. If a load may follow and memory is not consistent, their tags
- * come from the servers too. Versions from such memory would be read twice more: to trust a mismatch, and for the load.
+ * Runs the read of keys that memory has not answered. Their tag versions may still come from memory, unless a load may
+ * follow and memory is not consistent. Those would be read twice more: to trust a mismatch, and for the load.
  */
 export const onServers = <A, E, R, B, F>(
   { asked, backend, mayStore }: Call<A, E, R>,
@@ -84,7 +79,7 @@ export const onServers = <A, E, R, B, F>(
   read: (options: ReadOptions) => Effect.Effect<B, F>
 ): Effect.Effect<B, F> => {
   const { memory } = backend
-  const mayLoadWithTags = mayStore && asked.way !== "get" && named.length + guessed.length > 0
+  const mayLoadWithTags = mayStore && asked.method !== "get" && named.length + guessed.length > 0
   return memory !== undefined && !memory.isConsistent && options.fresh !== true && mayLoadWithTags
     ? read({ ...options, skipsMemory: true })
     : read(options)

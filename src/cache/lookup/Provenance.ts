@@ -1,7 +1,4 @@
-/**
- * Makes the result of `lookup` from a finished call: whether its value was a hit, its age, and the time that it has
- * left.
- */
+/** Makes the result of `lookup` from a finished call: whether its value was a hit, its age, and its time left. */
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -15,20 +12,18 @@ export const resultOf = <A, E, R>(call: Call<A, E, R>, value: A): LookupResult<A
     const expiresAt = answeredBy?._tag === "Loaded" ? answeredBy.expiresAt : undefined
     const [[reason], [notStored]] = [call.missReasons, call.notStoredReasons]
     const reasons = { ...(reason && { reason }), ...(notStored && { notStored }) }
-    return { value, outcome: "miss", age: known(0), timeLeft: known((expiresAt ?? Infinity) - now), ...reasons }
+    const timeLeft = durationOf((expiresAt ?? Infinity) - now)
+    return { value, outcome: "miss", age: durationOf(0), timeLeft, ...reasons }
   }
   const { expiresAt, loadedAt } = answeredBy.entry.success
   return {
     value,
     outcome: isStale ? "stale" : "hit",
-    age: known(now - loadedAt),
-    timeLeft: known(isStale ? 0 : expiresAt - now)
+    age: durationOf(now - loadedAt),
+    timeLeft: durationOf(isStale ? 0 : expiresAt - now)
   }
 }
 
-/**
- * Turns milliseconds into a duration, if they are known. It is never negative, although another process's clock may be
- * ahead.
- */
-const known = (millis: number): Option.Option<Duration.Duration> =>
+/** None if the time is unknown. It is never negative, although another process's clock may be ahead. */
+const durationOf = (millis: number): Option.Option<Duration.Duration> =>
   Number.isFinite(millis) ? Option.some(Duration.millis(Math.max(Math.round(millis), 0))) : Option.none()

@@ -12,24 +12,25 @@ import * as TenantMarkers from "../tags/TenantMarkers.ts"
 import type { Call } from "./Call.ts"
 import { unusable, type Verdict } from "./LookupVerdict.ts"
 
-/** Revises the result of a lookup in such a store. */
-export const heed = <A, E, R>(
+export const check = <A, E, R>(
   call: Call<A, E, R>,
   verdict: Eager.Maybe<Verdict<A, E>, R>
 ): Eager.Maybe<Verdict<A, E>, R> => {
-  if (!Eager.isThere(verdict)) return Effect.flatMap(verdict, (verdict) => Eager.toEffect(heed(call, verdict)))
+  if (!Eager.isThere(verdict)) return Effect.flatMap(verdict, (verdict) => Eager.toEffect(check(call, verdict)))
   if (verdict._tag === "Miss" || verdict.found.entry._tag === "Failure") return verdict
   const { backend, caller, entries, settings } = call
   const { found } = verdict
   const { expiresAt, inner, isLoaded } = verdict.found.entry.success
-  const use = StoreUse.of(backend.context, entries.name.text)
-  if (inner?.[ReservedKeys.outOfNamespace(found.key).text] !== undefined) {
-    use.hasFollowers = true
+  const usage = StoreUse.of(backend.context, entries.name.text)
+  const hasOutsideVersion = inner?.[ReservedKeys.outOfNamespace(found.key).text] !== undefined
+  if (hasOutsideVersion) {
+    usage.hasFollowers = true
     return verdict
   }
   // COMPAT(0.13.0, data): What that release has loaded follows no version, and so may have missed a removal.
   if (isLoaded && entries.origins.declared !== false) return unusable(found, "version")
-  use.hasWrittenValues = true
+  // The value may have no other source, so it is served, and its marker must live as long as it does.
+  usage.hasWrittenValues = true
   const now = caller.clock.currentTimeMillisUnsafe()
   const lifetime = entries.format.isExact ? expiresAt - now + settings.staleFor : settings.longest
   const marker = found.compared?.states.get(TenantMarkers.keyOf(found.key))

@@ -13,11 +13,12 @@ import type { Access, Call } from "./Call.ts"
 
 type Reader<A, R> = Pick<Access<A, R>, "backend" | "entries">
 
-/** Behind a user's own service around the client, keys may lie with other clients than the back end's own. */
-const clientsOf = <A, R>(
+/** The fault epochs of each client that holds one of the keys. A user's wrapper may send keys to other clients. */
+const epochsOf = <A, R>(
   { backend, entries }: Reader<A, R>,
   keys: ReadonlyArray<Located>
 ): ReadonlyArray<FaultEpochs> => {
+  // Plain JSON has no room for an epoch.
   if (!entries.format.isExact) return []
   const all = [backend.context]
   for (const { origin } of keys)
@@ -25,8 +26,8 @@ const clientsOf = <A, R>(
   return all.map((context) => NodeKeeper.use(context)).filter((epochs) => epochs !== undefined)
 }
 
-/** Whether an entry is trusted without a look at its keys, as it is unless a fault has followed its load. */
-export const isEvident = <A, R>(
+/** The fast check of a hit: no fault has followed the entry's load, and no news of faults is due. */
+export const isSurelyTrusted = <A, R>(
   { backend }: Reader<A, R>,
   { origin }: Found,
   faultEpoch: number,
@@ -39,21 +40,21 @@ export const catchUp = <A, R>(
   keys: ReadonlyArray<Located>,
   now: number
 ): Effect.Effect<unknown> | undefined => {
-  const waits = clientsOf(reader, keys).flatMap((faultEpochs) => faultEpochs.catchUp(now) ?? [])
+  const waits = epochsOf(reader, keys).flatMap((faultEpochs) => faultEpochs.catchUp(now) ?? [])
   return waits.length === 0 ? undefined : Effect.timeoutOption(Effect.all(waits), reader.entries.settings.readTimeout)
 }
 
 /** The fault epoch of a load of these keys that is about to read its source. */
 export const epochOf = <A, R>(reader: Reader<A, R>, keys: ReadonlyArray<Located>): number =>
-  Math.max(0, ...clientsOf(reader, keys).map(({ latest }) => latest))
+  Math.max(0, ...epochsOf(reader, keys).map(({ latest }) => latest))
 
 /** Whether an entry, or the version of one of its tags, may have missed a removal since its fault epoch. */
 export const mayHaveMissedRemoval = <A, E, R>(call: Call<A, E, R>, found: Found, faultEpoch: number): boolean => {
   const { compared, entry, key, origin } = found
   if (call.entries.isOnlyCopy === true && entry._tag === "Success" && entry.success._tag === "Value") return false
   const keys = () => [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  // A user's wrapper that renames keys does not show where the tags are. The many cached keys that a batch load has
-  // read are not worth a search.
-  const isAnywhere = isElsewhere(origin?.name) || compared?.entry?.shared !== undefined
-  return clientsOf(call, [found]).some((one) => one.mayHaveMissedRemoval(faultEpoch, isAnywhere ? undefined : keys))
+  // Any fault counts behind a user's wrapper that renames keys, since the tags' places are unknown. So it does for the
+  // entry of a batch load that has read many cached keys, which are not worth a search.
+  const anyFaultCounts = isElsewhere(origin?.name) || compared?.entry?.shared !== undefined
+  return epochsOf(call, [found]).some((one) => one.mayHaveMissedRemoval(faultEpoch, anyFaultCounts ? undefined : keys))
 }

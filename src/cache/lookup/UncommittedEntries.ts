@@ -1,7 +1,7 @@
 /**
- * How a read treats an entry that was put in a transaction which may have rolled back, and is flagged until its commit.
- * A `get` finds it, since it may be the only copy of a counter. A read with a load neither serves nor replaces it,
- * unless it runs in that very transaction.
+ * How a read treats an entry that was put in a transaction which may have rolled back. Until the commit, the entry has
+ * a **flag**, the transaction's id. A `get` finds it, since it may be the only copy of a counter, unless the store
+ * holds copies of rows. A read with a load neither serves nor replaces it, unless it runs in that very transaction.
  */
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.ts"
@@ -28,24 +28,24 @@ export const verdictOf = <A, E, R>(
   reply: Reply
 ): Effect.Effect<Verdict<A, E>, never, R> | undefined => {
   const { asked, backend, caller, entries } = call
-  const findsFlagged = asked.way === "get" && entries.areCopies !== true
-  if (reply._tag !== "Found" || (findsFlagged && caller.loads.length === 0)) return undefined
+  const servesFlagged = asked.method === "get" && entries.areCopies !== true
+  if (reply._tag !== "Found" || (servesFlagged && caller.loads.length === 0)) return undefined
   const flag = entries.isOnlyCopy === true ? undefined : flagOf(backend, reply)
   if (flag === undefined) return undefined
   const sql = call.transaction?._tag === "Untracked" ? call.transaction.id : undefined
   if (Uncommitted.isOwn({ sql, driver: caller.driverTransaction }, flag)) return undefined
-  return ofFlagged(call, reply, flag, findsFlagged)
+  return ofFlagged(call, reply, flag, servesFlagged)
 }
 
 /** The verdict for another transaction's entry, which may have committed meanwhile. */
-const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, findsFlagged: boolean) =>
+const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, servesFlagged: boolean) =>
   Effect.flatMap(call.entries.format.isExact ? readCommit(call.backend, flag) : Effect.void, () =>
     Eager.toEffect(
-      findsFlagged || Uncommitted.isCommitted(flag) ? Classify.of(call, found.key, found) : withheld(call, found)
+      servesFlagged || Uncommitted.isCommitted(flag) ? Classify.of(call, found.key, found) : withheld(call, found)
     )
   )
 
-/** Looks for the record of a commit that could not take its flag off. */
+/** On a server without conditional writes, an entry keeps its flag, and a separate key records the commit. */
 const readCommit = (backend: Backend, flag: string): Effect.Effect<void> =>
   Effect.match(backend.get(ReservedKeys.commit(flag), { fresh: true }), {
     onFailure: () => undefined,

@@ -1,7 +1,7 @@
 /**
- * The tags of a key that has no value: it is not read yet, its row is absent, or its load has failed or is not over. A
- * function of the user's gives tags for a value and its key, so the function is called with a placeholder for the
- * value, and the tags that are made of the placeholder are left out.
+ * The tags of a key that has no value: it is not read yet, its row is absent, or its load has failed or is not over.
+ * The user's function gives tags for a value and its key, so it is called with a placeholder for the value, and the
+ * tags that are made of the placeholder are left out. `(user, id) => [id, user.team]` then gives only `[id]`.
  */
 
 /** The members of a store's settings that give tags. */
@@ -36,10 +36,7 @@ export const withValue = <A>(settings: Settings<A>, value: A, id: unknown): Read
   }
 }
 
-/**
- * The tags that a function makes of a key, for `entry/ExpectedTags.ts`. Some tags may be wrong, since the placeholder
- * does not notice every use.
- */
+/** The tags that a function makes of a key. Some may be wrong, since the placeholder does not notice every use. */
 export const ofFunction = <A>(tagsOf: Settings<A>["tagsOf"], id: unknown): ReadonlyArray<string> =>
   withoutValue({ tagsOf }, id).tags
 
@@ -72,10 +69,7 @@ const use = <B>(result: B): B => {
   return result
 }
 
-/**
- * The stand-in for a value. Each of its members and each call of it gives the placeholder again, and it has no items.
- * As a number it is `NaN`.
- */
+/** Each member and each call gives the placeholder again. It has no items, and as a number it is `NaN`. */
 const placeholder: unknown = new Proxy(() => {}, {
   apply: () => use(placeholder),
   has: () => use(false),

@@ -13,26 +13,26 @@ import * as NearLookup from "../lookup/NearLookup.ts"
 
 type GetError = CommandError | Schema.SchemaError
 
-type Got<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
+type GetEffect<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
 
-export const one = <A, E, R>(call: Call<A, E, R>, key: string): Got<A, R> => {
-  if (call.bypass !== undefined) return after(call, key, Lookup.withoutAsking(key))
-  return NearLookup.consult(call, call.caller.fiber, [key], ([held], options) => {
-    if (held !== undefined) return after(call, key, held)
+export const one = <A, E, R>(call: Call<A, E, R>, key: string): GetEffect<A, R> => {
+  if (call.bypass !== undefined) return fromReply(call, key, Lookup.withoutAsking(key))
+  return NearLookup.consult(call, call.caller.fiber, [key], ([nearReply], options) => {
+    if (nearReply !== undefined) return fromReply(call, key, nearReply)
     const expected = ExpectedTags.of(call, key)
     return Effect.matchEffect(Lookup.fetch(call, key, expected, options), {
-      onFailure: (error) => after(call, key, errorReply(error)),
-      onSuccess: (read) => after(call, key, Lookup.examine(call, key, expected, read))
+      onFailure: (error) => fromReply(call, key, errorReply(error)),
+      onSuccess: (read) => fromReply(call, key, Lookup.examine(call, key, expected, read))
     })
   })
 }
 
-const after = <A, E, R>(call: Call<A, E, R>, key: string, reply: Eager.Maybe<Reply>): Got<A, R> => {
+const fromReply = <A, E, R>(call: Call<A, E, R>, key: string, reply: Eager.Maybe<Reply>): GetEffect<A, R> => {
   const verdict = Lookup.answer(call, key, reply)
   return Eager.isThere(verdict) ? resultOf(call, verdict) : Effect.flatMap(verdict, (one) => resultOf(call, one))
 }
 
-const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): Got<A, R> => {
+const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): GetEffect<A, R> => {
   if (verdict._tag !== "Miss") return Effect.succeed(valueOf(verdict))
   if (verdict.error !== undefined) return Effect.fail(verdict.error)
   return Effect.mapEager(Lookup.reportOutages(call, [verdict]), () => Option.none())

@@ -20,8 +20,8 @@ const nearlyAll = 0.95
  */
 const repeats = { later: 100, period: 60_000, surely: 1000 }
 
-/** The most keys that a store remembers. Each is the first key that a transaction has read. */
-const keptKeys = 1000
+/** A store remembers at most this many keys. Each is the first key that a transaction has read. */
+const maxKeys = 1000
 
 /**
  * Counts the repeats among the transactions that have read a store. A transaction is a repeat if an earlier transaction
@@ -29,7 +29,7 @@ const keptKeys = 1000
  */
 class Repeats {
   readonly #transactions = new WeakSet<object>()
-  readonly #keys = new Lru<string, true>(keptKeys)
+  readonly #keys = new Lru<string, true>(maxKeys)
   #count = 0
   #since: number | undefined = undefined
 
@@ -65,9 +65,9 @@ export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<v
   if (transaction === undefined || (bypass ?? isolation) !== "transaction" || caller.loads.length > 0)
     return Effect.void
   const recorder = StoreStats.of(backend.context, entries.name)
-  const own = ofStores.get(recorder) ?? new Repeats()
-  ofStores.set(recorder, own)
-  return own.add(transaction, key, Fibers.now(caller.clock)) && isNearlyAll(recorder)
+  const counter = ofStores.get(recorder) ?? new Repeats()
+  ofStores.set(recorder, counter)
+  return counter.add(transaction, key, Fibers.now(caller.clock)) && isNearlyAll(recorder)
     ? TransactionWarnings.onlyInTransactions(backend, recorder.store)
     : Effect.void
 }

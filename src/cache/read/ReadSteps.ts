@@ -3,8 +3,9 @@
  * caller's load. `Read.ts` takes these steps.
  *
  * A **flight** is a lookup or load that callers share. `since` says when a caller came to it: it has started it
- * (`"start"`), or has joined `"during"` or `"after"` its work, and may then know of a write that the work has missed. A
- * **kept** value was invalidated with `keepStale`, and may be served until it is reloaded.
+ * (`"start"`), or has joined `"during"` or `"after"` its work, and may then know of a write that the work has missed.
+ * It is `"unsure"` if the flight may be about another tenant's entry. A **kept** value was invalidated with
+ * `keepStale`, and may be served until it is reloaded. A caller who `hasGivenUp` joins no further loads.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -55,7 +56,7 @@ export interface Awaited<A> extends Joined {
   readonly stale?: { readonly value: A }
 }
 
-export const toAsk = { _tag: "Ask" } as const
+export const askStep = { _tag: "Ask" } as const
 
 const answer = <A, E>(exit: Exit.Exit<A, E | LookupError>): Next<A, E, never> =>
   Effect.succeed({ _tag: "Answer", exit })
@@ -74,8 +75,9 @@ export const afterVerdict = <A, E, R>(reader: Reader<A, E, R>, key: string, verd
     if (verdict.kept === undefined) return Effect.succeed({ _tag: "Load", missing: verdict })
     if (ReloadPauses.isPaused(reader, verdict)) return fallBack(reader, verdict.kept)
     reader.kept = (reader.kept ?? new Map()).set(key, verdict.kept)
-    return Effect.succeed({ _tag: "Load", missing: { ...verdict, isServed: true } })
+    return Effect.succeed({ _tag: "Load", missing: { ...verdict, isReload: true } })
   }
+  // A value with `previous` is due for a reload. A caller waits for that only with a stale value, and a soft timeout.
   const { found, previous, value } = verdict
   if (previous === undefined || found.isReplaced === true) return answer(Exit.succeed(value))
   const old = { ...unusable(found, reasonOfOld(found)), previous }
@@ -106,19 +108,17 @@ const fallBack = <A, E, R>({ backend, caller }: Reader<A, E, R>, { found, since,
 
 // After a load
 
-/**
- * The step after a load. `isOwn` is true for the caller whose own effect has run, and false for callers who share the
- * result.
- */
+/** The step after a load. `isOwn` is true for the caller whose effect has run, and false for those who share it. */
 export const afterLoad = <A, E, R>(
   reader: Reader<A, E, R>,
   key: string,
   result: LoadResult<A, E>,
   isOwn: boolean
 ): Next<A, E, R> => {
-  if (result._tag === "Found") return toJudge(key, result, "lock")
+  // The load has waited for its lock, and found the entry that another process has stored meanwhile.
+  if (result._tag === "Found") return judgeStep(key, result, "lock")
   EnclosingLoads.use(reader.caller.loads, result.ingredient)
-  reader.received(result.notStored)
+  reader.addNotStoredReason(result.notStored)
   if (result._tag === "Absent") return noValue
   if (result._tag === "Failed")
     return replacesStale(reader, result) ? answer(Exit.failCause(result.cause)) : failure(reader, key, result.cause)
@@ -134,8 +134,8 @@ export const afterLoad = <A, E, R>(
  */
 const withValue = <A, E, R>(reader: Reader<A, E, R>, key: string, loaded: Loaded<A>, isOwn: boolean): Next<A, E, R> => {
   const { backend, entries } = reader
-  const { json, notStored, spare, value } = loaded
-  const give = (given: A) => {
+  const { json, notStored, pristine, value } = loaded
+  const deliver = (delivered: A) => {
     reader.answeredBy = loaded
     // This caller may name other tags than the caller that has loaded the value.
     if (!isOwn) {
@@ -143,29 +143,29 @@ const withValue = <A, E, R>(reader: Reader<A, E, R>, key: string, loaded: Loaded
         ...new Set(reader.tagKeysOf(key, [value])).difference(new Set(loaded.ingredient?.tagKeys()))
       ])
     }
-    reader.onValue?.(reader, { key, value: given, json, isLoaders: given === value, notStored })
-    return answer<A, E>(Exit.succeed(given))
+    reader.onValue?.(reader, { key, value: delivered, json, isLoaders: delivered === value, notStored })
+    return answer<A, E>(Exit.succeed(delivered))
   }
   if (isOwn && !entries.isTransparent) {
-    if (json === undefined) loaded.spare = entries.project(value).value
-    return give(value)
+    if (json === undefined) loaded.pristine = entries.project(value).value
+    return deliver(value)
   }
-  if (isOwn && loaded.copy !== undefined) return give(loaded.copy)
-  return Effect.flatMapEager(entries.roundTrip(spare ?? value, json, backend.context), (copy) => {
-    if (isOwn || copy.isSeparate) return give(copy.value)
+  if (isOwn && loaded.copy !== undefined) return deliver(loaded.copy)
+  return Effect.flatMapEager(entries.roundTrip(pristine ?? value, json, backend.context), (copy) => {
+    if (isOwn || copy.isSeparate) return deliver(copy.value)
     reader.hasGivenUp = true
     reader.nextLoad = "caller"
-    return Effect.succeed(toAsk)
+    return Effect.succeed(askStep)
   })
 }
 
-/** Freezes the JSON of a lookup's reply if others wait for it. They go on only after its own caller has got the value. */
-export const protect = ({ isJoined }: Flight, reply: Reply): void => {
+/** Freezes a reply's JSON if others wait for it, since the leader gets its value first, and might change it. */
+export const freezeIfJoined = ({ isJoined }: Flight, reply: Reply): void => {
   if (isJoined && reply._tag === "Found") JsonValue.freeze(reply.json)
 }
 
 /** Makes the step that judges a reply. It freezes the reply's JSON, because other callers may share it. */
-const toJudge = (key: string, reply: Reply, via: Lookup.Replied["via"]): Next<never, never, never> => {
+const judgeStep = (key: string, reply: Reply, via: Lookup.Replied["via"]): Next<never, never, never> => {
   if (reply._tag === "Found") JsonValue.freeze(reply.json)
   return Effect.succeed({ _tag: "Judge", replied: { key, reply, via } })
 }
@@ -177,10 +177,7 @@ export const timedOut = <A, E, R>(reader: Reader<A, E, R>, key: string): Cause.C
 
 // After a wait
 
-/**
- * The step after a wait for a flight, which may or may not have ended. `reached` is the latest deadline whose timer has
- * fired.
- */
+/** The step after a wait for a flight, which may not have ended. `reached` is the latest deadline that has fired. */
 export const afterWaiting = <A, E, R>(reader: Reader<A, E, R>, one: Awaited<A>, reached: number): Next<A, E, R> => {
   const { flight, isShared, stale } = one
   const { key, state } = flight
@@ -188,22 +185,18 @@ export const afterWaiting = <A, E, R>(reader: Reader<A, E, R>, one: Awaited<A>, 
   // All lookups end with a reply, and all loads of one key and shape with a result of one type.
   if (flight.kind === "lookup") {
     const reply = ended as Reply | undefined
-    // Another caller may have looked into memory before the near cache had caught up for this one.
+    // For a query with `local: true`, the leader may have read the near cache before it had caught up for this caller.
     const isUseless = reply === undefined || reader.local !== undefined || isOutdated(reader, one)
-    return isUseless ? Effect.succeed(toAsk) : toJudge(key, reply, "caller")
+    return isUseless ? Effect.succeed(askStep) : judgeStep(key, reply, "caller")
   }
   const result = ended as LoadResult<A, E> | undefined
   if (stale !== undefined) {
-    if (
-      !isReplacement(reader, result) ||
-      one.since === "unsure" ||
-      isOutdated(reader, one) ||
-      isPrivate(reader, one, result)
-    )
+    const isCurrent = one.since !== "unsure" && !isOutdated(reader, one)
+    if (!isReplacement(reader, result) || !isCurrent || isPrivate(reader, one, result))
       return answer(Exit.succeed(stale.value))
     reader.outcome = result._tag === "Loaded" ? "Refreshed" : "RefreshFailed"
-    reader.waitsBecause(flight.reason)
-    reader.received(result.notStored)
+    reader.addMissReason(flight.reason)
+    reader.addNotStoredReason(result.notStored)
     EnclosingLoads.use(reader.caller.loads, result.ingredient)
     return result._tag === "Loaded" ? withValue(reader, key, result, false) : answer(Exit.failCause(result.cause))
   }
@@ -212,8 +205,8 @@ export const afterWaiting = <A, E, R>(reader: Reader<A, E, R>, one: Awaited<A>, 
   // If the caller's own background load hangs, the caller keeps waiting for it. The other callers start a new load.
   if (one.since === "start" && state._tag !== "ended" && flight.wokenBy === "hung" && !reader.hasGivenUp)
     return Effect.succeed({ _tag: "Wait", awaited: one })
-  if (result === undefined || isForOthers(reader, one, result)) return askAgain(reader, one, result)
-  if (result._tag === "Found") return toJudge(key, result, isShared === true ? "caller" : "lock")
+  if (result === undefined || isUnusable(reader, one, result)) return askAgain(reader, one, result)
+  if (result._tag === "Found") return judgeStep(key, result, isShared === true ? "caller" : "lock")
   if (isShared === true) reader.report("Shared", key)
   return afterLoad(reader, key, result, one.since === "start" && flight.role !== "first")
 }
@@ -226,8 +219,9 @@ const isReplacement = <A, E, R>(
   result?._tag === "Failed" ? fits(reader.source, result) && replacesStale(reader, result) : result?._tag === "Loaded"
 
 /**
- * Asks for the key again after a shared load whose result the caller cannot use, and records on the reader how its next
- * load has to run.
+ * Asks for the key again after a shared load whose result the caller cannot use, and decides where the caller's next
+ * load runs: in its own fiber if its background load gave nothing, and as a `"takeover"` in the background if the load
+ * was cut short.
  */
 const askAgain = <A, E, R>(
   reader: Reader<A, E, R>,
@@ -246,7 +240,7 @@ const askAgain = <A, E, R>(
   // A private result is only for the caller who loaded it. The next load's would be private too, so this caller stops
   // joining loads. Otherwise the callers would load one after the other.
   reader.hasGivenUp ||= result !== undefined && isPrivate(reader, one, result)
-  return Effect.succeed(toAsk)
+  return Effect.succeed(askStep)
 }
 
 /**
@@ -261,8 +255,8 @@ const isOutdated = <A, E, R>(reader: Reader<A, E, R>, { flight, since }: Joined)
 }
 
 /**
- * Whether the result is made of another caller's tenant's data, or either caller may be in a transaction that has
- * changed it.
+ * Whether the result is only for the caller who loaded it: it is made of that caller's tenant's data, or either caller
+ * may be in a transaction that has changed the data.
  */
 const isPrivate = <A, E, R>(
   { caller, entries }: Reader<A, E, R>,
@@ -280,15 +274,10 @@ const hasFailedAbandoned = <A, E>({ flight }: Joined, result: LoadResult<A, E>):
   flight.role === "abandoned" && result._tag === "Failed"
 
 /** Whether this caller cannot use a flight's result, and has to ask again. */
-const isForOthers = <A, E, R>(reader: Reader<A, E, R>, one: Joined, result: LoadResult<A, E>): boolean => {
+const isUnusable = <A, E, R>(reader: Reader<A, E, R>, one: Joined, result: LoadResult<A, E>): boolean => {
   if (one.since === "start") return false
-  if (
-    one.since === "after" ||
-    one.since === "unsure" ||
-    isPrivate(reader, one, result) ||
-    hasFailedAbandoned(one, result)
-  )
-    return true
+  if (one.since === "after" || one.since === "unsure") return true
+  if (isPrivate(reader, one, result) || hasFailedAbandoned(one, result)) return true
   // A load that waited for a lock may have read the other process's value before this caller joined.
   if (result._tag === "Found") return one.since !== "earlier"
   return !fits(reader.source, result) || isOutdated(reader, one)
@@ -298,8 +287,8 @@ const isForOthers = <A, E, R>(reader: Reader<A, E, R>, one: Joined, result: Load
  * Whether this caller's own effect or loader could have given the outcome of a shared load, so that the caller may use
  * it. {@link Culprit} explains which failures can be shared.
  */
-const fits = <A, E, R>({ isOwnFailure, way }: Source<A, E, R>, outcome: Outcome<A, E>): boolean => {
-  if (outcome._tag !== "Failed") return outcome._tag === "Loaded" || way === "many"
-  if (way === "one") return outcome.of === "effect"
+const fits = <A, E, R>({ isOwnFailure, method }: Source<A, E, R>, outcome: Outcome<A, E>): boolean => {
+  if (outcome._tag !== "Failed") return outcome._tag === "Loaded" || method === "getOrElseMany"
+  if (method === "getOrElse") return outcome.of === "effect"
   return outcome.of === "loader" || (outcome.of === "batch" && !isOwnFailure)
 }

@@ -33,7 +33,7 @@ export const find = Effect.fnUntraced(function* <A, E, R>(call: LoadCall<A, E, R
   if (missing[0] === undefined) return values
   yield* Lookup.reportOutages(call, missing)
   yield* InTransactions.warn(call, missing[0].key)
-  const loaded = yield* limited(call, missing[0].key, load(call, missing))
+  const loaded = yield* withHardTimeout(call, missing[0].key, load(call, missing))
   return new Map([...loaded, ...values])
 })
 
@@ -51,7 +51,7 @@ const load = <A, E, R>(
       if (reason !== "interrupted")
         call.loaded(missing.length, Fibers.now(caller.clock) - startedAt, Exit.isFailure(exit))
       call.notStored(reason, missing.length)
-      call.received(reason)
+      call.addNotStoredReason(reason)
       call.answeredBy = undefined
     })
   )
@@ -64,7 +64,7 @@ const load = <A, E, R>(
 }
 
 /** Interrupts a load at the call's `timeout.hard`. */
-const limited = <A, E, R, B>(
+const withHardTimeout = <A, E, R, B>(
   { settings: { hard } }: LoadCall<A, E, R>,
   key: string,
   load: Effect.Effect<B, E, R>

@@ -21,7 +21,7 @@ export interface Arguments {
   /** Whether the key is the list of the arguments. Otherwise it is the only one. */
   readonly isList: boolean
   readonly encode: (args: Args) => KeyEncoding.Encoded<Args>
-  /** Names the order within the arguments, which `ArgumentOrder` explains. */
+  /** Names the order of the properties and items within the arguments, which the key ignores but the function sees. */
   readonly orderOf: (args: Args) => string
 }
 
@@ -90,55 +90,54 @@ export interface Variant {
   readonly order: string
 }
 
-/** The variant of most calls. */
 export const usual: Variant = { hasFurther: false, order: "" }
 
 const further: Variant = { hasFurther: true, order: "" }
 
 /**
- * Makes a function of the user's arguments that calls `use` with their key and the effect that runs `f`. `declared` is
- * the user's function, if `f` wraps it.
+ * Wraps the user's function `f`: `taking(f, args)(use)` is a function with the same parameters, which calls `use` with
+ * the key of its arguments and the effect that runs `f`. `declared` is the user's own function, if `f` wraps it.
  */
 export const taking = <A, E, R>(
   f: (...args: Args) => Effect.Effect<A, E, R>,
   { arity, encode, isList, orderOf }: Arguments,
   declared: (...args: never) => unknown = f
 ) => {
-  const seen = FurtherArguments.seenBy(declared)
-  /** The arguments with their variant. The store decides what follows if they do not fit, since it encodes them too. */
-  const fixed = (args: Args): readonly [Args, Variant] => {
+  const visibleCount = FurtherArguments.seenBy(declared)
+  /** A copy of the arguments, with their variant. If they cannot be encoded, the store finds that out, and decides. */
+  const snapshot = (args: Args): readonly [Args, Variant] => {
     try {
       if (!args.some(isObject)) return [args, usual]
       const { copy } = encode(args)
-      const order = orderOf(copy.slice(0, seen))
+      const order = orderOf(copy.slice(0, visibleCount))
       return [copy, order === "" ? usual : { ...usual, order }]
     } catch {
       return [args, usual]
     }
   }
   return <B>(use: (key: unknown, result: Effect.Effect<A, E, R>, variant: Variant) => B) =>
-    (...given: Args): B => {
+    (...passed: Args): B => {
       // The arguments are copied, since the caller may change its objects as soon as this returns, and the function may
       // change those that it gets.
-      const [args, variant] = fixed(given.slice(0, arity))
-      const hasFurther = given.length > arity && given.slice(arity, seen).some((arg) => arg !== undefined)
+      const [args, variant] = snapshot(passed.slice(0, arity))
+      const hasFurther = passed.length > arity && passed.slice(arity, visibleCount).some((arg) => arg !== undefined)
       const result = Effect.suspend(() => {
-        const [own] = fixed(args)
+        const [own] = snapshot(args)
         return misuse.effect(
           "a cached function returns an effect",
-          f(...own, ...(hasFurther ? given.slice(arity) : []))
+          f(...own, ...(hasFurther ? passed.slice(arity) : []))
         )
       })
       return use(isList ? args : args[0], result, hasFurther ? further : variant)
     }
 }
 
-/** The most orders of one function for which a store or the like is kept. Making one again takes microseconds. */
-const keptVariants = 16
+/** A function keeps the stores of at most this many variants. Making one again takes microseconds. */
+const maxVariants = 16
 
-/** Keeps what `make` gives for each variant. `ofUsual` is that of most calls. */
+/** Memoizes `make` by variant. `ofUsual` is its result for the variant of most calls. */
 export const byVariant = <S>(ofUsual: S, make: (variant: Variant) => S): ((variant: Variant) => S) => {
-  const made = new Lru<string, S>(keptVariants)
+  const made = new Lru<string, S>(maxVariants)
   return (variant) => {
     if (variant === usual) return ofUsual
     const one = made.use(variant.order) ?? make(variant)

@@ -1,8 +1,11 @@
 /**
- * What a write in a tenant's namespace does about the same keys outside namespaces, and the other way round: "across
- * the border". It invalidates the entries there that can be loaded again, and leaves those that were put (**written**),
- * which may be the **only copy** of a value. A removal is a defect if it leaves one that its caller evidently means. A
- * store's `rule` is its option `namespace`.
+ * Decides what a write does across the **border** between tenants' namespaces and the keys outside any namespace. One
+ * key can have an entry on each side: a session is cached outside before its tenant is known, and the logout then
+ * removes it in the tenant's namespace.
+ *
+ * A write invalidates the entries on the other side that can be loaded again. It leaves those that were put
+ * (**written**), which may be the only copy of a value, and a removal that evidently means such an entry is a defect. A
+ * store's `rule` is its option `namespace`, and `views.root` is the store as callers outside namespaces see it.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -20,18 +23,15 @@ import * as OutsideEntries from "./OutsideEntries.ts"
 import * as SparedTenants from "./SparedTenants.ts"
 import type { Views } from "./TenantViews.ts"
 
-/**
- * The kind of a write. It stores given or loaded values, removes entries, or runs a write to the database and then
- * removes them.
- */
-export type Way = "put" | "refresh" | "remove" | "invalidating"
+/** `"invalidating"` runs a write to the database, and then removes entries. */
+export type WriteKind = "put" | "refresh" | "remove" | "invalidating"
 
-type Guard = <B, F, S>(call: Effect.Effect<B, F, S>, keys: ReadonlyArray<string>) => Effect.Effect<B, F, S>
+type WithChecks = <B, F, S>(call: Effect.Effect<B, F, S>, keys: ReadonlyArray<string>) => Effect.Effect<B, F, S>
 
-export interface Crossing {
+export interface WritePlan {
   readonly backend: Backend
   /** Adds the checks to a call, if it needs some. `keys` has its keys by the time that it runs. */
-  readonly guard?: Guard | undefined
+  readonly withChecks?: WithChecks | undefined
 }
 
 interface Store<A, R, K> {
@@ -39,69 +39,75 @@ interface Store<A, R, K> {
   readonly onlyLoads: boolean
 }
 
-/** Which entries of a store a load can bring back. */
-const loadedOf = <A, R, K>({ onlyLoads, views }: Store<A, R, K>): OutsideEntries.Loaded => {
+/** Which entries a load can bring back: all, those flagged as loaded, or the plain JSON that this client has loaded. */
+const reloadableOf = <A, R, K>({ onlyLoads, views }: Store<A, R, K>): OutsideEntries.Reloadable => {
   const { areCopies, format } = views.root.entries
   return onlyLoads || areCopies === true ? "all" : format.isExact ? "flagged" : "plain"
 }
 
 /**
- * Whether no write crosses the border: plain JSON may be an only copy, and a user's wrapper of the client hides which
- * entries were loaded.
+ * Whether a tenant's writes leave all entries outside alone. That holds for plain JSON if the store has a `rule`, if
+ * its values live only in the cache, or if a user's wrapper of the client hides which entries were loaded.
  */
-const staysApart = <A, R, K>(store: Store<A, R, K>, client: Backend): boolean => {
-  const { isOnlyCopy, lacksRule } = store.views.root.entries
-  return loadedOf(store) === "plain" && (lacksRule !== true || isOnlyCopy === true || client.wrapper !== undefined)
+const skipsOutside = <A, R, K>(store: Store<A, R, K>, client: Backend): boolean => {
+  const { isOnlyCopy, lacksNamespaceRule } = store.views.root.entries
+  if (reloadableOf(store) !== "plain") return false
+  return lacksNamespaceRule !== true || isOnlyCopy === true || client.wrapper !== undefined
 }
 
-/** The back end for a tenant's writes. */
-const toOutside = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
-  staysApart(store, client)
+const tenantBackend = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
+  skipsOutside(store, client)
     ? client
-    : OutsideEntries.ending(client, loadedOf(store), reachesTenants(store.views.root.entries))
+    : OutsideEntries.wrap(client, reloadableOf(store), reachesTenants(store.views.root.entries))
 
-const ofTenant = <A, R, K>(store: Store<A, R, K>, client: Backend, entries: Entries<A, R>, way: Way): Crossing => {
-  const { lacksRule, name } = entries
+/** A tenant's write. If it leaves a written entry outside, the user gets a warning, or for a removal a defect. */
+const planForTenant = <A, R, K>(
+  store: Store<A, R, K>,
+  client: Backend,
+  entries: Entries<A, R>,
+  kind: WriteKind
+): WritePlan => {
+  const { lacksNamespaceRule, name } = entries
   if (store.views.rule === "required") return { backend: client }
-  const backend = toOutside(store, client)
-  if (loadedOf(store) === "all") return { backend }
-  const outside = { client, entries: store.views.root.entries, endsCopies: backend !== client }
-  const use = StoreUse.of(client.context, name.text)
-  use.isPutByTenants ||= way === "put"
+  const backend = tenantBackend(store, client)
+  if (reloadableOf(store) === "all") return { backend }
+  const outside = { client, entries: store.views.root.entries, removesLoaded: backend !== client }
+  const usage = StoreUse.of(client.context, name.text)
+  usage.isPutByTenants ||= kind === "put"
   // Each check costs a request, so a client whose tenants load the store, and nobody else, makes none.
-  const isRefusable =
-    lacksRule === true && way !== "refresh" && !use.isPutByTenants && (use.isUsedOutside || !use.isLoadedByTenants)
+  const mayHaveOutside = usage.isUsedOutside || !usage.isLoadedByTenants
+  const isRefusable = lacksNamespaceRule === true && kind !== "refresh" && !usage.isPutByTenants && mayHaveOutside
   if (!isRefusable) {
-    if (!use.isUsedOutside || use.isWarned) return { backend }
-    return { backend, guard: (call, keys) => Effect.tap(call, () => MissedByTenant.check(outside, keys)) }
+    if (!usage.isUsedOutside || usage.isWarned) return { backend }
+    return { backend, withChecks: (call, keys) => Effect.tap(call, () => MissedByTenant.warnIfAny(outside, keys)) }
   }
   const refuse = (keys: ReadonlyArray<string>) => MissedByTenant.refuse(outside, keys)
   // A removal goes out first, since one that is interrupted must be retried. A write to the database does not begin.
   return {
     backend,
-    guard: (call, keys) =>
-      way === "invalidating" ? Effect.andThen(refuse(keys), call) : Effect.tap(call, () => refuse(keys))
+    withChecks: (call, keys) =>
+      kind === "invalidating" ? Effect.andThen(refuse(keys), call) : Effect.tap(call, () => refuse(keys))
   }
 }
 
-const leavesWritten = (store: string) =>
+const tenantValueError = (store: string) =>
   illegal(
     `a key of the store ${shown(store)} is invalidated outside any namespace, but a tenant's written value of it may be an only copy, and stays: to end it, use GhostDB.withNamespace; to leave it, GhostDB.withoutNamespace or namespace: "optional"`
   )
 
-/** Refuses a removal outside namespaces if a tenant has a written value under one of its keys. */
+/** Refuses a removal outside namespaces if a marker entry shows that a tenant has put a value under one of its keys. */
 const refusing =
-  (client: Backend, store: string, way: Way): Guard =>
+  (client: Backend, store: string, kind: WriteKind): WithChecks =>
   (call, keys) =>
     Effect.suspend(() => {
-      const use = StoreUse.of(client.context, store)
+      const usage = StoreUse.of(client.context, store)
       const refuse = (isMarked: boolean) => {
-        use.isChecked = true
-        use.hasWrittenValues ||= isMarked
-        return isMarked ? Effect.die(leavesWritten(store)) : Effect.void
+        usage.isChecked = true
+        usage.hasWrittenValues ||= isMarked
+        return isMarked ? Effect.die(tenantValueError(store)) : Effect.void
       }
       const check = TenantMarkers.isAnyMarked(client, keys)
-      if (way === "invalidating" && (use.hasWrittenValues || !use.isChecked))
+      if (kind === "invalidating" && (usage.hasWrittenValues || !usage.isChecked))
         return Effect.andThen(Effect.flatMap(check, refuse), call)
       // The check goes beside the call, so that a program without tenants waits for no further round trip.
       return Effect.flatMap(Effect.forkChild(check, { startImmediately: true }), (checking) =>
@@ -110,37 +116,39 @@ const refusing =
     })
 
 /**
- * For a write outside namespaces, whose caller has probably forgotten its namespace if the store has tenants. It
- * invalidates their loaded entries by itself, since those depend on the same key outside.
+ * A write outside namespaces, whose caller has probably forgotten its namespace if the store has tenants. It needs no
+ * special back end: the tenants' loaded entries depend on the same key outside, and so are invalidated with it.
  */
-const ofOutsider = <A, R, K>({ onlyLoads, views }: Store<A, R, K>, client: Backend, way: Way): Crossing => {
+const planOutside = <A, R, K>({ onlyLoads, views }: Store<A, R, K>, client: Backend, kind: WriteKind): WritePlan => {
   const [{ context }, { entries }] = [client, views.root]
   const mayHaveTenants = context.isOff !== true && (context.isInProcess !== true || Namespaces.tenants.exist)
-  const isRemoval = way === "remove" || way === "invalidating"
+  const isRemoval = kind === "remove" || kind === "invalidating"
+  // With `transactional: false`, which `declared` reflects, even a loaded value may be an only copy.
   const mayBeWritten = !onlyLoads || entries.origins.declared === false
   const refuse =
     isRemoval && mayHaveTenants && mayBeWritten && reachesTenants(entries)
-      ? refusing(client, entries.name.text, way)
+      ? refusing(client, entries.name.text, kind)
       : undefined
-  if (!views.expectsNamespace(context)) return { backend: client, guard: refuse }
+  if (!views.expectsNamespace(context)) return { backend: client, withChecks: refuse }
   const warning = Warnings.missingNamespace(context, entries.name.text)
-  return { backend: client, guard: (call, keys) => Effect.tap(refuse?.(call, keys) ?? call, () => warning) }
+  return { backend: client, withChecks: (call, keys) => Effect.tap(refuse?.(call, keys) ?? call, () => warning) }
 }
 
 /** The back end by which the outbox removes tenants' keys after a database commit. It has no caller to refuse. */
 export const ofRule = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
-  store.views.root.entries.lacksRule === true ? toOutside(store, client) : client
+  store.views.root.entries.lacksNamespaceRule === true ? tenantBackend(store, client) : client
 
-export const crossing = <A, R, K>(
+export const planWrite = <A, R, K>(
   store: Store<A, R, K>,
   client: Backend,
   entries: Entries<A, R>,
   caller: Caller,
-  way: Way
-): Crossing => {
-  if (Owners.isTenant(entries.owner)) return ofTenant(store, client, entries, way)
+  kind: WriteKind
+): WritePlan => {
+  if (Owners.isTenant(entries.owner)) return planForTenant(store, client, entries, kind)
   if (entries.owner !== Owners.nobody) return { backend: client }
   StoreUse.of(client.context, entries.name.text).isUsedOutside = true
-  if (!Namespaces.isLeft(caller.namespace)) return ofOutsider(store, client, way)
+  if (!Namespaces.isLeft(caller.namespace)) return planOutside(store, client, kind)
+  // The caller has chosen `withoutNamespace`, so its write is not meant for the tenants.
   return { backend: reachesTenants(entries) ? SparedTenants.of(client) : client }
 }

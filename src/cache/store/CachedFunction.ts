@@ -137,8 +137,8 @@ export type MemoizedArguments<K, P extends Args> = Array<K> extends Array<P> ? P
 export type MemoizedKey<K, P extends Args> = Array<K> extends Array<P> ? P : unknown extends K ? P : K
 
 /**
- * Infers the type parameters in `T` from an argument, without demanding `T` of it. `AtCall` is `object` in each call, and
- * `unknown` where `Parameters` looks at the signature.
+ * Infers the type parameters in `T` from an argument, without demanding `T` of it. `AtCall` is `object` in each call,
+ * and `unknown` where `Parameters` looks at the signature.
  */
 export type Inferring<T, AtCall> = unknown extends AtCall ? T : unknown
 
@@ -154,14 +154,15 @@ export const make = <Self, A, E, R, G>(
   args: Arguments.Arguments
 ): CachedFunction<Self, Args, A, E, R, G> => {
   // The signatures of cached functions have checked the arguments against the function.
-  const [taking, storeOf] = [Arguments.taking(f as () => Effect.Effect<A, E, R>, args), Internals.byVariant(store)]
-  // A call's `variant` is what its key does not show: the order of members within its arguments, and `hasFurther`, that
-  // it passes more arguments than the option `args` describes. The store for such a call reads without the cache.
-  const call = taking((key, result, variant) => storeOf(variant).getOrElse(key, result))
+  const byKey = Arguments.taking(f as () => Effect.Effect<A, E, R>, args)
+  const storeOf = Internals.byVariant(store)
+  // A call's `variant` is what its key does not show: the order of members within its arguments, and whether it passes
+  // more arguments than the option `args` describes (`hasFurther`). With `hasFurther`, its store bypasses the cache.
+  const call = byKey((key, result, variant) => storeOf(variant).getOrElse(key, result))
   return Object.assign(Internals.share(call, store, !args.isList), {
-    invalidating: taking((key) => store.invalidating(key)),
-    delete: taking((key) => store.delete(key)),
-    refresh: taking((key, result, variant) => {
+    invalidating: byKey((key) => store.invalidating(key)),
+    delete: byKey((key) => store.delete(key)),
+    refresh: byKey((key, result, variant) => {
       if (!variant.hasFurther) return storeOf(variant).refresh(key, result)
       // A result that may depend on extra arguments must not be stored under the key, so the old entry is only removed.
       // The cast is safe: this `getOrElse` skips the cache, so it has only the function's errors, and none of `G`.

@@ -1,4 +1,4 @@
-/** The loader that the user has passed to `getOrElseMany`, in any of its forms, as the source of a lookup. */
+/** Turns the loader that a user passes to `getOrElseMany`, in any of its forms, into the `Source` of a load. */
 
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -23,14 +23,14 @@ export const sourceOf = <K, A, E, R>(
 ): Source<A, E, R> => {
   // Only keys from `ids` are looked up, so the map has this key.
   const idOf = (key: string) => ids.get(key) as K
-  /** The most keys that the loader was asked for at once. A loader that fails does not say for which key. */
-  let most = 0
+  /** A loader that fails does not say for which key, so a failure belongs to a key only if each batch had just one. */
+  let largestBatch = 0
   const load = (wanted: ReadonlyArray<string>) => {
-    most = Math.max(most, wanted.length)
-    return Effect.map(pairsOf(loader, wanted.map(idOf)), (pairs) => matched(store, ids, wanted, pairs, keyOf))
+    largestBatch = Math.max(largestBatch, wanted.length)
+    return Effect.map(pairsOf(loader, wanted.map(idOf)), (pairs) => valuesByKey(store, ids, wanted, pairs, keyOf))
   }
-  // Keys that each have a load of their own, as under a lock or in the background, still share one run of the loader if
-  // they start at the same moment. That run counts as part of all their loads.
+  // Keys that each have a load of their own (`Alone`), as under a lock or in the background, still share one run of the
+  // loader if they start at the same moment. All their loads then depend on what that run reads.
   const join = SharedBatch.make<Alone, ReadonlyMap<string, A>, E, R>((asked, answer) => {
     const [keys, all] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
     const [flights, loads] = [all.map(({ flight }) => flight), all.map(({ dependencies }) => dependencies)]
@@ -40,9 +40,9 @@ export const sourceOf = <K, A, E, R>(
     })
   }, Exit.succeed(new Map()))
   return {
-    way: "many",
+    method: "getOrElseMany",
     get isOwnFailure() {
-      return most === 1
+      return largestBatch === 1
     },
     idOf,
     load: (missing, alone) =>
@@ -51,14 +51,17 @@ export const sourceOf = <K, A, E, R>(
 }
 
 /** A key without what databases ignore or add when they compare: case, accents, blanks, dashes and leading zeros. */
-const roughly = (key: string): string =>
+const normalized = (key: string): string =>
   key
     .normalize("NFKD")
     .toLowerCase()
     .replace(/(?<![\p{L}\d])0+(?=\d)|[\p{M}\s"{}-]/gu, "")
 
-/** A loader's values by their keys. It throws if one that was meant for a `wanted` key would be lost. */
-const matched = <K, A>(
+/**
+ * A loader's values by their keys. It throws if a value seems meant for a `wanted` key but does not match it, as with
+ * `"ANN"` for `"ann"`, since that key would wrongly count as absent.
+ */
+const valuesByKey = <K, A>(
   store: string,
   ofCall: ReadonlyMap<string, K>,
   wanted: ReadonlyArray<string>,
@@ -75,9 +78,9 @@ const matched = <K, A>(
   }
   const missed = wanted.filter((key) => !values.has(key))
   if (missed.length === 0) return values
-  const alike = new Set(missed.map(roughly))
+  const alike = new Set(missed.map(normalized))
   // If there are no more rows than keys, each was meant for one of them. More rows may simply be a whole table.
-  const isLost = (key: string) => !ofCall.has(key) && (values.size <= wanted.length || alike.has(roughly(key)))
+  const isLost = (key: string) => !ofCall.has(key) && (values.size <= wanted.length || alike.has(normalized(key)))
   if (!values.keys().some(isLost)) return values
   throw mistake(
     "a row that matches no key, and none for one of its keys; give keys and rows the same type and letter case, and return only the rows that were asked for"

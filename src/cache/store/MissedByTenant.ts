@@ -20,29 +20,30 @@ import * as Warnings from "../Warnings.ts"
 /** A check waits at most this many milliseconds for its answer. */
 const readTimeout = 500
 
-/** A store outside any namespace. */
+/** The store as callers outside any namespace see it. */
 interface Outside<A, R> {
   readonly client: Backend
   readonly entries: Entries.Entries<A, R>
-  /** Whether the tenant's write ends the plain JSON that this client has loaded there. */
-  readonly endsCopies: boolean
+  /** Whether the tenant's write itself removes the plain JSON that this client has loaded there. */
+  readonly removesLoaded: boolean
 }
 
 const noTags = { named: [], guessed: [] }
 
 /** The written entries that a `get` outside any namespace would find under these keys of a tenant. */
 const writtenOutside = Effect.fnUntraced(function* <A, R>(
-  { client, endsCopies, entries }: Outside<A, R>,
+  { client, removesLoaded, entries }: Outside<A, R>,
   keys: ReadonlyArray<string>
 ) {
   const outside = keys.map((key) => ReservedKeys.outOfNamespace(String(key)).text)
-  const isCopy = endsCopies && !entries.format.isExact ? PlainCopies.beforeRead(client.context, outside) : undefined
+  const isFromLoad =
+    removesLoaded && !entries.format.isExact ? PlainCopies.beforeRead(client.context, outside) : undefined
   // A near cache must not keep these misses, or a later read of such a key would be answered with the kept miss.
   const options = { strict: true, skipsMemory: true, holdFor: 0 } as const
   const reads = yield* Entries.findMany(WithReadTimeout.within(client, readTimeout), entries, outside, noTags, options)
   const now = yield* Clock.currentTimeMillis
   return reads.map(Result.getOrUndefined).flatMap((found) => {
-    if (found?._tag !== "Found" || isCopy?.(found.key, found.json) === true) return []
+    if (found?._tag !== "Found" || isFromLoad?.(found.key, found.json) === true) return []
     const freshness = Freshness.of(found, now, Freshness.withoutReloads)
     return freshness._tag === "Fresh" && !freshness.entry.isLoaded ? [freshness.entry] : []
   })
@@ -54,10 +55,10 @@ const warn = <A, R>({ client: { context }, entries: { name } }: Outside<A, R>): 
 }
 
 /** Warns if one of these keys of a tenant has a written entry outside any namespace too. */
-export const check = <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>): Effect.Effect<void> =>
+export const warnIfAny = <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.flatMap(writtenOutside(outside, keys), (found) => (found.length === 0 ? Effect.void : warn(outside)))
 
-/** {@link check} for a removal, which dies instead. An entry that records no time of a write may be a load's. */
+/** Like {@link warnIfAny}, but dies. It only warns of entries without `writtenAt`, which may come from a load. */
 export const refuse = Effect.fnUntraced(function* <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>) {
   const { format, name } = outside.entries
   const found = yield* writtenOutside(outside, keys)

@@ -1,7 +1,8 @@
 /**
- * Makes a tenant's write also invalidate the entry that was loaded under its key outside any tenant's namespace. A
- * session is such an entry if it is read before its tenant is known, and it must not survive the logout. An entry that
- * was put (**written**) there is somebody's own data, and stays. So do the other tenants' entries of that key.
+ * Middleware that makes a tenant's write also invalidate the entry that was loaded under the same key **outside** any
+ * namespace. A session is such an entry if it is read before its tenant is known, and it must not survive the logout.
+ * An entry that was put (**written**) there is somebody's own data, and stays. So do other tenants' entries of that
+ * key.
  */
 
 import * as Effect from "effect/Effect"
@@ -21,25 +22,25 @@ import * as BorderRetries from "../removals/BorderRetries.ts"
 import * as Sparing from "../removals/Sparing.ts"
 import * as SparedTenants from "./SparedTenants.ts"
 
-/** Ends the loaded entries of keys, and their running loads. */
-type End = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<KeyResult<unknown>>>
+/** Removes the loaded entries of keys, and keeps their running loads from storing. */
+type Remove = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<KeyResult<unknown>>>
 
 /** The `add` of this entry stores nothing, but makes the server refuse the running loads of a free key. */
-const vacancy = (key: string) => ({ key, value: nothing, ttl: 0 })
+const emptyEntry = (key: string) => ({ key, value: nothing, ttl: 0 })
 
-/** Ends the entries that `envelopesOf` does not take for written. Most keys have none, and need only one `add`. */
-const endLoaded = Effect.fnUntraced(function* (
+/** Removes each entry but its written part, which `envelopesOf` finds. Most keys are free, and need only one `add`. */
+const removeLoaded = Effect.fnUntraced(function* (
   backend: Backend,
   keys: ReadonlyArray<string>,
   envelopesOf: (key: string) => Sparing.Envelopes
 ) {
-  const added = Batch.zip(keys, yield* backend.add(keys.map(vacancy)))
+  const added = Batch.zip(keys, yield* backend.add(keys.map(emptyEntry)))
   const results = new Map<string, KeyResult<unknown>>(added)
-  const taken = [...added].flatMap(([key, one]) => (Result.isSuccess(one) && one.success !== "STORED" ? key : []))
-  if (taken.length === 0) return [...results.values()]
+  const occupied = [...added].flatMap(([key, one]) => (Result.isSuccess(one) && one.success !== "STORED" ? key : []))
+  if (occupied.length === 0) return [...results.values()]
   const due = new Map<string, Sparing.Spare>()
   // A removal counts as a write, which would undo a `refresh` of a written entry. So such a key is left alone.
-  for (const [key, read] of Batch.zip(taken, yield* backend.getMany(taken, { fresh: true }))) {
+  for (const [key, read] of Batch.zip(occupied, yield* backend.getMany(occupied, { fresh: true }))) {
     const envelopes = envelopesOf(key)
     if (Result.isFailure(read)) results.set(key, read)
     else if (mayBeLoaded(read.success, envelopes)) due.set(key, { since: Sparing.allWritten, envelopes })
@@ -53,65 +54,65 @@ const endLoaded = Effect.fnUntraced(function* (
 const mayBeLoaded = (read: Read, { writtenIn }: Sparing.Envelopes): boolean =>
   read._tag === "Miss" || !JsonValue.isSame(writtenIn(read.value), read.value)
 
-const endFlagged: End = (backend, keys) => endLoaded(backend, keys, () => envelopes)
+const removeFlagged: Remove = (backend, keys) => removeLoaded(backend, keys, () => envelopes)
 
-/** Plain JSON has no flag, so it ends only if it is what this client has loaded. */
-const endPlain: End = (backend, keys) =>
+/** Plain JSON is not flagged as loaded, so it is removed only if it is what this client has loaded. */
+const removePlain: Remove = (backend, keys) =>
   PlainCopies.ending(backend.context, keys, (isLoaded) =>
-    endLoaded(backend, keys, (key) => ({ ...envelopes, writtenIn: (json) => (isLoaded(key, json) ? undefined : json) }))
+    removeLoaded(backend, keys, (key) => ({
+      ...envelopes,
+      writtenIn: (json) => (isLoaded(key, json) ? undefined : json)
+    }))
   )
 
-const deleteAll: End = (backend, keys) => backend.delete(keys)
+const deleteAll: Remove = (backend, keys) => backend.delete(keys)
 
 type Outages = ReadonlyMap<string, NoMoreServers>
 
 const noOutages: Outages = new Map()
 
-const failing = <A>(keys: ReadonlyArray<string>, results: ReadonlyArray<KeyResult<A>>, outages: Outages) =>
+const withOutages = <A>(keys: ReadonlyArray<string>, results: ReadonlyArray<KeyResult<A>>, outages: Outages) =>
   results.map((result, at): KeyResult<A> => {
     const outage = outages.get(keys[at] ?? "")
     return outage === undefined ? result : Result.fail(outage)
   })
 
 /** Which entries of a store can be loaded again: all, those with the flag, or the plain JSON of this client's loads. */
-export type Loaded = "all" | "flagged" | "plain"
+export type Reloadable = "all" | "flagged" | "plain"
 
-const ends: Record<Loaded, End> = { all: deleteAll, flagged: endFlagged, plain: endPlain }
+const removers: Record<Reloadable, Remove> = { all: deleteAll, flagged: removeFlagged, plain: removePlain }
 
-const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Backend => {
+const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean): Backend => {
   const strict = FailOpen.strict(sparesTenants ? SparedTenants.of(backend) : backend)
-  const end = ends[loaded]
-  /** A node that stands in for a key's owner passes on only plain removals, so any other must reach the owner. */
-  const awayAmong = (keys: ReadonlyArray<string>): Outages =>
+  const removeThere = removers[reloadable]
+  /** The keys whose nodes are down. A fallback node passes on only plain deletes, so other removals must wait. */
+  const unreachableAmong = (keys: ReadonlyArray<string>): Outages =>
     new Map(
-      (loaded === "all" ? [] : keys).flatMap((key) => {
+      (reloadable === "all" ? [] : keys).flatMap((key) => {
         const outage = DeadOwners.outageOf(backend, key)
         return outage === undefined ? [] : [[key, outage] as const]
       })
     )
-  /** Ends the entries of keys outside. It gives the outages of that, and the keys that are `due` once more. */
-  const endOutside = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
-    const before = awayAmong(keys)
-    const answers = [...Batch.zip(keys, yield* end(strict, keys))]
+  /** Removes the entries of keys outside. It gives the outages, and the keys that are `due` for a retry. */
+  const removeOutside = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
+    const before = unreachableAmong(keys)
+    const answers = [...Batch.zip(keys, yield* removeThere(strict, keys))]
     const outages: Outages = new Map(
       answers.flatMap(([key, one]) => (Outage.isOutageResult(one) ? [[key, one.failure] as const] : []))
     )
-    return { outages, due: new Map([...before, ...awayAmong(keys), ...outages]) }
+    return { outages, due: new Map([...before, ...unreachableAmong(keys), ...outages]) }
   })
   const retry = BorderRetries.make(backend, (keys) =>
-    Effect.map(endOutside(keys), ({ due }) => failing(keys, keys.map(Result.succeed), due))
+    Effect.map(removeOutside(keys), ({ due }) => withOutages(keys, keys.map(Result.succeed), due))
   )
-  /**
-   * Runs a write together with its counterpart outside namespaces. A key that has failed on its own side is left to the
-   * write's caller.
-   */
-  const beside = Effect.fnUntraced(function* <A extends string>(
+  /** Runs a tenant's write beside the removal outside. If the write itself fails, its caller does the retry. */
+  const onBothSides = Effect.fnUntraced(function* <A extends string>(
     keys: ReadonlyArray<string>,
     options: WriteOptions | undefined,
     write: (options: WriteOptions | undefined) => Results<A>
   ) {
-    const ofEntries = keys.filter((key) => typeof key === "string" && !ReservedKeys.isTagVersion(key))
-    const pairs = ofEntries.flatMap((own) => {
+    const entryKeys = keys.filter((key) => typeof key === "string" && !ReservedKeys.isTagVersion(key))
+    const pairs = entryKeys.flatMap((own) => {
       const outside = ReservedKeys.outside(own)
       return outside === undefined ? [] : { own, outside }
     })
@@ -122,8 +123,8 @@ const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Bac
       options?.onDropped?.()
     }
     // A retry may have the same key of several tenants.
-    const crossed = endOutside([...new Set(pairs.map(({ outside }) => outside))])
-    const [results, { due, outages }] = yield* Effect.zip(write({ ...options, onDropped }), crossed, {
+    const removal = removeOutside([...new Set(pairs.map(({ outside }) => outside))])
+    const [results, { due, outages }] = yield* Effect.zip(write({ ...options, onDropped }), removal, {
       concurrent: true
     })
     if (due.size === 0) return [results, noOutages] as const
@@ -144,7 +145,7 @@ const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Bac
     (command: "put" | "add"): Backend["put"] =>
     (entries, options) =>
       Effect.flatMap(
-        beside(
+        onBothSides(
           entries.map(({ key }) => key),
           options,
           (options) => backend[command](entries, options)
@@ -158,15 +159,15 @@ const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Bac
         }
       )
   return withWrites(backend, {
-    // A strict `add` is how a repeated removal ends an entry.
+    // A repeated removal removes an entry by a strict `add`. Any other `add` replaces nothing, and so removes nothing.
     add: (entries, options) => (options?.strict === true ? storing("add") : backend.add)(entries, options),
     put: storing("put"),
     delete: (keys, options) =>
       Effect.flatMap(
-        beside(keys, options, (options) => backend.delete(keys, options)),
+        onBothSides(keys, options, (options) => backend.delete(keys, options)),
         ([own, outages]) => {
           if (outages.size === 0) return Effect.succeed(own)
-          const results = failing(keys, own, outages)
+          const results = withOutages(keys, own, outages)
           if (!backend.failsOpen || options?.strict === true) return Effect.succeed(results)
           options?.onDropped?.()
           return FailOpen.orElse(backend, () => "NOT_FOUND" as const, results)
@@ -179,7 +180,7 @@ const crossing = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Bac
 const made = new WeakMap<Backend, Map<string, Backend>>()
 
 /** The back end for a tenant's writes. `sparesTenants` if other tenants' entries depend on the keys outside. */
-export const ending = (backend: Backend, loaded: Loaded, sparesTenants: boolean): Backend =>
+export const wrap = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean): Backend =>
   made
     .getOrInsertComputed(backend, () => new Map())
-    .getOrInsertComputed(`${loaded} ${sparesTenants}`, () => crossing(backend, loaded, sparesTenants))
+    .getOrInsertComputed(`${reloadable} ${sparesTenants}`, () => make(backend, reloadable, sparesTenants))

@@ -20,10 +20,7 @@ interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly key: K
 }
 
-/**
- * Lookups as requests: concurrent ones are sent to the cluster together, without duplicate keys. Each
- * further request of a key gets a `copy`.
- */
+/** Concurrent requests are sent together, without duplicate keys. Each further request of a key gets a `copy`. */
 export const make = <Self, K, A, E, R>(
   tag: Context.Service<Self, GhostDBService>,
   getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Result.Result<Option.Option<A>, E>>, never, Self | R>,
@@ -33,19 +30,20 @@ export const make = <Self, K, A, E, R>(
   const lookup = Request.tagged<Lookup>("effect-ghostdb/Get")
   const resolver = RequestResolver.makeGrouped<Lookup, string>({
     key: ({ request }) => {
+      // Declares that this resolver keeps the callers of different tenants and loads apart, as most do not.
       Watched.announceRequest()
       return request.group
     },
     resolver: (entries) =>
       Effect.map(getMany(entries.map(({ request }) => request.key)), (results) => {
         const seen = new Set<unknown>()
-        const own = (value: A) => (seen.size < seen.add(value).size ? value : copy(value))
+        const copyIfSeen = (value: A) => (seen.size < seen.add(value).size ? value : copy(value))
         // A caller may go on as soon as its request is completed, so all copies are made first.
         const exits = entries.map(({ request }) => {
           const result = results.get(request.key)
           return (
             result &&
-            Result.match(Result.map(result, Option.map(own)), { onFailure: Exit.fail, onSuccess: Exit.succeed })
+            Result.match(Result.map(result, Option.map(copyIfSeen)), { onFailure: Exit.fail, onSuccess: Exit.succeed })
           )
         })
         for (const [at, exit] of exits.entries()) if (exit !== undefined) entries[at]?.completeUnsafe(exit)

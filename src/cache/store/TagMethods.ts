@@ -18,7 +18,7 @@ import type { ExpireOptions, Expiry, StoreKeyOptions } from "../options/StoreOpt
 import * as AfterWrite from "../removals/AfterWrite.ts"
 import * as BorderRetries from "../removals/BorderRetries.ts"
 import type { Operations } from "./Operations.ts"
-import * as Rule from "./TransactionRule.ts"
+import * as TransactionRule from "./TransactionRule.ts"
 import * as Writes from "./Writes.ts"
 
 /** Finds the client and the caller of a call. */
@@ -29,46 +29,44 @@ export type Enter<Self> = <B, F, S>(
 /** Gives the keys of the tag versions that a call expires. They depend on the owner that the caller works for. */
 type KeysOf = (owner: Owners.Owner) => ReadonlyArray<string>
 
-const versionsOf = (given: Iterable<string>): KeysOf => {
-  const tags = Batch.repeatable(given)
+const versionsOf = (iterable: Iterable<string>): KeysOf => {
+  const tags = Batch.repeatable(iterable)
   return (owner) => Owners.expired(owner, Writes.distinctTags(tags))
 }
 
-/**
- * Makes the methods that invalidate by tags. They need no namespace, since a caller outside any namespace reaches all
- * tenants.
- */
+/** The methods need no namespace, since a caller outside any namespace reaches all tenants. */
 export const make = <Self>(
-  enter: Enter<Self>,
+  withCaller: Enter<Self>,
   usual: Operations,
-  options: Rule.Options & Pick<StoreKeyOptions<Expiry>, "namespace">
+  options: TransactionRule.Options & Pick<StoreKeyOptions<Expiry>, "namespace">
 ) => {
   const ownerOf = ({ namespace: { owner } }: Caller) => {
-    // An expiry for all tenants would also end the values that other tenants have put.
+    // The caller may work for any tenant, and an expiry for all would also destroy the values that others have put.
     if (owner === Owners.everybody && options.namespace !== "common")
       throw Namespaces.ambiguousWrite("a tag or a store is expired")
     return owner
   }
   const backendOf = (service: GhostDBService) => {
     const backend = Service.backendOf(service)
+    // The client starts to track the removals that nodes miss, and to repeat a tenant's expiry after a node's outage.
     NodeKeeper.use(backend.context)
     BorderRetries.use(backend.context)
     return backend
   }
-  const expireVersions = (keysOf: KeysOf, given?: ExpireOptions): Effect.Effect<void, CommandError, Self> =>
-    enter((service, caller) => {
-      const { expire } = Rule.operationsFor(caller, usual, options)
-      return expire(backendOf(service), keysOf(ownerOf(caller)), keepsStale(given))
+  const expireVersions = (keysOf: KeysOf, expiry?: ExpireOptions): Effect.Effect<void, CommandError, Self> =>
+    withCaller((service, caller) => {
+      const { expire } = TransactionRule.operationsFor(caller, usual, options)
+      return expire(backendOf(service), keysOf(ownerOf(caller)), keepsStale(expiry))
     })
   return {
     expireVersions,
-    expireTags: (tags: Iterable<string>, given?: ExpireOptions) => expireVersions(versionsOf(tags), given),
+    expireTags: (tags: Iterable<string>, expiry?: ExpireOptions) => expireVersions(versionsOf(tags), expiry),
     invalidatingTags: (tags: Iterable<string>) => {
       const keysOf = versionsOf(tags)
       return <A, E, R>(write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R | Self> =>
-        enter((service, caller) => {
+        withCaller((service, caller) => {
           const [backend, keys] = [backendOf(service), keysOf(ownerOf(caller))]
-          const { afterWrite, source } = Rule.operationsFor(caller, usual, options)
+          const { afterWrite, source } = TransactionRule.operationsFor(caller, usual, options)
           return AfterWrite.invalidating(write, { ...source, backend, kind: "tags", keys }, afterWrite)
         })
     }

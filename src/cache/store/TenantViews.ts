@@ -1,6 +1,7 @@
 /**
- * The views of a store. A view is the store as one tenant sees it, with that tenant's namespace in each key and tag.
- * Callers outside any namespace have a view too. No code beneath it knows of namespaces.
+ * The views of a store. A view is the store as one tenant sees it, with that tenant's namespace in each key and tag. An
+ * **owner** is a tenant, `nobody` for callers outside any namespace, or `everybody`: as a view's owner, that means
+ * entries which all tenants share, and as a caller's, that its tenant is unknown.
  */
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
@@ -15,8 +16,8 @@ import type { NamespaceRule } from "../options/StoreOptions.ts"
 
 /** The part of a view that reads need. */
 export interface Keyed<A, R, K> {
-  /** How the view encodes and reads its entries. `fix` gives a user's key its text on the server. */
   readonly entries: Entries.Entries<A, R>
+  /** Converts a user's key to its text on the server, and copies the key. */
   readonly fix: (id: K) => Fixed<K>
 }
 
@@ -28,25 +29,25 @@ export interface View<A, R, K> extends Keyed<A, R, K> {
 interface Options {
   /** The store's option `namespace`. */
   readonly rule: NamespaceRule | undefined
-  /** The store's prefix if the store can be cleared, or else empty. See `Entries.make`. */
+  /** The store's prefix if the store can be cleared, or else empty. */
   readonly clearable: ReadonlyArray<string>
 }
 
 /** A store keeps the views of this many tenants. Making one again takes microseconds. */
-const keptViews = 1000
+const maxViews = 1000
 
 export class Views<A, R, K> {
   private readonly entries: Entries.Entries<A, R>
-  private readonly fix: (id: K) => Fixed<K>
+  private readonly encodeKey: (id: K) => Fixed<K>
   private readonly options: Options
   /** The view for callers outside any namespace. It is the only view of a store with `namespace: "common"`. */
   readonly root: View<A, R, K>
   readonly rule: Options["rule"]
   #ofTenants: Lru<Owners.Owner, View<A, R, K>> | undefined
 
-  constructor(entries: Entries.Entries<A, R>, fix: (id: K) => Fixed<K>, options: Options) {
+  constructor(entries: Entries.Entries<A, R>, encodeKey: (id: K) => Fixed<K>, options: Options) {
     this.entries = entries
-    this.fix = fix
+    this.encodeKey = encodeKey
     this.options = options
     this.rule = options.rule
     this.root = this.#make(options.rule === "common" ? Owners.everybody : Owners.nobody)
@@ -54,8 +55,9 @@ export class Views<A, R, K> {
 
   /** Whether tenants have used the store, and the user has not said that callers outside any namespace do so too. */
   expectsNamespace(context: ClientContext): boolean {
-    const { lacksRule, name } = this.entries
-    return lacksRule === true && (this.#ofTenants !== undefined || StoreUse.of(context, name.text).isLoadedByTenants)
+    const { lacksNamespaceRule, name } = this.entries
+    if (lacksNamespaceRule !== true) return false
+    return this.#ofTenants !== undefined || StoreUse.of(context, name.text).isLoadedByTenants
   }
 
   /** The view of a caller who works for this owner. It throws if the store demands a namespace, and there is none. */
@@ -66,7 +68,7 @@ export class Views<A, R, K> {
       )
     }
     if (owner === Owners.nobody || this.rule === "common") return this.root
-    this.#ofTenants ??= new Lru(keptViews)
+    this.#ofTenants ??= new Lru(maxViews)
     const known = this.#ofTenants.use(owner)
     if (known !== undefined) return known
     const view = this.#make(owner)
@@ -92,11 +94,11 @@ export class Views<A, R, K> {
         ? Entries.tagKeysWith(this.entries.format, Owners.recorded(owner, clearable))
         : this.entries.tagKeys
     }
-    const fixOfTenant = (given: K) => {
-      const { id, key } = this.fix(given)
+    const encodeInNamespace = (original: K) => {
+      const { id, key } = this.encodeKey(original)
       return { key: Owners.keyOf(owner, key), id }
     }
     const [clearKey] = clearable.map((prefix) => ReservedKeys.prefix(Owners.keyOf(owner, prefix)))
-    return { entries, fix: isTenant ? fixOfTenant : this.fix, clearKey }
+    return { entries, fix: isTenant ? encodeInNamespace : this.encodeKey, clearKey }
   }
 }
