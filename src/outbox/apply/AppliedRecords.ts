@@ -1,8 +1,11 @@
 /**
- * Remembers which change records (rows that triggers write to the table `ghostdb_outbox`) this process has applied, by
- * invalidating their cache entries for good. They are deleted only after their writers have returned, so other writers
- * and polls may still read them, and must not apply them again. A tracked transaction is one under
- * `Transactions.track`, which reads its own records before its commit.
+ * Keeps this process from applying a change record twice. A change record is a row that a trigger writes to the table
+ * `ghostdb_outbox`, and to apply it is to invalidate the cache entries of its changed rows. A writer's call does not
+ * wait for the delete of its applied records, so other writers and polls may still read them from the table.
+ *
+ * A record read from the table is identified by its `id` and its write time, `noted`. A transaction under
+ * `Transactions.track` instead reads its own records from a setting before it commits. Such a **pre-commit** record has
+ * no write time, so its id, rule and rows identify it.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -15,8 +18,8 @@ import type { Health } from "../check/Health.ts"
 import * as Records from "./Records.ts"
 
 /**
- * The pause after the records of tracked transactions were deleted, in milliseconds, so that many of them share the
- * next query. Other records start none, since the writers of other processes would apply them again meanwhile.
+ * The pause after a delete of pre-commit records, in milliseconds, so that many transactions share the next delete.
+ * Other deletes have no pause, since writers in other processes would apply the waiting records again meanwhile.
  */
 const deletePause = 20
 
@@ -30,52 +33,54 @@ export interface AppliedRecords {
   readonly deleteLater: (records: ReadonlyArray<Records.Listed | Records.Own>) => Effect.Effect<unknown>
 }
 
-const ownName = (id: string, rule: string, rows: ReadonlyArray<string>) => `${id} ${rule} ${rows}`
+const preCommitKey = (id: string, rule: string, rows: ReadonlyArray<string>) => `${id} ${rule} ${rows}`
 
-/** Deletes records by one query at a time, and the last ones when the scope closes. */
+const isPreCommit = (record: Records.Listed | Records.Own): record is Records.Own => "data" in record
+
+/** Starts the fiber that sends the deletes, one at a time. The last delete is sent when the scope closes. */
 export const make = Effect.fnUntraced(function* (
   records: () => Records.Records,
   health: Health
 ): Effect.fn.Return<AppliedRecords, never, Scope.Scope> {
   const recent = new Lru<string, true>(capacity)
   /**
-   * A tracked transaction's record is known only while it is here, since another record may get its id after a
-   * failover.
+   * The records to delete. A pre-commit record counts as applied only while it is here, since another record may get
+   * its id after a failover. Any other record is found in `recent`.
    */
   const undeleted = new Map<string, Records.Listed | Records.Own>()
   const hasUndeleted = yield* Latch.make(false)
   let hasFailed = false
 
   const deleteAll = Effect.gen(function* () {
-    const [names, keys] = [[...undeleted.keys()], [...undeleted.values()]]
-    if (keys.length === 0) return keys
-    const exit = yield* Effect.exit(records().remove(keys))
+    const [keys, batch] = [[...undeleted.keys()], [...undeleted.values()]]
+    if (batch.length === 0) return batch
+    const exit = yield* Effect.exit(records().remove(batch))
     hasFailed = Exit.isFailure(exit)
     yield* Effect.catchCause(exit, (cause) =>
       health.failed("applied changes cannot be deleted from ghostdb_outbox, so they will be applied again", cause)
     )
-    for (const [at, name] of names.entries()) if (undeleted.get(name) === keys[at]) undeleted.delete(name)
-    return keys
+    for (const [at, key] of keys.entries()) if (undeleted.get(key) === batch[at]) undeleted.delete(key)
+    return batch
   }).pipe(Effect.uninterruptible)
 
   // On a database that hangs, the last delete would hold the closing layer for a further timeout.
   yield* Effect.addFinalizer(() => (hasFailed ? Effect.void : deleteAll))
   yield* Effect.gen(function* () {
     yield* Effect.andThen(hasUndeleted.await, hasUndeleted.close)
-    if ((yield* deleteAll).some((key) => "data" in key)) yield* RealTime.sleep(deletePause)
+    if ((yield* deleteAll).some(isPreCommit)) yield* RealTime.sleep(deletePause)
   }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
   return {
     has: (record) =>
       recent.get(Records.nameOf(record)) ??
-      (undeleted.size > 0 && undeleted.has(ownName(record.id, record.rule, record.rows))),
+      (undeleted.size > 0 && undeleted.has(preCommitKey(record.id, record.rule, record.rows))),
     remember: (applied) => {
       for (const record of applied) recent.set(Records.nameOf(record), true)
     },
     deleteLater: (applied) =>
       Effect.suspend(() => {
         for (const record of applied) {
-          if ("data" in record) undeleted.set(ownName(record.id, record.rule, Records.rowsOf(record.data)), record)
+          if (isPreCommit(record)) undeleted.set(preCommitKey(record.id, record.rule, Records.rowsOf(record.data)), record)
           else undeleted.set(Records.nameOf(record), { id: record.id, noted: record.noted, rule: record.rule })
         }
         return applied.length === 0 ? Effect.void : hasUndeleted.open

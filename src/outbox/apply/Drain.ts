@@ -18,15 +18,10 @@ import type { Batches } from "./Batches.ts"
 import * as Cursor from "./Cursor.ts"
 import type { Lane, Lanes, PendingLane, PollResult } from "./Lanes.ts"
 
-/**
- * The pause after a failure or a batch without progress, in milliseconds. It is also the longest pause while records
- * wait.
- */
+/** The pause after a failure or a batch without progress, and the longest while records wait, in milliseconds. */
 const retryDelay = 200
 
-/**
- * The shortest pause after a poll unless a batch was full, in milliseconds. Each commit would otherwise cost a poll.
- */
+/** The shortest pause after a poll unless a batch was full, in milliseconds. Else each commit would cost a poll. */
 const shortestPause = 20
 
 /**
@@ -77,10 +72,7 @@ export const make = Effect.fnUntraced(function* ({
   const onFailure = (cause: Cause.Cause<unknown>) =>
     health.failed("a poll for changes has failed, and will be retried", cause)
 
-  /**
-   * Waits until the workers of earlier rules have finished their batches, but at most `retryDelay`, in case one
-   * hangs.
-   */
+  /** Waits until the workers of earlier rules have finished their batches, or for `retryDelay` in case one hangs. */
   const afterEarlier = ({ earlier, isPostponed }: Lane) => {
     const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
     return Effect.timeoutOption(
@@ -123,11 +115,11 @@ export const make = Effect.fnUntraced(function* ({
   })
 
   /**
-   * Takes the records that a poll has found in `took` milliseconds. A writer needs two round trips to apply and delete
-   * its own, so it gets that time first. Applying them again would end the entries that it has just loaded.
+   * Takes the records that a poll has found, which took `took` milliseconds. A writer needs two round trips to apply
+   * and delete its own records, so it gets that time first. Applying them again would invalidate its new entries.
    *
-   * A lease keeps the polls of other processes from applying a record too, but writers then wait for its delete. On a
-   * slow database that would happen to most of them, so it leases only if a record needs that, as a large one does.
+   * A lease keeps the polls of other processes from applying a record too, but writers must then wait for its delete.
+   * On a slow database most writers would, so there a record is leased only if it needs that, as a large one does.
    */
   const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, took: number) {
     // A record from another server's dump may name a later transaction.
@@ -153,7 +145,7 @@ export const make = Effect.fnUntraced(function* ({
     }
     const ages = new Map<string, number>()
     for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
-    // Older records may be waiting, so a poll that has left them out does not count for the health gauge.
+    // A partial poll has skipped older records, which may be waiting, so it does not count for the health gauge.
     if (!isPartial) yield* health.polled(ages)
     if (found.length > 0 || isPartial) yield* isWaiting.open
   })

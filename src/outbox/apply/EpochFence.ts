@@ -14,7 +14,7 @@ import type { Query, QueryError } from "../../tables/connection/Session.ts"
 import { type CatalogWatch, derived } from "../check/CatalogWatch.ts"
 import type { Fenced, Records } from "./Records.ts"
 
-/** Adds the check to the queries of `records`, anew whenever `watch` has read the outbox's state again. */
+/** Fences the writes of `records`: each leaves out other caches' queues, and is repeated if the epoch has changed. */
 export const around = (records: () => Records, watch: CatalogWatch): (() => Records) => {
   const write = Effect.fnUntraced(function* <A extends { readonly rule: string }>(
     all: ReadonlyArray<A>,
@@ -24,8 +24,8 @@ export const around = (records: () => Records, watch: CatalogWatch): (() => Reco
       const { epoch, unowned, unannounced } = watch.current().standing
       const own = all.filter(({ rule }) => !unowned.includes(rule))
       if (own.length === 0) return { count: 0, epoch }
-      const taken = unannounced.filter((queue) => own.some(({ rule }) => rule === queue))
-      if (taken.length > 0) yield* watch.checkAndTake(taken)
+      const toAnnounce = unannounced.filter((queue) => own.some(({ rule }) => rule === queue))
+      if (toAnnounce.length > 0) yield* watch.checkAndTake(toAnnounce)
       else {
         const result = yield* send(own)
         if (result.epoch === epoch) return result

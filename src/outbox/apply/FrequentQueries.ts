@@ -2,7 +2,7 @@
  * The SQL that each poll and each waiting writer sends to the table of change records, which triggers write for changed
  * rows: the peeks, which read a few records of all rules (the tables' mappings to cache entries), and the delete.
  * `QueryFunction.ts` installs the same texts in the database, so their aliases are a stored format. All parameters are
- * texts.
+ * texts. `RecordsTable.ts` explains the columns, and the SQL calls a record a `note`.
  */
 import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../../tables/connection/Session.ts"
 import { literal } from "../../tables/declare/Quote.ts"
@@ -16,7 +16,7 @@ export interface QueryVariant extends Peek.Extent {
   /** An expression whose value changes when a migration alters the outbox, or the server restarts. */
   readonly coarseVersion: string
   readonly isRepeatableRead: boolean
-  /** The function in the database has no fence, since its caller adds it. */
+  /** It is undefined for the text inside the database's function, whose caller adds the fence. */
   readonly fence?: Fence | undefined
 }
 
@@ -73,20 +73,20 @@ const reading = (variant: QueryVariant, fields: string) =>
     `array_to_json(array(${Peek.query(recordsOf(variant), variant, fields, isNotSerializable)}))::text as seen`
   )
 
-/** Reads the records of all rules, with their ages. */
+/** The peek of a poll. It also reads the records' ages. */
 const poll = (variant: QueryVariant): string => reading(variant, Peek.json({ age: Peek.age }))
 
-/** Reads the records of all rules, with the content of those that a waiting writer may take without a lease. */
+/** The peek of a waiting writer. It also reads the content of the records that may be taken without a lease. */
 const wait = (variant: QueryVariant): string => {
   const isFree = `postponed is null and due <= now() and size <= ${maxRowsUnleased}`
   return reading(variant, Peek.json({ content: `case when ${isFree} then ${Peek.content} end` }))
 }
 
 /**
- * Reads the records of all rules, and leases those of the transactions from the id `$3` to before `$4`. Here and in
- * `remove`, a comparison that is always true (`x = x + 0`) makes the planner expect one record, which it then finds by
- * its `ctid`. For a list of `ctid`s, it would scan a table of up to forty pages. If another process has changed a
- * record since the snapshot, the record has a new `ctid`, and no record of its transaction is taken.
+ * The peek that also leases the records of the transactions from the id `$3` to before `$4`. Here and in `remove`, a
+ * comparison that is always true (`x = x + 0`) makes the planner expect one record, which it then finds by its `ctid`.
+ * For a list of `ctid`s, it would scan a table of up to forty pages. If another process has changed a record since the
+ * snapshot, the record has a new `ctid`, and no record of its transaction is taken.
  */
 const lease = (variant: QueryVariant): string => {
   const records = recordsOf(variant)

@@ -1,15 +1,15 @@
 /**
  * In-memory leases on the change records (the triggers' log of changed rows) whose cache entries this process is
  * invalidating. Writers take records without a lease in the database, so this keeps two of one process from applying
- * the same record. Like that lease it only saves work, and ends after a short time, since its holder may be waiting for
- * a server of the cache that the record does not need.
+ * the same record. Such a lease only saves work. It soon expires, since its holder may be waiting for a cache server
+ * that only the holder's other records need.
  */
 import * as Effect from "effect/Effect"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import * as Records from "./Records.ts"
 
-/** A lease is the set of those who wait for its end. */
+/** A lease is the set of callbacks that wake its waiters when it ends. */
 type Lease = Set<() => void>
 
 export class LocalLeases {

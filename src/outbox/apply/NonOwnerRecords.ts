@@ -3,8 +3,8 @@
  * another cache, their owner. It invalidates their entries in this process's cache, and leaves the records for the
  * owner.
  *
- * The process may wrongly take its cache for another than the owner, as after a flush. The owner's readers then use
- * this very cache, and must see the write when it has returned.
+ * That matters if the process is wrong, and its cache is in fact the owner, as can happen after a flush. The owner's
+ * readers then use this very cache, and must see the write once the writer's call has returned.
  */
 import * as Effect from "effect/Effect"
 import type { QueryError } from "../../tables/connection/Session.ts"
@@ -19,9 +19,7 @@ export interface Settings {
   readonly watch: CatalogWatch
 }
 
-/**
- * Applies the records of the transactions from the id `since` on. If the cache cannot be reached, it gives the reason.
- */
+/** Applies the records of the transactions from the id `since` on. It gives the reason if the cache is down. */
 export const apply = Effect.fnUntraced(function* (
   { records, targets, watch }: Settings,
   since: number
@@ -32,6 +30,7 @@ export const apply = Effect.fnUntraced(function* (
     .filter(({ rule }) => unowned.includes(rule.name))
     .map((target) => ({
       target,
+      // If the records were too many to read, the whole table is invalidated.
       rows: found?.flatMap(({ rows, rule }) => (rule === target.rule.name ? rows : [])) ?? [unknownRows]
     }))
   let reason: string | undefined

@@ -1,9 +1,9 @@
 /**
  * Invalidates the cache entries for a transaction's own change records (the rows that triggers write to the outbox
  * table), before a `withTransaction` under `Transactions.track` returns. The triggers list the records in a setting of
- * the transaction. Reading that setting before the commit cannot wait, or conflict with another transaction, as a read
- * of the table could. A transaction whose records are too many for that list waits like any other writer, in
- * `CatchUp.ts`. A rule maps a table's rows to entries, and a layer is one running `Outbox.layer`.
+ * the transaction. That setting is read before the commit, which unlike a read of the table can neither block nor
+ * conflict with another transaction. A transaction whose records are too many for that list waits like any other
+ * writer, in `CatchUp.ts`. A rule maps a table's rows to entries, and a layer is one running `Outbox.layer`.
  */
 
 import type * as Cause from "effect/Cause"
@@ -34,8 +34,9 @@ export interface Settings {
   readonly hasReplicas: boolean
   /** Tells the loop that drains the outbox that it has records to retry. */
   readonly requestRetry: Effect.Effect<unknown>
-  /** Runs after a transaction that has written, and has left no record. */
+  /** Runs after a write that has left no record. With `ignoredColumns`, it waits for earlier writers' records. */
   readonly withoutRecords: Effect.Effect<unknown>
+  /** The ordinary wait for the records of the transactions from this id on. */
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
 }
 
@@ -47,9 +48,7 @@ interface OwnChange extends Change {
 
 /** An outbox layer that takes part in the query which reads a transaction's list of records before its commit. */
 interface CommitListener {
-  /**
-   * The schemas that the layer's outbox may be in. A migration may have moved the outbox since the layer last looked.
-   */
+  /** The schemas that the layer's outbox may be in, since a migration may have moved it unnoticed. */
   readonly candidateSchemas: ReadonlyArray<string>
   readonly apply: (lists: ReadonlyMap<string, string>, xid: string, isCommitted: boolean) => Effect.Effect<void>
 }
@@ -95,12 +94,13 @@ const listen = Effect.fnUntraced(function* (sql: SqlClient.SqlClient, listener: 
   const skip: BeforeCommit.Step = Effect.succeed(undefined)
   yield* BeforeCommit.add(
     sql,
+    // The first listener reads the lists for all.
     Effect.suspend(() => ([...all][0] === listener ? readLists(sql, [...all]) : skip))
   )
   return (other: SqlClient.SqlClient) => Effect.suspend(() => (all.has(listener) ? readLists(other, [listener]) : skip))
 })
 
-/** The changes in a transaction's list, in the order of the rules. */
+/** The changes in a transaction's list, which is a series of `,[rule, id, data]`, in the order of the rules. */
 const changesOf = (list: string, targets: ReadonlyArray<Target>): ReadonlyArray<OwnChange> => {
   const listed: ReadonlyArray<Listed> = JSON.parse(`[${list.slice(list.indexOf(",") + 1)}]`)
   return targets.flatMap((target) => {
@@ -111,10 +111,7 @@ const changesOf = (list: string, targets: ReadonlyArray<Target>): ReadonlyArray<
   })
 }
 
-/**
- * Applies the records of tracked transactions until the scope closes. Whatever it fails to do is left to the loop that
- * drains the outbox.
- */
+/** Applies the records of tracked transactions until the scope closes. What fails is left to the polls. */
 export const start = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<Outboxes.Outbox["beforeCommit"], never, Scope.Scope> {
@@ -126,10 +123,7 @@ export const start = Effect.fnUntraced(function* (
       false
     )
 
-  /**
-   * Runs the effect that applies a rule's records, and tells whether the cache could be reached. Unless `isFinal`, the
-   * records stay in the table, to be applied again.
-   */
+  /** Applies one rule's records, and says whether the cache was reached. Unless `isFinal`, they stay in the table. */
   const settle = Effect.fnUntraced(function* (
     { own, target }: OwnChange,
     applying: Effect.Effect<Outcome>,
@@ -146,22 +140,15 @@ export const start = Effect.fnUntraced(function* (
   const onUnapplied = (xid: string, isCommitted: boolean, queues?: ReadonlyArray<string>) =>
     isCommitted ? Effect.sync(() => stuck.add(StuckRecords.rangeOf([xid]), queues)) : Effect.void
 
-  /**
-   * Applies the records of a transaction that has ended. If its commit has failed, the records stay, since the commit
-   * may still happen.
-   */
+  /** Applies an ended transaction's records. They stay in the table if its `COMMIT` failed, as it may yet commit. */
   const applyLists = Effect.fnUntraced(function* (
     lists: ReadonlyMap<string, string>,
     xid: string,
     isCommitted: boolean
   ) {
     yield* watch.used
-    if (
-      watch.candidateSchemas.some(
-        (candidateSchema) => candidateSchema !== watch.current().schema && lists.get(candidateSchema)
-      )
-    )
-      yield* watch.checkIfChanged
+    const hasMoved = watch.candidateSchemas.some((schema) => schema !== watch.current().schema && lists.get(schema))
+    if (hasMoved) yield* watch.checkIfChanged
     const list = lists.get(watch.current().schema)
     if (!list) return isCommitted ? yield* withoutRecords : undefined
     if (list.startsWith(tooMany)) return yield* Outboxes.afterWrite(waitFrom(Number(xid)), isCommitted)

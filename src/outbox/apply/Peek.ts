@@ -1,17 +1,14 @@
 /**
  * A peek is one query that reads the change records (the triggers' log of changed rows) of all rules, which map tables
  * to cache entries, by the primary key. A cursor names the transactions that may still have records: all ids from
- * `from` on, and the single ids in `open`. A record's id follows from its transaction's id, so a cursor is a few ranges
- * of ids, whatever the number of rules.
+ * `from` on, and the single ids in `open`. A record's id is a negative number that is computed from its transaction's
+ * id, and falls as that rises. So a cursor is a few ranges of record ids, whatever the number of rules.
  */
 
 import * as Names from "../declare/Names.ts"
 import type * as Cursor from "./Cursor.ts"
 
-/**
- * The most records that a usual peek reports. If it finds more, the caller discards the list and searches queue by
- * queue.
- */
+/** The most records that a usual peek reports. If it finds more, the caller searches queue by queue instead. */
 export const maxRecords = 200
 
 export interface Extent {
@@ -30,9 +27,7 @@ export interface PeekedRecord {
   readonly replicas: string | null
   /** The seconds since the record was written. Only polls fetch this member. */
   readonly age?: number
-  /**
-   * What is needed to apply and delete the record. Only writers fetch this member, for the records that they may take.
-   */
+  /** What is needed to apply and delete the record. Only writers fetch it, for the records that they may take. */
   readonly content?: Readonly<Record<"id" | "noted" | "data", string>> | null
 }
 
@@ -52,7 +47,7 @@ const [lowestId, highestId] = [-(2n ** 63n), 2n ** 63n - 1n]
 /**
  * The ranges of record ids that a cursor covers, as the parameter `$1` of {@link query}. The second range has the
  * positive ids, which come from the table's sequence and belong to records that a migration has written. Such ids say
- * nothing about a record's transaction.
+ * nothing about a record's transaction. A `place` is a single transaction id, whose range the query computes.
  */
 export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   JSON.stringify([
@@ -77,9 +72,7 @@ export const content = "json_build_object('id', note.id::text, 'noted', noted, '
 /** An expression for a record's `age`. */
 export const age = "date_part('epoch', clock_timestamp() - noted)"
 
-/**
- * An expression for the JSON of a {@link PeekedRecord}, with expressions for the optional members that it is to have.
- */
+/** An expression for the JSON of a {@link PeekedRecord}. `more` has the expressions for its optional members. */
 export const json = (more: { readonly age?: string; readonly content?: string }): string => {
   const members = { rule: "rule", xid: "xid", size: "size", postponed: "postponed", replicas: "replicas", ...more }
   return `json_build_object(${Object.entries(members).map(([name, value]) => `'${name}', ${value}`)})`

@@ -18,8 +18,8 @@ import * as Peek from "./Peek.ts"
 const signature = "(text, text, text, text, text)"
 
 /**
- * The function's definition, without its name. It gives a query's row as JSON, and runs with its caller's rights. Its
- * settings keep a plan that was made for an empty table from scanning a backlog.
+ * The function's definition, without its name. It has a branch for each query, gives that query's row as JSON, and runs
+ * with its caller's rights. Its settings keep a plan that was made for an empty table from scanning a backlog.
  */
 const definitionIn = (schema: string) => {
   const form = {
@@ -78,10 +78,7 @@ const rowOf = ({ answer, epoch }: Answer) => Object.assign(JSON.parse(answer), {
 
 export const make = (session: Session, installation: () => Installation): Run => {
   const names = new Map<string, string>()
-  /**
-   * The catalog's hash when the function was refused and the plain query worked. The function is not called again until
-   * the catalog changes.
-   */
+  /** The catalog's hash when the function was refused but the plain query worked. It is retried after a change. */
   let refusedAt: string | undefined
   return (query, [first = "", second = "", third = "", fourth = ""], fence, sendText) => {
     const { catalogHash, queryFunctions, schema, serverInfo } = installation()

@@ -3,6 +3,9 @@
  * writes a record for some changed rows, and to apply it is to invalidate their cache entries. A rule maps one table's
  * rows to entries, and rules are applied in the order of their list. A peek is one query that reads a few records of
  * all rules. A cursor names the transaction ids at which there may still be records.
+ *
+ * To **take** a record is to fetch it for applying, often under a short lease that keeps other processes away. A record
+ * that must be applied again is **postponed**, and one that would only fail again is rejected, or set aside.
  */
 import * as Effect from "effect/Effect"
 import type { Query, Session } from "../../tables/connection/Session.ts"
@@ -20,7 +23,7 @@ export interface PrimaryKey {
   readonly noted: string
 }
 
-/** A record by its key, with its queue. */
+/** A record's primary key, with the rule whose queue it is in. */
 export interface Listed extends PrimaryKey {
   readonly rule: string
 }
@@ -33,8 +36,8 @@ export interface ChangeRecord extends PrimaryKey {
 }
 
 /**
- * A record of this process's own transaction, as read from the setting in which the triggers list them. `rule` and
- * `data` are needed to identify it, since `RESET ALL` empties that list, and the ids then repeat.
+ * A record that its own transaction has read before the commit, from the setting in which the triggers list them. That
+ * list lacks `noted`, and its ids repeat after a `RESET ALL`, so `rule` and `data` help to identify the record.
  */
 export interface Own {
   readonly id: string
@@ -42,10 +45,7 @@ export interface Own {
   readonly data: unknown
 }
 
-/**
- * A rule's queue of new records, or its queue of postponed records. They are separate so that neither starves the
- * other.
- */
+/** A rule's queue of new records, or that of its postponed ones. They are separate so that neither starves. */
 export interface Queue {
   readonly rule: string
   readonly isPostponed: boolean
@@ -59,10 +59,7 @@ export interface RecordUpdate extends Listed {
   readonly error: string | undefined
 }
 
-/**
- * The first record in one of a cursor's ranges: its position in the queue, its transaction's id, and its age in
- * seconds.
- */
+/** The first record in one of a cursor's ranges, with its position in the queue, and its age in seconds. */
 export interface Head {
   readonly position: number
   readonly xid: number
@@ -75,9 +72,7 @@ export interface Head {
 export interface QueueRange extends Queue {
   readonly cursor: Cursor.Cursor
   readonly before?: number | undefined
-  /**
-   * If this is given, a postponed record counts only if its transaction has at least this id and no replica lacks it.
-   */
+  /** With this, a postponed record counts only if its transaction's id is at least this, and no replica lacks it. */
   readonly since?: number | undefined
 }
 
@@ -109,9 +104,7 @@ export interface VersionedSnapshot {
   readonly epoch?: string | undefined
 }
 
-/**
- * How many records a query has written. It may have left all alone if its `epoch` is not the one that it was made for.
- */
+/** How many records a query has changed. It changes none if the database's `epoch` is not the expected one. */
 export interface Fenced {
   readonly count: number
   readonly epoch: string | undefined
@@ -120,9 +113,7 @@ export interface Fenced {
 export interface PeekResult extends VersionedSnapshot {
   /** The records that the query has found, or undefined if they were too many or it may have missed some. */
   readonly seen: ReadonlyArray<Peek.PeekedRecord> | undefined
-  /**
-   * The records that the peek has taken. It takes all records of a transaction or none, which keeps the rules' order.
-   */
+  /** The records that the peek has taken: all of a transaction or none, which keeps the rules' order. */
   readonly taken: ReadonlyArray<Taken>
 }
 
@@ -134,10 +125,7 @@ export interface Heads extends VersionedSnapshot {
 export interface Taken extends ChangeRecord, Listed {
   /** The id of the record's transaction. */
   readonly xid: string
-  /**
-   * Whether the record's transaction has a postponed record of an earlier rule, after which this record must be applied
-   * again.
-   */
+  /** Whether its transaction has a postponed record of an earlier rule. It must be applied again after that one. */
   readonly isOutOfOrder: boolean
   /** Whether the record was taken without a lease, so that another process may take it too. */
   readonly isUnleased?: boolean
@@ -171,7 +159,7 @@ export interface Records {
     from: number,
     before: number | undefined
   ) => Query<Batch>
-  /** Reads these rules' records from the transaction id `since` on, leased or not. If they are many, it gives none. */
+  /** Reads these rules' records from the transaction id `since` on, leased or not. Undefined means too many. */
   readonly read: (
     rules: ReadonlyArray<string>,
     since: number
@@ -184,16 +172,13 @@ export interface Records {
   readonly keep: (records: ReadonlyArray<RecordUpdate>) => Query<Fenced>
 }
 
-/** A text that tells a record from all others. */
+/** A record's primary key as a text, for maps and sets. */
 export const nameOf = ({ id, noted }: PrimaryKey): string => `${id} ${noted}`
 
 export const rowsOf = (data: unknown): ReadonlyArray<string> =>
   (Array.isArray(data) ? data : [data]).map((row) => JSON.stringify(row))
 
-/**
- * The statement that makes the rejected records of some rules due again. The parameter is a JSON array of the rules'
- * names.
- */
+/** Makes the rejected records of some rules due again. The parameter is a JSON array of the rules' names. */
 export const retryRejected = (schema: string): string =>
   `update ${Names.records(schema)} set due = now(), error = null
    where error is not null and rule in (select jsonb_array_elements_text($1::text::jsonb))`
@@ -291,7 +276,7 @@ const takeable = (seen: ReadonlyArray<Peek.PeekedRecord>, span: XidRange) => {
   return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !blocked.has(xid))
 }
 
-/** Makes the queries for the outbox in `schema`. `coarseVersion` is the SQL for the field of that name. */
+/** Makes the queries for the outbox in `schema`. `coarseVersion` is the SQL for that of {@link VersionedSnapshot}. */
 export const make = (
   query: Session,
   { schema, standing }: Pick<Installation, "schema" | "standing">,
@@ -310,6 +295,7 @@ export const make = (
       const variant = { ...extent, schema, coarseVersion, fence, isRepeatableRead: query.isRepeatableRead() }
       return query.autocommit<Row<"seen" | "taken" | "gone">>(FrequentQueries.texts[name](variant), ...parameters)
     }
+    // The function in the database has the usual limit built in.
     return extent.limit === Peek.maxRecords ? byFunction(name, parameters, fence, sendText) : sendText()
   }
 

@@ -21,11 +21,12 @@ export type CheckReplicas = (
   isUrgent: boolean
 ) => Effect.Effect<(key: PrimaryKey) => string>
 
+/** What a replica counts as having if it has not answered. It is told from an empty answer by its identity. */
 const nothing: ReadonlySet<string> = new Set()
 
 /**
  * Makes the function that asks one replica. A replica whose last answer is overdue or has failed is suspect: it gets
- * one query at a time, and callers wait for it no longer than `timeLimits.replica`.
+ * one query at a time, and no caller waits for it longer than `timeLimits.replica`.
  */
 const checkerOf = (replica: () => Records, index: number, health: Health, scope: Scope.Scope) => {
   let isSuspect = false

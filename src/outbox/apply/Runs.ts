@@ -17,12 +17,12 @@ import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import type { Run } from "./CatchUp.ts"
 
 /**
- * After how many milliseconds a further run may start beside a slow one. That may have a large change to apply, or wait
- * for a server of the cache that the next writer does not need.
+ * After how many milliseconds a further run may start beside a slow one. The slow run may have a large change to apply,
+ * or wait for a cache server that the next writer does not need.
  */
 const headStart = 100
 
-/** How often the writers who had to queue are looked after, in milliseconds. */
+/** How often to check whether the queued writers' run can start, or their wait has timed out, in milliseconds. */
 const checkInterval = 25
 
 export const queryFailed = "a query has failed, and the log says why"
@@ -53,7 +53,7 @@ interface SharedRun extends Run {
 
 const emptyRun = (): SharedRun => ({ since: Infinity, writers: new Set() })
 
-/** Ends the waits of those writers of a run who have joined it before a time. */
+/** Ends the waits of a run's writers who joined it before the time `before`. A `reason` says why the run gave up. */
 const release = ({ writers }: SharedRun, reason: string | undefined, before = Infinity) => {
   for (const writer of writers) {
     if (writer.joinedAt >= before) return
@@ -94,6 +94,7 @@ export const make = Effect.fnUntraced(function* ({
     run.fiber = AsyncContext.outside(() => runFork(Effect.interruptible(work)))
   }
 
+  /** The runs with waiting writers that the database has not answered yet. */
   const unanswered = () =>
     [...running, next].filter(({ unapplied, writers }) => unapplied === undefined && writers.size > 0)
 

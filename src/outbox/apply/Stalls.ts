@@ -17,7 +17,7 @@ import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 const ticks = 10
 
 export interface Stalls {
-  /** Starts the timer, which runs for as long as queries are pending. */
+  /** Starts the timer, which then runs for as long as queries are pending. */
   readonly watch: Effect.Effect<unknown>
   readonly isStalled: () => boolean
 }
@@ -26,7 +26,7 @@ export const make = Effect.fnUntraced(function* (
   session: Pick<Session, "unanswered">
 ): Effect.fn.Return<Stalls, never, Scope.Scope> {
   const isWatched = yield* Latch.make(false)
-  /** For each of the last ticks, the oldest first, whether a query from before it is still unanswered. */
+  /** For each of the last ticks, the oldest first: tells whether a query from before that tick is still unanswered. */
   const tests: Array<() => boolean> = Array.from({ length: ticks + 1 }, () => () => false)
   yield* Effect.gen(function* () {
     const isUnanswered = yield* Effect.andThen(isWatched.await, Effect.sync(session.unanswered))

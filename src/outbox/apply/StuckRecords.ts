@@ -1,11 +1,12 @@
 /**
  * Keeps old values from being served while a table's invalidations are stuck. Triggers write a change record for
- * changed rows, and it is stuck if its writer has returned before the rows' entries were invalidated, or the cache has
- * refused that. This process's reads that depend on such a table (one of `Outbox.table`) then miss: its tags are listed
- * in `PendingRemovals`, which reads consult. The entries stay in the cache, and the retries are left to the polls.
+ * changed rows, and a record is stuck if the writer's call has returned before the rows' entries were invalidated, or
+ * the cache could not be reached. This process's reads that depend on such a table (one of `Outbox.table`) then miss:
+ * its tags are listed in `PendingRemovals`, which reads consult. The entries stay in the cache, and the retries are
+ * left to the polls.
  *
- * Any process may apply the records, so only the database can tell when that has happened. It is asked about a range of
- * transactions, so that neither an earlier backlog nor later writes keep the misses going.
+ * Any process may apply the records, so only the database can tell when that has happened. The question covers only the
+ * stuck range of transactions, so that neither an earlier backlog nor later writes prolong the misses.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -17,6 +18,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Later from "../../core/runtime/Later.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import type { Query } from "../../tables/connection/Session.ts"
+import { isTable } from "../../tables/declare/DeclaredTable.ts"
 import { describe, named, type Rule } from "../../tables/declare/Rule.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
 import type { Health } from "../check/Health.ts"
@@ -30,7 +32,7 @@ export interface Settings {
   /** The tables and rules of `Outbox.layer`, each with the name of its queue of records. */
   readonly rules: ReadonlyArray<Rule>
   readonly cache: ClientContext
-  /** Asks the database about a range for each queue. An answer that does not count is undefined. */
+  /** Asks which queues have unapplied records in their ranges. It gives undefined if the server may have changed. */
   readonly unapplied: (ranges: ReadonlyMap<string, XidRange>) => Query<Unapplied | undefined>
   readonly health: Health
 }
@@ -58,7 +60,7 @@ const hull = (one: XidRange, other = one): XidRange => ({
   before: Math.max(endOf(one), endOf(other))
 })
 
-/** Makes the list of stuck records, which hides their tables until the scope closes at the latest. */
+/** Makes the list of stuck records. Reads of their tables miss until they are applied, or the scope closes. */
 export const make = Effect.fnUntraced(function* ({
   cache,
   health,
@@ -66,8 +68,8 @@ export const make = Effect.fnUntraced(function* ({
   unapplied
 }: Settings): Effect.fn.Return<StuckRecords, never, Scope.Scope> {
   const unsent = PendingRemovals.of(cache)
-  const tables = rules.filter(({ kinds }) => kinds !== undefined)
-  /** Each report replaces a table's state, so that a query which began before the report cannot end it. */
+  const tables = rules.filter(isTable)
+  /** Each `add` replaces a table's state, so that the answer to a query from before it cannot unstick the table. */
   const stuck = new Map<Rule, { range: XidRange; readonly sender: PendingRemovals.Sender }>()
   const hasStuck = yield* Latch.make(false)
   let isClosed = false

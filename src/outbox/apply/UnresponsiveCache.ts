@@ -29,7 +29,7 @@ const pause = 50
 /** How many keys a probe reads. Each probe after an answered one has other keys, so that they reach all servers. */
 const keysOfProbe = 16
 
-/** How often a waiting writer looks whether it is in the way, in milliseconds. No pool announces a queued caller. */
+/** How often a waiting writer checks for callers that need its connection, in milliseconds. No pool signals that. */
 const checkInterval = 10
 
 const reasons = {
@@ -51,6 +51,7 @@ export const make = Effect.fnUntraced(function* (
   /** Why the last writer has given way, until that is logged. */
   let unlogged: string | undefined
 
+  // Only the back end for Redis has `takesLeases`.
   const onRedis = distinct.filter((backend) => backend.takesLeases !== undefined)
   const scope = yield* Effect.scope
   let [removedAt, isRemoving] = [Number.NEGATIVE_INFINITY, false]
@@ -92,7 +93,7 @@ export const make = Effect.fnUntraced(function* (
     if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its invalidations", reason)
   }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
-  /** Joins a wait, unless there is a reason to give way first. The wait then goes on without its writer. */
+  /** Runs a writer's wait, but returns early once `reasonAfter` gives a reason. The wait goes on in the background. */
   const joinOrGiveWay = Effect.fnUntraced(function* (wait: Wait, reasonAfter: (waited: number) => string | undefined) {
     const waiting = yield* Fibers.forkNow(wait)
     for (let waited = 0; ; waited += checkInterval) {
@@ -105,9 +106,10 @@ export const make = Effect.fnUntraced(function* (
     }
   })
 
-  /** Whether a writer has waited in vain during this stall. Until then, only one slow query may be stalled. */
+  /** Whether a writer has waited `pause` during this stall. Until then, the stall may be just one slow query. */
   let hasStalledWriter = false
 
+  // `hasQueue`: another caller needs the writer's connection. `hasTransaction`: a transaction may await the writer.
   return (wait, hasQueue, hasTransaction) => {
     const reasonAfter = (waited: number) => {
       hasStalledWriter = stalls.isStalled() && (hasStalledWriter || waited >= pause)

@@ -14,10 +14,7 @@ import * as CatchUp from "./CatchUp.ts"
 import * as Runs from "./Runs.ts"
 import type { StuckRecords } from "./StuckRecords.ts"
 
-/**
- * How many writers each get a run at once. Two can use the outbox's two connections while the third waits for the
- * cache.
- */
+/** How many runs start at once. Two can use the outbox's two connections while the third waits for the cache. */
 const concurrency = 3
 
 const message = "a writer has not waited for its invalidations, which are left to the next poll"
@@ -40,7 +37,7 @@ export const make = Effect.fnUntraced(function* (
 
   const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)
   const execute = (waitsForAll: boolean) => {
-    // Reads that follow `awaitApplied` hit again at once. A writer does not wait for that further query.
+    // `awaitApplied` also unsticks tables, so that the next reads hit. A plain writer does not wait for that query.
     const applied = waitsForAll ? Effect.as(stuck.check, undefined) : Effect.succeed(undefined)
     const onEnd = (reason: string | undefined): Outboxes.Wait =>
       reason === undefined ? applied : giveUp(reason, health.warn(message, reason))
@@ -49,6 +46,7 @@ export const make = Effect.fnUntraced(function* (
         giveUp(Runs.queryFailed, health.failed(message, cause))
       )
   }
+  /** The runs that wait for all transactions, and those that wait only for a writer's recent ones. */
   const all = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
   const recent = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
 
@@ -59,6 +57,7 @@ export const make = Effect.fnUntraced(function* (
     })
     return {
       wait: Effect.map(withoutRestart, (reason) => {
+        // Reads that share one check for writes, in `NearCache.together`, must check again after this write.
         ReadGroups.restartAll()
         return reason
       }),

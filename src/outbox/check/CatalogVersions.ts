@@ -1,7 +1,7 @@
 /**
  * SQL expressions by which a running `Outbox.layer` learns at once that a migration has moved, upgraded or replaced its
  * outbox: the table in which triggers record changed rows, and the trigger function of each rule (a watched table's
- * mapping to cache entries). They need no rights.
+ * mapping to cache entries). They need no rights. `option` is the user's option `schema`.
  */
 
 import { array, identifier, literal } from "../../tables/declare/Quote.ts"

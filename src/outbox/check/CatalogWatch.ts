@@ -33,22 +33,19 @@ export interface CatalogWatch {
   readonly current: () => Installation.Installation
   /** The schemas that the outbox may be in. */
   readonly candidateSchemas: ReadonlyArray<string>
-  /**
-   * The expression of `CatalogVersions.coarseWithStartTime`, by which a query on the records notices a migration or
-   * another server.
-   */
+  /** The SQL expression by which a query on the records notices a migration, a restart or another server. */
   readonly coarseVersion: () => string
   /** Reads the installation at once. */
   readonly check: Query<void>
-  /** The same, and announces that this layer deletes records of these queues, if its cache owns them. */
+  /**
+   * The same, and announces in the database that this layer deletes records of these queues, if its cache owns them.
+   */
   readonly checkAndTake: (queues: ReadonlyArray<string>) => Query<void>
   /** Reads the installation at once, unless it has this epoch, a number that grows with each change of an owner. */
   readonly checkEpoch: (epoch: string | undefined) => Query<void>
   /** Reads the installation at once if the server is another, or a migration has moved or replaced the outbox. */
   readonly checkIfChanged: Query<void>
-  /**
-   * Reports that the layer has used the database, which is therefore awake. Periodic checks run only after such a use.
-   */
+  /** Reports that the layer has used the database, which is thus awake. Periodic checks run only after such a use. */
   readonly used: Effect.Effect<unknown>
   /**
    * Reports a load that reads a table of `Outbox.table`. If another cache owns a queue, its table is not cached here,

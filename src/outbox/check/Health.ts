@@ -20,13 +20,10 @@ import type { Installation } from "./Installation.ts"
 /** The shortest pause between two checks of the installation, in milliseconds. */
 export const checkInterval = 5000
 
-/** For how many milliseconds a change record that is lost or set aside keeps the alarm on, so that a scrape sees it. */
+/** For how many milliseconds a change record that is lost or rejected keeps the alarm on, so that a scrape sees it. */
 const alarmTime = 60_000
 
-/**
- * A process still reports a lost record from up to this many milliseconds ago, since no process may have been running
- * when the record was lost.
- */
+/** A lost record is reported for this many milliseconds, since no process may have been running when it was lost. */
 const lossReportWindow = 86_400_000
 
 export interface Health {
@@ -38,9 +35,9 @@ export interface Health {
   readonly failed: (message: string, cause: Cause.Cause<unknown>, subject?: string) => Effect.Effect<void>
   /** Logs a message at most once a minute for each `subject`, such as a table or a node that only the detail names. */
   readonly warn: (message: string, detail: unknown, subject?: string) => Effect.Effect<void>
-  /** Tells a listener whenever changes are set aside, in place of an earlier listener. */
+  /** Sets the one listener that is called whenever records are rejected, because they would only fail again. */
   readonly onRejected: (listener: () => void) => void
-  /** Makes all rules unhealthy for as long as a condition holds, in place of an earlier condition. */
+  /** Sets the one further condition under which all rules are unhealthy. */
   readonly unhealthyWhile: (condition: () => boolean) => void
   /** Keeps the gauges up to date until it is interrupted. */
   readonly watch: Effect.Effect<never>
@@ -71,6 +68,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     const now = () => Fibers.now(clock)
     const queues = new Map(
       rules.map((rule) => {
+        // Only a rule of `Outbox.table` has `kinds`. All such rules of one table share a queue, and so their metrics.
         const queue = rule.kinds === undefined ? rule.name : Names.queue(rule.name)
         return [queue, { ...metricsOf(queue), subject: describe(rule) }]
       })
@@ -93,9 +91,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     const [warn, alarm] = [throttled(Effect.logWarning), throttled(Effect.logError)]
     const raise = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
 
-    /**
-     * Updates the gauges. The time by which a poll is overdue counts as lag, since a record may have waited that long.
-     */
+    /** Updates the gauges. The time by which a poll is overdue counts as lag, as a record may have waited that long. */
     const publish = Effect.fnUntraced(function* (at: number) {
       const mayBeHealthy = !isUnhealthy()
       for (const [rule, { healthy, lag, subject }] of queues) {

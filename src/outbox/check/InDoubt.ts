@@ -1,12 +1,12 @@
 /**
  * Follows the in-doubt transactions: those whose trigger may have failed to write a change record, by which the outbox
  * learns of a changed row. A trigger reports such a loss at once, but the change becomes visible only at its commit, so
- * a load in between caches the old row again. The loss does not say whose it is. So every transaction that is open when
- * a check finds it is in doubt, and the tables' cache entries are invalidated whenever one ends.
+ * a load in between caches the old row again. The report does not name its transaction. So every transaction that is
+ * open when a check finds it is in doubt, and the tables' cache entries are invalidated whenever one ends.
  *
  * Say a snapshot lists 90 as open and ends at 100, while the ids up to 101 are assigned. Then 90, 100 and 101 are in
- * doubt: a snapshot lists no id beyond the last that has ended. They are just the open ids below 102, so that number
- * stands for them, and their count falls whenever one ends. A long transaction only keeps the count above 0.
+ * doubt: a snapshot lists no id beyond the last that has ended. They are exactly the open ids below 102, so only that
+ * bound and their count are kept. The count falls whenever one ends. A long transaction only keeps the count above 0.
  */
 import * as Effect from "effect/Effect"
 import type { Query } from "./LostCommits.ts"

@@ -36,7 +36,7 @@ type Name = keyof typeof baseFields | keyof typeof restartStableFields
 /** What a server has said of itself. A field is absent if the server refuses it or has none. */
 export type ServerInfo = { readonly [Field in Name]?: string }
 
-/** Reads the text of a {@link WithServerInfo}'s expression. */
+/** Parses the result of the SQL expression that {@link WithServerInfo} provides. */
 export const parseServerInfo = (text: string): ServerInfo => JSON.parse(text)
 
 /** A text that tells a database from all others, for as long as its server runs. Tables' fingerprints include it. */
@@ -54,8 +54,8 @@ export interface Observation {
 }
 
 /**
- * Whether nobody can have read the `earlier` database once the `later` one was there. That is so if they are the same,
- * or if the server was started anew at its address. Otherwise they may have run side by side.
+ * Whether the `earlier` database was gone by the time the `later` one appeared. That is so if they are the same, or if
+ * the server was started anew at its address. Otherwise they may have run side by side.
  */
 export const isSuccessor = (earlier: Observation, later: Observation): boolean => {
   const [one, other] = [earlier.serverInfo, later.serverInfo]

@@ -40,9 +40,7 @@ const mayBeSame = (one: string, other: string) => {
   )
 }
 
-/**
- * Lists the database until the scope closes. It returns the function to call after each periodic check of the server.
- */
+/** Registers the database until the scope closes. Call the result after each periodic check of the server. */
 export const register = Effect.fnUntraced(function* ({
   backend,
   health,
@@ -54,7 +52,7 @@ export const register = Effect.fnUntraced(function* ({
   let formerId: string | undefined
   /** The tables with entries of another database since the last check. */
   const foreignTables = new Set<string>()
-  /** The number of checks under the current id that have followed such an entry. */
+  /** How many checks under the current id have found `foreignTables` non-empty. The second one warns. */
   let findings = 0
   const database = {
     tables: new Set(

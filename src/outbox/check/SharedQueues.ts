@@ -1,8 +1,9 @@
 /**
  * Finds the other tables whose triggers log their changed rows to the same queue as a rule's. A rule is what
- * `Outbox.rule` makes (a plain rule) or `Outbox.table` (a declared table). Queues are shared when tables of the same
- * name are in different schemas, because a queue's name does not say which one the `search_path` has found. Each record
- * is applied only once, so a program with the other table and another cache would discard this program's records.
+ * `Outbox.rule` makes (a plain rule), or `Outbox.table` (a declared table, which has `kinds`). Queues are shared when
+ * tables of the same name are in different schemas, because a queue's name does not say which one the `search_path` has
+ * found. Each record is applied only once, so a program with the other table and another cache would discard this
+ * program's records.
  */
 import { quoted } from "../../core/model/shown.ts"
 import { array, identifier, literal } from "../../tables/declare/Quote.ts"

@@ -2,14 +2,16 @@
  * Keeps the cached values of declared tables (those of `Outbox.table`) from going stale when the catalog shows a
  * problem. Triggers write a change record for each changed row. A load may depend on a table only if its triggers work
  * and no other program takes its records, and on a column only if its type is of the declared kind, such as
- * `"integer"`. A table's entries are invalidated whenever a change may have left no record, and
- * `fingerprints/RuleFingerprints.ts` does the like for `Outbox.rule`. "The layer" is the running `Outbox.layer`.
+ * `"integer"`. Whenever a change may have left no record, the `Reconciler` invalidates the table's entries, and
+ * `RuleFingerprints` those of `Outbox.rule`. Both get each periodic check of the catalog by the running `Outbox.layer`,
+ * "the layer".
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Backend } from "../../core/backend/Backend.ts"
 import { quoted } from "../../core/model/shown.ts"
 import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
+import { isTable } from "../../tables/declare/DeclaredTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as Secrets from "../../tables/declare/Secrets.ts"
 import * as Names from "../declare/Names.ts"
@@ -34,10 +36,7 @@ export interface Settings {
 }
 
 export interface TrustedTables extends Pick<Reconciler.Reconciler, "start"> {
-  /**
-   * The tables whose changes reach the cache, or all, each with the columns by which a load can depend on only some
-   * rows.
-   */
+  /** The cacheable tables, or all, each with the columns by which a load can depend on only some rows. */
   readonly tables: (includesUncached?: boolean) => ReadonlyMap<string, ReadonlySet<string>>
   readonly onChecked: (installation: Installation) => Effect.Effect<void>
 }
@@ -59,9 +58,7 @@ const cachedOf = (rules: ReadonlyArray<Rule>, installation: Installation) =>
     installation
   )
 
-/**
- * The warnings about columns that seem to hold secrets. A column gets one warning, however many declarations name it.
- */
+/** The warnings about columns that seem to hold secrets: one for a column, however many declarations name it. */
 const exposedSecretWarnings = (rules: ReadonlyArray<Rule>) =>
   new Set(
     rules.flatMap((rule) =>
@@ -126,7 +123,7 @@ export const make = Effect.fnUntraced(function* ({
   rules: all,
   trustsRestarts
 }: Settings): Effect.fn.Return<TrustedTables, never, Scope.Scope> {
-  const rules = all.filter(({ kinds }) => kinds !== undefined)
+  const rules = all.filter(isTable)
   yield* advise(rules, installation)
   yield* warnOfChanges(all, installation)
   const { serverInfo } = installation
@@ -137,11 +134,11 @@ export const make = Effect.fnUntraced(function* ({
   let [latest, tables] = [unlessSettled(installation), cachedOf(rules, installation)]
   const tableStates = tableStatesOf(rules, latest, trustsRestarts)
   const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
-  const others = all.filter(({ kinds }) => kinds === undefined)
+  const plainRules = all.filter((rule) => !isTable(rule))
   const ofRules =
-    others.length === 0
+    plainRules.length === 0
       ? undefined
-      : yield* RuleFingerprints.make({ backend, health, installation, rules: others, trustsRestarts })
+      : yield* RuleFingerprints.make({ backend, health, installation, rules: plainRules, trustsRestarts })
   const onChecked = (found: Installation) =>
     Effect.suspend(() => {
       const checked = unlessSettled(found)

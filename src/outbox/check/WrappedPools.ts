@@ -2,7 +2,8 @@
  * Notices that a pool that the user has wrapped with `Outbox.driver` writes to another database than the one that
  * `Outbox.layer` watches, such as a copy, or the old server after a failover. It looks for the pool's backends among
  * those of the layer's database, and so sends nothing on the application's connections. A pooler makes up the ids of
- * backends, so a pool that seems to be behind one is left alone.
+ * backends, so a pool that seems to be behind one is left alone. A `Writer` is such a wrapped pool, and a backend is a
+ * server process of PostgreSQL.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -24,7 +25,7 @@ export interface Settings {
   readonly identity: () => string
 }
 
-/** What a layer knows of a pool. */
+/** The result of a layer's searches for one pool's backends. */
 interface Finding {
   /** The backends that the last search has found, and the database that it has searched. */
   readonly found: ReadonlyArray<number>
@@ -105,7 +106,7 @@ export const make = Effect.fnUntraced(function* (
   })
 
   yield* Effect.all([isDue.await, Effect.sleep(checkInterval / 2), isDue.close, search]).pipe(
-    // The polls report a database that does not answer.
+    // SQLSTATE class 42 means that the role may not search. Other failures are reported by the outbox's polls.
     Effect.catch((error) =>
       Effect.sync(() => {
         isForbidden = hasCode(error, /^42/)

@@ -55,7 +55,7 @@ export const make = Effect.fnUntraced(function* (shared: Pool): Effect.fn.Return
     })
   }
 
-  /** Lends a connection to the waiting queries in turn. One that fails may have broken it, and is the last. */
+  /** Lends a connection to the waiting queries in turn. It stops after a query that fails, which may have broken it. */
   const lend = Effect.fnUntraced(function* (connection: Connection, first: Waiter | undefined) {
     for (const waiter of [first, ...waiters]) {
       if (waiter === undefined || !waiters.delete(waiter)) continue

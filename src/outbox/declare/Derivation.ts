@@ -3,7 +3,8 @@
  * those that it has declared with `Outbox.reads`. So a forgotten table or a wrong `where` leaves no old value in the
  * cache. A load that cannot be observed or planned depends only on what it has declared, and one that declares no table
  * is left to its other invalidations. A load is not stored if it got an answer from a `RequestResolver`'s batch whose
- * statements it could not observe. An audit, which checks loads for undeclared reads, gets the findings too.
+ * statements it could not observe. An audit, which checks loads for undeclared reads, gets the findings too. A load is
+ * a run of a store's function.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -39,6 +40,7 @@ const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): De
   doubt: refusal === undefined || certain.includes(refusal.reason) ? undefined : refusal.message
 })
 
+/** Runs a load while its statements are recorded. With `addsRows`, the load then depends on the derived rows. */
 const observer: DerivedRows.Observer = (load, addsRows, effect) =>
   Effect.suspend(() => {
     const { context } = load.backend
@@ -47,9 +49,9 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
     const [recording, begun] = [new Recording([]), Array.from(outboxesOf(context), (begin) => begin())]
     return Effect.flatMap(Effect.exit(Observe.statements(load, recording, effect)), (exit) => {
       const [{ statements }, declared] = [recording, [...(load.tables ?? [])]]
-      // A plan might wait for the very connection that the transaction holds.
+      // Nothing is derived in a transaction, since `EXPLAIN` might wait for the very connection that it holds.
       const isInTransaction = recording.refusal?.reason === "transaction"
-      // A whole table covers its rows.
+      // The tables that the load has declared as a whole need no tags for single rows.
       const covered = new Set(load.wholeTables)
       let all: ReadonlyArray<Derive.Derived> | undefined
       const derived = Effect.suspend(() =>
@@ -71,7 +73,7 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
     })
   })
 
-/** The catalog is trusted for this many milliseconds. */
+/** The deriver reads the catalog again after this many milliseconds. */
 const refreshInterval = 1000
 
 export interface Options {
@@ -99,7 +101,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     ask: (text, ...parameters) =>
       Effect.map(query<{ answer: string }>(text, ...parameters), ([row]) => row?.answer ?? ""),
     planFunction: Names.planFunction(schema),
-    // A store's caller waits for the derivation.
+    // A store's caller waits for the derivation, so its queries wait only 100 ms for a connection.
     queueTime: 100,
     looksUpEachLoad: true
   })
@@ -121,7 +123,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   const begin = (): Derive.Finish => {
     const finish = deriver.begin()
     return (statements, covered) => {
-      // A test may have changed its schema a moment ago.
+      // An audit always reads the catalog, since a test may have changed its schema a moment ago.
       const isAudited = Audited.auditedOf(cache) !== undefined
       const isDue =
         RealTime.now() - refreshedAt > refreshInterval && (last === undefined || last.pollUnsafe() !== undefined)

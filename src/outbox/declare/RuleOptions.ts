@@ -132,6 +132,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
   }
   if (namespace !== undefined && typeof namespace !== "function")
     throw illegal(`namespace is a function of a row, not ${shown(namespace)}`)
+  // The store's namespaces, if the rule removes keys without saying in which namespace.
   const unnamed = keys !== undefined && namespace === undefined ? internals?.views : undefined
   if (unnamed?.rule === "required") throw illegal("its store demands a namespace, so it needs namespace: (row) => ...")
   // A rule gives the arguments of every cached function as a list.

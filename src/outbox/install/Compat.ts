@@ -22,9 +22,7 @@ export const leftoverTriggerFunctions = (option: string | undefined, rule: strin
 const has = (table: string, trigger: string) =>
   `exists (select from pg_trigger where tgrelid = ${table} and tgname = ${trigger})`
 
-/**
- * Expressions for a rule's table, the source of its function, the function's name in 0.2.0, and two triggers' names.
- */
+/** Expressions for a rule's table, its function's source, the function's name in 0.2.0, and two triggers' names. */
 type Inspected = Readonly<Record<"table" | "source" | "formerName" | "ofUpdate" | "ofMerge", string>>
 
 /**

@@ -20,6 +20,7 @@ import * as RecordsTable from "./RecordsTable.ts"
 import * as RuleFunction from "./RuleFunction.ts"
 import * as RuleTriggers from "./RuleTriggers.ts"
 
+/** A `DO` block with the variables of the steps: a rule's table, whether statement triggers can serve it, and a row. */
 const block = (code: string) =>
   `do ${dollarQuoted(`declare
   root regclass;
@@ -64,10 +65,7 @@ const statement = (
   })
 }
 
-/**
- * Creates the schema if it is missing. Everybody gets `USAGE` on the schema, as on `public`. The table has rights of
- * its own.
- */
+/** Creates the schema if it is missing. As on `public`, everybody gets `USAGE`. The table has its own rights. */
 const createSchema = (schema: string) => `
   if to_regnamespace(${literal(identifier(schema))}) is null then
     create schema ${identifier(schema)};
@@ -92,10 +90,7 @@ const remedyForDot = ({ schema, table }: Rule) => {
   return `Name the table ${JSON.stringify(after)}, and give ${JSON.stringify(before)} as the option schema`
 }
 
-/**
- * Checks a rule. A wrong column, or a missing right, fails the migration in its first step, when nothing is committed
- * yet.
- */
+/** Checks a rule, so that a wrong column or a missing right fails the migration before anything is committed. */
 const check = (schema: string, rule: Rule) => {
   const who = `GhostDB outbox: ${rule.kinds ? "Outbox.table" : `the rule ${identifier(rule.name)}`}`
   const subject = { who, table: literal(Names.table(rule)) }

@@ -33,9 +33,7 @@ export const create = (schema: string): string => `
     );
   end if;`
 
-/**
- * A query for the tables that `upgrade` must lock (see `LockRetries.Step`): the table of records, if it is out of date.
- */
+/** A query for the tables that `upgrade` must lock, for `LockRetries`: the table of records, if it is out of date. */
 export const locks = (schema: string): string => `
   select member, true as is_exclusive from to_regclass(${literal(Names.records(schema))}) as member
   where member is not null and to_regclass(${literal(Names.newRecordsIndex(schema))}) is null`

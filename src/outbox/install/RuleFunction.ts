@@ -37,9 +37,7 @@ export const tooMany = "*"
 const formats =
   "set timezone = 'UTC' set datestyle = 'ISO' set intervalstyle = 'postgres' set bytea_output = 'hex' set extra_float_digits = 1"
 
-/**
- * The types whose text depends on no setting. A function that records only such columns saves the cost of `formats`.
- */
+/** The types whose text depends on no setting. A function with only such columns saves the cost of `formats`. */
 const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpchar", "uuid", "bool"]
 
 const firstId = Names.firstId("txid_current()")
@@ -60,10 +58,7 @@ const openPacks = (rule: Rule) => {
             end || ${literal(` as r) as texts (${names})) as once) as packed group by pack`)};`
 }
 
-/**
- * The PL/pgSQL that opens the cursor `packs` for a table of `Outbox.table`. Its one row sums all changed rows up in a
- * single record.
- */
+/** The same for a table of `Outbox.table`. The cursor's one row sums all changed rows up in a single record. */
 const openSummary = (rule: Rule) => `
             open packs no scroll for execute ${summary(rule)};`
 

@@ -1,7 +1,7 @@
 /**
  * `PgCache`'s option `audit`, for tests: `Loads.ts` checks what each load (a run of a query's function) has read, and
- * `Hits.ts` compares each hit with fresh loads. A finding makes its read die, and the layer's end too, since a server
- * may have caught the first defect.
+ * `Hits.ts` compares each hit with fresh loads. A finding is a defect of its read. The layer dies with it again when it
+ * closes, since the program under test may have caught the first defect, as an HTTP server does.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -18,6 +18,10 @@ import * as Reports from "./Reports.ts"
 /** The defect at the layer's end lists at most this many findings. */
 const shownFindings = 10
 
+/**
+ * `sharesConnections` says whether the layer queries on the application's own connection, as with a PGlite.
+ * `hasDriverOption` says whether the layer was given a `driver`, instead of an SQL client of Effect.
+ */
 export const make = Effect.fnUntraced(function* (
   sharesConnections: () => boolean,
   isOnDriver: boolean
@@ -40,10 +44,13 @@ export const make = Effect.fnUntraced(function* (
       : Effect.flatMap(cache.log.mistake, (mistake) => raise(mistake && Reports.notCached(query.name, mistake)))
 
   return {
+    // The layer's query would wait for an open transaction on that connection, which may be waiting for this caller.
     mayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
     aroundLoad: (call, load, effect) => {
+      // A result from inside a transaction is never stored, so what it reads does not matter.
       if (!isChecked(call) || (Transaction.of(call.fiber.context) ?? DriverTransactions.of(call.fiber)) !== undefined)
         return effect
+      // Only a query with a `ttl` may read the clock.
       const checked = Effect.flatMap(Effect.exit(call.query.hasTtl ? effect : Dates.watch(load, effect)), (exit) =>
         Exit.hasInterrupts(exit)
           ? exit

@@ -1,7 +1,7 @@
 /**
- * Notices that a cached query's function, under the option `audit`, reads `Date.now()` or makes a `new Date()`, which
- * nothing shows but a patch of the global. The patch lasts while such a function runs, which is called a load. Drivers,
- * pools and loggers read the clock too, so only the program's own calls count.
+ * Under the option `audit`, notices that a load (a run of a cached query's function) calls `Date.now()` or `new
+ * Date()`. Only a patch of the global `Date` can show that, so one is in place while any such load runs. Drivers, pools
+ * and loggers read the clock too, so only the program's own calls count.
  */
 import * as Effect from "effect/Effect"
 import * as Callers from "../../tables/observe/Callers.ts"
@@ -13,13 +13,13 @@ const readers = new WeakSet<object>()
 /** Matches a frame of a library, of the runtime, or of this package's sources. */
 const foreign = /node_modules|\bnode:|\/src\/(?:core|cache|near|tables|pgcache|outbox)\//
 
-/** Matches a frame with a line and a column. Bun drops a frame that ends with a call, which may leave one of WebAssembly. */
+/** Matches a frame of a source file. Bun omits the frame of a tail call, which may leave one of WebAssembly on top. */
 const ofFile = /[\\/].*:\d+:\d+/
 
-/** In a bundle not even this file's frame matches, so a library's call would pass for the program's. */
+/** In a bundle, even this file's frame is no `libraryFrame`, so a library's call would pass for the program's. */
 const isBundled = (): boolean => !foreign.test(String(new Error().stack).split("\n")[1] ?? "")
 
-/** `patch` is the function that the clock's reader has called. */
+/** Flags the running loads if the program itself has called `patch`, the replacement of a function of `Date`. */
 const onRead = (patch: (...parts: never) => unknown): void => {
   const loads = Callers.loads().filter((load) => watched.has(load))
   if (loads.length === 0) return

@@ -25,7 +25,7 @@ import * as EffectSqlCopy from "./EffectSqlCopy.ts"
 
 export type Connections = Pick<Database, "pool" | "sharesConnections">
 
-/** What the layer was given. */
+/** The client or driver that the layer was given. */
 interface Given extends Connections {
   readonly isOfApplication: () => boolean
   readonly isPGlite: boolean
@@ -38,7 +38,7 @@ const ofDriver = (driver: Database): Given => {
   return { ...driver, isOfApplication: () => isWrapped(driver.id), isPGlite: "exec" in driver.id, copy }
 }
 
-/** Nothing tells whether a client of Effect was made for the layer. If so, it stays unused, and opens no connection. */
+/** A client of Effect is always copied. One that was made just for the layer stays unused, and opens no connection. */
 const ofClient = (sql: SqlClient.SqlClient): Effect.Effect<Given> =>
   Effect.as(EffectSql.follow(sql), {
     pool: Pool.ofClient(sql),
@@ -52,8 +52,8 @@ const ofClient = (sql: SqlClient.SqlClient): Effect.Effect<Given> =>
 const longestQuestion = 250
 
 /**
- * Says whether a pool of one connection leads to a PGlite, whose socket may refuse a second. It asks once, and says no
- * while the application keeps that connection busy.
+ * Says whether a pool of one connection leads to a PGlite, whose socket may refuse a second connection. It asks the
+ * server once, and says no for as long as the application keeps that connection too busy for an answer.
  */
 const leadsToPGlite = (pool: Pool.Pool): Effect.Effect<boolean> => {
   let known: boolean | undefined

@@ -1,20 +1,23 @@
-/** A copy of the application's client: a small pool with the same settings, which only the layer uses. */
+/**
+ * `PgCache.layer` asks PostgreSQL what has changed before each hit. So that it does not queue behind the application's
+ * queries, it copies the application's database client: it opens a small pool with the same settings.
+ */
 import type * as Effect from "effect/Effect"
 import type { Pool } from "../../tables/connection/Pool.ts"
 
 export interface Copy {
   /** It connects at its first query. */
   readonly pool: Pool
-  /** Whether the application's client has only one connection. */
+  /** Whether the application's client has only one connection. Its server may be a PGlite, which takes no second. */
   readonly isOfOne: boolean
   /** Closes each connection once its query has ended. */
   readonly close: Effect.Effect<void>
 }
 
-/** In seconds. Tests change them. */
+/** The limits of a copy's connections, in seconds. Tests change them. */
 export const limits = {
-  /** A connection that stayed on a replaced primary would hear of no change. */
+  /** Connections are replaced after this, since one that stayed on a former primary would hear of no change. */
   lifetime: 60,
-  /** For a pool of pg that sets no such limit. An attempt without an answer would keep its place for ever. */
+  /** The timeout for connecting, if a pool of pg sets none. An unanswered attempt would occupy the pool for ever. */
   connect: 10
 }

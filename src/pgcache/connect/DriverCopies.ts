@@ -35,7 +35,7 @@ const baseOf = (pool: object): (object & { readonly connect?: unknown }) | null 
   return prototype === null || isOfPg(prototype) ? prototype : baseOf(prototype)
 }
 
-/** A pool with another `connect` has no copy, since that may do anything to a connection. */
+/** A pool whose `connect` was replaced is not copied, since that method may do anything to a connection. */
 const ofPgPool = (pool: PgPool, size: number): Copy | undefined => {
   const base = baseOf(pool)
   if (base === null || base.connect !== pool.connect) return undefined
@@ -54,7 +54,7 @@ const ofPgPool = (pool: PgPool, size: number): Copy | undefined => {
     allowExitOnIdle: stream === undefined
   }
   const made = Reflect.construct(base.constructor, [options])
-  // Such a listener often sets the `search_path` or the role. One of `once` is left to the application's own client.
+  // The application's listeners often set the `search_path` or the role. Those added by `once` are left to its pool.
   made.on("connect", (client: object) => {
     for (const listener of pool.rawListeners("connect"))
       if (!isListenerOfHook(listener) && !("listener" in listener)) listener.call(pool, client)
@@ -75,7 +75,7 @@ const importPostgresJs = async () => {
 const ofPostgresJs = async (client: PostgresJs, size: number): Promise<Copy | undefined> => {
   const postgres = await importPostgresJs()
   if (postgres === undefined) return undefined
-  // By the prototype, the copy gets a password that is replaced later.
+  // The copy inherits from the client's options, so that it sees a password that is replaced later.
   const options = Object.assign(Object.create(client.options), {
     max: size,
     min: 0,
@@ -84,7 +84,7 @@ const ofPostgresJs = async (client: PostgresJs, size: number): Promise<Copy | un
     // If a connection with pipelined queries drops, PgBouncer before 1.21 gives their replies to another client.
     // Version 3 does not count the running query.
     max_pipeline: "batch" in client ? 1 : 0,
-    // The driver writes to these two.
+    // The driver writes to these two, so the copy needs its own.
     parameters: {},
     shared: { retries: 0, typeArrayMap: {} },
     // The layer sends and reads only texts.

@@ -20,7 +20,7 @@ const importPgClient = async () => {
   }
 }
 
-/** Any other client has no copy. */
+/** Gives undefined for any other SQL client, or if the copy cannot be made. */
 export const of = Effect.fnUntraced(
   function* (sql: SqlClient.SqlClient, size: number) {
     const layer = "~@effect/sql-pg/PgClient" in sql ? yield* Effect.promise(importPgClient) : undefined

@@ -1,9 +1,8 @@
 /**
  * Says which cache tags are expired by the change records that triggers write for changed rows. A **declaration** is
- * one `PgCache.table`, with triggers of its own. A table may have several, which share its tags. But if one ignores
- * `last_seen` and another does not, the second's records would end the entries that the first has spared. So a
- * declaration that ignores columns then has a second set of tags, which its readers use, and which only its own records
- * expire.
+ * one `PgCache.table`, with triggers of its own. A table may have several, which share its tags. Say that declaration A
+ * ignores the column `last_seen`, and B does not. B's records of that column would then invalidate A's readers too. So
+ * in such a case A gets a second set of tags, which its readers use, and which only its own records expire.
  */
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
@@ -32,12 +31,12 @@ export class Declarations {
     }
   }
 
-  /** The tags of the whole table, under each of which a declaration's records expire rows. Another program's has none. */
+  /** The table tags under which a declaration's records expire rows. Another program's declaration has none. */
   tablesOf(name: string): ReadonlyArray<string> {
     return this.#tables.get(name) ?? []
   }
 
-  /** All declarations of a declaration's table. The first stands for the table. */
+  /** All declarations of a declaration's table. The first represents the table in maps and metrics. */
   ofTable(rule: Rule): ReadonlyArray<Rule> {
     return this.#byUnknownRows.get(TableTags.ofUnknownRows(tagOf(rule))) ?? []
   }
@@ -47,7 +46,7 @@ export class Declarations {
     return this.#byUnknownRows.get(tag)?.[0]
   }
 
-  /** Some rows, with the tags that their readers record. */
+  /** The same rows, but with their declaration's own set of tags, if it has one. */
   recorded<Given extends Pick<Rows, "declaration" | "tagsFor">>(rows: Given): Given {
     const [shared = "", own] = this.#tables.get(rows.declaration) ?? []
     if (own === undefined) return rows

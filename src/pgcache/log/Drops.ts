@@ -20,10 +20,10 @@ import type { Catalog } from "./InspectedCatalog.ts"
 import type { Cause, Meter } from "./Meter.ts"
 import type { Answer } from "./Queries.ts"
 
-/** An epoch is the server's identity, followed by its last loss. */
+/** An epoch is the server's identity, followed by the time of the last lost record. */
 const serverOf = (epoch: string) => epoch.slice(0, epoch.lastIndexOf(" "))
 
-/** The transactions that were open at an inspection. A snapshot lists only those below its `xmax`. */
+/** The transactions that were open at an inspection: those in its snapshot, and from `xmax` to the first unused id. */
 const openAt = ({ open, xmax }: Snapshot.Snapshot, { inspected }: Catalog) => [
   ...open,
   ...Array.from({ length: inspected.unused - xmax }, (_, at) => xmax + at)
@@ -63,6 +63,7 @@ export class Drops {
       if (open.length < xids.length) causes.set(table, "open_transaction")
       this.#holdInDoubt(table, open)
     }
+    // `notes` are the answer's records, and null means that some may be missing.
     if (notes === null) causes.set(undefined, "missed_notes")
     if (catalog !== undefined && catalog !== before) {
       const open = openAt(position.snapshot, catalog)

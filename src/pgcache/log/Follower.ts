@@ -33,6 +33,8 @@ import type { Answer, ChangeRecord, Inspected, Queries, WithVersions } from "./Q
 /** Whether a change record may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
 const isOfRecord = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
 
+const isInspection = (answer: Answer | Inspected): answer is Inspected => "working" in answer
+
 /** What the change records of one confirmation say of a tag. */
 interface Changed {
   readonly xids: Array<number>
@@ -48,13 +50,13 @@ export class Follower {
   /** The last confirmation that was applied. Memory is right as of its snapshot. */
   position: Position | undefined
   catalog: Catalog | undefined
-  /** Whether there are DDL markers. Otherwise each confirmation has the catalog versions. */
+  /** Whether the database can give DDL markers. Otherwise each confirmation reads the catalog versions. */
   mayWatch = true
   readonly #drops: Drops
   /** When the last check of all definitions began, by the monotonic clock. A failure resets it. */
   #checkedAt = -Infinity
 
-  /** All definitions are checked again after `checkInterval` milliseconds. */
+  /** `deriver` derives tags from query plans, and tracks the definitions, which are checked each `checkInterval` ms. */
   constructor(
     queries: Queries,
     declarations: Declarations,
@@ -79,7 +81,7 @@ export class Follower {
     if (catalog === undefined || version === undefined || !this.mayWatch || this.#checkedAt === -Infinity)
       return this.#advance(sequenceNumber, sentAt, true)
     return Effect.flatMap(this.queries.markerOfAll(), (marker) => {
-      // A definition may return to an earlier state, so a marker counts only beside the version that it was checked for.
+      // A definition may return to an earlier state, so a marker is trusted only together with the deriver's version.
       const checked = `${version} ${marker}`
       if (catalog.trusts(checked)) {
         this.#checkedAt = sentAt
@@ -93,15 +95,16 @@ export class Follower {
     })
   }
 
-  /** If it `checksAll`, it reads the catalog versions whatever the marker is, and then checks the views and functions. */
+  /** With `checksAll`, it reads the catalog versions whatever the marker is, and checks the views and functions. */
   #advance(sequenceNumber: number, sentAt: number, checksAll: boolean): Session.Query<Answer> {
     return Effect.matchEffect(this.#ask(checksAll), {
       onSuccess: (answer) => this.#finish(answer, sequenceNumber, sentAt, checksAll),
       onFailure: (error) => {
-        // The function for markers may be gone. And an answered marker would make the session drop the server's timeout.
+        // The next attempt skips `markerOfAll`: its function may be gone, and an answer to it would make the session
+        // drop the server's timeout.
         this.#checkedAt = -Infinity
         if (!isOfRecord(error)) return Effect.fail(error)
-        // Such a record would fail each later confirmation too. Without a snapshot there are none, and all is dropped.
+        // Such a record would fail each later confirmation too. So this asks for no records, which drops all entries.
         return Effect.flatMap(this.queries.inspect(undefined), (answer) =>
           this.#finish(answer, sequenceNumber, sentAt, true)
         )
@@ -122,7 +125,7 @@ export class Follower {
     })
   }
 
-  /** Confirms with the catalog versions, and inspects the triggers if those have changed. Otherwise it trusts the marker. */
+  /** Confirms with the catalog versions. If they have changed, it inspects the triggers, and else trusts the marker. */
   #compare(catalog: Catalog, seen: string, marker?: string): Session.Query<Answer | Inspected> {
     return Effect.flatMap(this.queries.versions(seen), (answer) => {
       if (!catalog.holdsFor(answer)) return this.queries.inspect(seen)
@@ -145,7 +148,7 @@ export class Follower {
       })
       return answer
     }
-    if (!checksAll && !("working" in answer)) return Effect.succeed(apply())
+    if (!checksAll && !isInspection(answer)) return Effect.succeed(apply())
     return Effect.map(this.deriver.refresh, () => {
       this.#checkedAt = sentAt
       return apply()
@@ -155,7 +158,7 @@ export class Follower {
   #apply(answer: Answer | WithVersions | Inspected, position: Position): void {
     const before = this.catalog
     if ("mayWatch" in answer) this.mayWatch = answer.mayWatch
-    if ("working" in answer) {
+    if (isInspection(answer)) {
       this.catalog = new Catalog(this.declarations, answer)
       if (before?.isOfEpoch(answer)) this.deriver.checkPlans()
       else this.deriver.forgetPlans()

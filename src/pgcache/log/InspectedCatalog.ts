@@ -21,9 +21,8 @@ import type { Answer, Inspected, WithVersions } from "./Queries.ts"
 export class Catalog {
   readonly inspected: Omit<Inspected, "notes">
   /**
-   * The DDL markers (cheap texts that change with any DDL on the tables) that were made before a query found the
-   * catalog versions unchanged. Where one comes again, there has been no DDL since. A pooler has markers for each of
-   * its backends.
+   * The trusted DDL markers (cheap texts that change with any DDL on the tables). Each was followed by a query that
+   * found the catalog versions unchanged, so if it comes again, there has been no DDL. Each backend has its own.
    */
   readonly #markers = new Lru<string, true>(1000)
   /** The declarations for which a write may leave no record. */
@@ -38,11 +37,12 @@ export class Catalog {
   readonly #columns = new Map<string, Set<string>>()
   /** For each such table, by its name in tags: a hash of the epoch, its declarations and their catalog versions. */
   readonly #epochs = new Map<string | undefined, string>()
-  /** By a declaration's name: what reads from its records which columns an update has left unchanged. */
+  /** By a declaration's name: the function that reads from its records which columns an update has left unchanged. */
   readonly #kept = new Map<string, ReturnType<typeof KeptColumns.reader>>()
 
   constructor(declarations: Declarations, { notes: _, ...inspected }: Inspected) {
     this.inspected = inspected
+    // `stamps` are the catalog versions. `working` has the usable columns of each declaration whose triggers work.
     const [{ rules }, { epoch, lists, stamps, working }] = [declarations, inspected]
     this.#rules = rules
     this.broken = rules.filter(({ name }) => !Object.hasOwn(working, name))
@@ -88,10 +88,7 @@ export class Catalog {
     })
   }
 
-  /**
-   * The columns by whose values a result can depend on some rows of a table, or undefined if its writes may leave no
-   * record.
-   */
+  /** The columns by which a result can depend on only some rows. It is undefined if the table's triggers fail. */
   columnsOf(table: string): ReadonlySet<string> | undefined {
     return this.#columns.get(table)
   }

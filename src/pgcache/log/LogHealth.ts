@@ -31,7 +31,7 @@ const mistakeOf = ({ confirm, prune, schema }: Names, error: unknown): string | 
   return undefined
 }
 
-/** The cause of an error that passes, with its remedy. */
+/** The cause of a transient error, with its remedy. */
 const outageOf = (error: unknown): string =>
   hasCode(error, /^55P03$/)
     ? "another session has locked the log: end its transaction. Hits return by themselves"
@@ -51,7 +51,7 @@ export class Health {
   private readonly migrates: boolean
   /** The tables that lack their migration, as of the last read of the log that could tell. */
   unmigrated: ReadonlyArray<Rule> = []
-  /** What only a change of the set-up can fix, with its remedy. An audit reports it. */
+  /** A fault in the set-up, such as missing triggers, with its remedy. An audit reports it. */
   mistake: string | undefined
   /** The catalog that the gauges show, or the problem of the last confirmation. */
   #shown: Catalog | string | undefined
@@ -107,7 +107,7 @@ export class Health {
     return warnOnce(this.context, message)
   }
 
-  /** Reports a failed pruning, unless it is an outage. Without prunings, the triggers stop writing records in the end. */
+  /** Reports a failed pruning, unless it is an outage. Without prunings, the triggers eventually stop logging. */
   notPruned(error: unknown): Effect.Effect<void> {
     const mistake = isLate(error)
       ? `that takes longer than the layer's timeout: truncate the table ${this.names.log} if it is huge, or raise the timeout`

@@ -12,10 +12,10 @@ import * as Instrument from "../../core/runtime/Instrument.ts"
 import type { Registry } from "../../core/runtime/Registry.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 
-/** The causes for which all entries of one table go. */
+/** The causes for dropping all entries of one table. */
 const ofTable = ["ddl", "unknown_rows", "open_transaction"] as const
 
-/** The causes for which entries of any table go, and usually all. */
+/** The causes for dropping entries of any table, and usually all entries. */
 const ofAny = ["restart", "lost_note", "missed_notes", "open_transaction", "connection", "definition"] as const
 
 export type Cause = (typeof ofTable | typeof ofAny)[number]
@@ -79,7 +79,7 @@ interface Sized {
 /** The memories of the layers that share a series, by its registry and its further attributes. */
 const memories = perOwner("PgCache/memories", () => new Map<string, Set<Sized>>())
 
-/** Adds a layer's memory to the gauge until the scope closes. The gauge is computed when it is read, so no load pays for it. */
+/** Adds a layer's memory to the gauge until the scope closes. The gauge is computed when read, so loads pay nothing. */
 export const showBytes = (registry: Registry, memory: Sized): Effect.Effect<void, never, Scope.Scope> =>
   Effect.suspend(() => {
     const attributes = JSON.stringify(Context.get(registry, Metric.CurrentMetricAttributes))

@@ -1,6 +1,6 @@
 /**
  * `PgCache`'s option `migrate`: runs the migration for each table whose rows in the catalog have changed since its last
- * one. A declaration (a `Rule`) is one table as the user has listed it.
+ * migration. A declaration (a `Rule`) is one table as the user has listed it.
  *
  * A **pass** reads the catalog, and then migrates the tables that are due. One runs at the layer's start, after each
  * confirmation (the query for changes that precedes a hit) that has found another catalog, and every few seconds while
@@ -42,7 +42,7 @@ export const limits = {
   statement: 600_000
 }
 
-/** So many passes follow one that has left work undone, unless a read asks for more. */
+/** A pass that has left work undone is repeated up to so many times. After that, only reads begin passes. */
 const mostRepeats = 8
 
 /** The random part keeps processes that have started together from acting together. */
@@ -66,8 +66,9 @@ const causes = {
 
 /** What the layer remembers of a declaration. */
 class Progress {
+  /** The hash of its table's partitions, columns, indexes and constraints. A new shape gets a new `Progress`. */
   shape: string | undefined
-  /** What was installed before the last migration of this shape that succeeded. */
+  /** The hash of the installed triggers before the last successful migration. With the same hash, none is due. */
   migrated: string | undefined
   attempts = 0
   /** Whether the last attempt has failed, and whether the last pass has found a cause that no waiting fixes. */
@@ -98,11 +99,11 @@ class Migrator {
   #running: Fiber.Fiber<unknown> | undefined
   #timer: ReturnType<typeof setTimeout> | undefined
   #repeats = 0
-  /** The list that the last confirmation has given, and the time from which the same list begins a pass. */
+  /** The `broken` list of the last confirmation, and the time from which even an unchanged list begins a pass. */
   #broken: ReadonlyArray<Rule> | undefined
   #checksAt = 0
   #isClosed = false
-  /** Whether the last pass has missed a table. */
+  /** Whether the last pass has found that a table does not exist. */
   #missesTable = false
 
   /** `run` runs an effect that belongs to no caller. */
@@ -130,13 +131,13 @@ class Migrator {
     return this.#missesTable ? this.passWithin(timeLimits.startup) : Effect.void
   }
 
-  /** Runs a pass as {@link passWithin} does, and says whether these declarations are migrated, or only wait for that. */
+  /** Runs a pass as {@link passWithin} does, and says whether these declarations are migrated, or soon will be. */
   fixes(broken: ReadonlyArray<Rule>, millis: number): Effect.Effect<boolean> {
     const isFixed = (progress: Progress | undefined) => progress?.isStuck === false && !progress.hasFailed
     return Effect.map(this.passWithin(millis), () => broken.every(({ name }) => isFixed(this.#progress.get(name))))
   }
 
-  /** Gets the declarations whose triggers do not work. The list is another one whenever the catalog is. */
+  /** Takes the declarations whose triggers do not work. The list is a new object whenever the catalog has changed. */
   onConfirmation(broken: ReadonlyArray<Rule>): void {
     if (this.#running !== undefined || (broken === this.#broken && RealTime.now() < this.#checksAt)) return
     if (broken !== this.#broken) this.#repeats = 0
@@ -199,7 +200,10 @@ class Migrator {
     })
   }
 
-  /** Leaves out the tables that a transaction holds which may be long: it was there in the last pass, or that did not look. */
+  /**
+   * Leaves out each table that may be locked by a long transaction: one that held it in the last pass too, or any
+   * transaction if the last pass did not look.
+   */
   #free(due: ReadonlyArray<Due>): Session.Query<ReadonlyArray<Due>> {
     if (due.length === 0) return Effect.succeed(due)
     return Effect.map(this.#session<Survey.Holder>(Survey.holders(due.map(({ rule }) => rule))), (rows) => {
@@ -236,7 +240,7 @@ class Migrator {
     })
   }
 
-  /** Sends a statement outside a transaction, so that it commits after each table, and holds no lock while the process waits. */
+  /** Sends a statement in autocommit mode, so that it commits after each table, and no lock waits for the process. */
   #send(statement: string): Session.Query<unknown> {
     let connection: Connection | undefined
     const sent = Effect.flatMap(this.#pool, (own) => {
@@ -254,7 +258,7 @@ class Migrator {
     ).pipe(Effect.filterOrFail(Option.isSome, () => Session.noAnswerIn(limits.statement)))
   }
 
-  /** The confirmations report an outage. */
+  /** Warns of a refused statement. An outage is reported by the confirmations instead. */
   #failed(error: unknown): Effect.Effect<void> {
     if (!isOfStatement(error)) return Effect.void
     const reason = String(Object(driverErrorOf(error)).message).replace(/^GhostDB PgCache: /, "")

@@ -21,7 +21,7 @@ export const isLate = (error: unknown): boolean => error instanceof NoAnswer || 
 /** All times are milliseconds. */
 export class Patience {
   readonly #timeout: number
-  /** Three times the duration of a slow answer, which wears off at half the speed of the clock. */
+  /** The timeout that a slow answer justifies: three times its duration. It shrinks by half a second each second. */
   #earned = 0
   #earnedAt = 0
   /** The timeout of the running attempt. */

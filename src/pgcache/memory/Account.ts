@@ -13,7 +13,7 @@ export const limits = {
   waste: 8,
   /** The price of a quick load. Its results pay if one in eight is read again. */
   price: 1 / 8,
-  /** So many of a query's first results for repeated keys have no price. A test or a short job gains nothing by skipping. */
+  /** A query's first so many results for repeated keys are free, as a test or short job gains nothing by bypassing. */
   freeLoads: 200,
   /** About how many milliseconds the cache adds to a load. A hit of a load of 50 ms thus pays for 100 others. */
   overhead: 0.5,
@@ -23,9 +23,9 @@ export const limits = {
 
 export const priceOf = (loadMillis: number): number => Math.min(limits.price, limits.overhead / loadMillis)
 
-/** The loads of an account since its hits have last paid for all of them. The waste of earlier periods does not count. */
+/** An account's loads since its hits have last paid for all of them. The waste of earlier periods does not count. */
 interface Period {
-  /** The price of its loads, and of those that were wasted, each less its hits. */
+  /** The prices of all its loads, and those of its wasted loads, each less what its hits have earned. */
   debt: number
   waste: number
   readonly watched: Array<Stake>
@@ -60,7 +60,7 @@ export class Account {
     if (period.debt <= 0) this.#period = newPeriod()
   }
 
-  /** Nobody notices the end of a result whose key never comes again. So each stored result checks some earlier ones. */
+  /** Nothing notices that a result has expired if its key never comes again. So each new result checks earlier ones. */
   watch(stake: Stake, hasEnded: (stake: Stake) => boolean): void {
     const { watched } = this.#period
     for (let first = watched.shift(); first !== undefined; first = watched.shift()) {
@@ -73,9 +73,9 @@ export class Account {
   }
 }
 
-/** One load's part in its account. It holds neither the key nor the result, so it keeps nothing alive that memory evicts. */
+/** What one load has cost its account. It holds neither key nor result, so it keeps no evicted entry alive. */
 export class Stake {
-  /** It is undefined for a key that has earned its load by an earlier hit. */
+  /** It is undefined if the load is free, because an earlier result of its key was read. */
   readonly account: Account | undefined
   /** The hash of its key. */
   readonly hash: number

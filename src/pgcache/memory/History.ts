@@ -1,5 +1,5 @@
 /**
- * The last change of each tag (a name for some rows), as far back as its room allows. It checks the values that were
+ * The last change of each tag (a name for some rows), as far back as `maxBytes` allows. It checks the values that were
  * not in memory when PostgreSQL reported a change: those of running loads (runs of a query's function), and those of
  * other processes. **A change that is forgotten counts as one of its whole table, so a value may be refused needlessly,
  * but an old one is never accepted.**
@@ -23,10 +23,11 @@ export interface Position {
 interface Change {
   readonly position: Position
   /**
-   * The transactions that this confirmation has reported for the tag. Who sees them also sees all earlier ones. They are
-   * undefined if they are unknown or forgotten, and only a snapshot that includes that of `position` sees the change.
+   * The transactions that this confirmation has reported for the tag. A snapshot that sees them also sees the tag's
+   * earlier changes. If they are unknown or forgotten, a snapshot must instead include all of `position`'s.
    */
   readonly xids: ReadonlyArray<number> | undefined
+  /** The columns that the change has left unchanged, if it is an update. */
   readonly kept: Kept
 }
 
@@ -83,7 +84,7 @@ export class History {
     const before = table.changes.total
     table.changedAt = position.sequenceNumber
     this.#changedAt = position.sequenceNumber
-    // One record that stands for too many has the id of a transaction that has not ended, and may stay open for long.
+    // The record that replaces too many others names a transaction that is still open, and may stay so for long.
     const known = xids.every((xid) => Snapshot.sees(position.snapshot, xid)) ? xids : undefined
     table.changes.set(tag, withChange(table.changes.get(tag) ?? table.forgotten, { position, xids: known, kept }))
     this.#bytes += table.changes.total - before
@@ -97,7 +98,7 @@ export class History {
     this.#start = position
   }
 
-  /** The same for the table with this tag. Call it after the changes of that position have been added. */
+  /** Like `restart`, for the table with this tag. Call it after the changes of that position have been added. */
   restartTable(tag: string, position: Position): void {
     const table = new Table()
     table.forgotten = [{ position, xids: undefined, kept: undefined }]
@@ -118,10 +119,7 @@ export class History {
     })
   }
 
-  /**
-   * Whether a snapshot of this server sees each change of these tags that this process has received, or may have
-   * missed.
-   */
+  /** Whether a snapshot sees each change of these tags that this process has received, or may have missed. */
   isSeenBy(snapshot: Snapshot.Snapshot, tags: ReadonlyArray<string>): boolean {
     if (this.#start === undefined || !Snapshot.includes(snapshot, this.#start.snapshot)) return false
     return tags.every((tag) => {

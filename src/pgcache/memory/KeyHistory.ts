@@ -7,7 +7,7 @@ import * as Hash from "effect/Hash"
 
 /** Tests change these limits. */
 export const limits = {
-  /** A key that is not worth caching is tried again at each so many of its calls. A prime avoids a rhythm of writes. */
+  /** A key that is not worth caching gets a trial once in so many calls. A prime avoids a rhythm of writes. */
   trialInterval: 199,
   /** So many further loads of a key are cached after one of its results was read. */
   loadsAfterHit: 3
@@ -15,7 +15,7 @@ export const limits = {
 
 const bits = 15
 
-/** The product spreads similar texts over the high bits, which choose a key's place. */
+/** The product spreads similar texts over the high bits, which choose a key's index. */
 export const hashOf = (key: string): number => Math.imul(Hash.string(key), 0x9e3779b1)
 
 const placeOf = (hash: number) => hash >>> (32 - bits)
@@ -24,7 +24,9 @@ export class KeyHistory {
   readonly #hashes = new Int32Array(2 ** bits)
   /** When each key has last missed, in milliseconds, which wrap around. */
   readonly #times = new Int32Array(2 ** bits)
-  /** How many calls precede each key's next trial. A negative number counts the loads that it has earned. */
+  /**
+   * How many calls precede each key's next trial. A negative number counts the cached loads that a hit has earned it.
+   */
   readonly #waits = new Int16Array(2 ** bits)
 
   /** Records a miss, and says whether the key has had another in the last so many milliseconds. */

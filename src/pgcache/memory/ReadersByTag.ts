@@ -15,15 +15,15 @@
 import * as DecodedSize from "../../near/DecodedSize.ts"
 import { conditionOf, plainOf, withCondition } from "./TagConditions.ts"
 
-/** A tag, of which all its readers share one object. */
+/** A tag with one condition. All its readers share this object. */
 interface Tag {
   readonly plain: string
-  /** It is empty for a plain tag. */
+  /** It is empty for a tag without a condition, which any change of its rows ends. */
   readonly condition: string
   readers: Reader | Set<Reader>
 }
 
-/** Sizes on V8's heap in bytes, without the texts. A `member` is a place in a half-full `Set` or `Map`. */
+/** Sizes on V8's heap in bytes, without the texts. A `member` is one item of a half-full `Set` or `Map`. */
 const sizes = { tag: 110, reader: 100, reference: 8, condition: 56, collection: 150, member: 30 }
 
 /** The readers of a tag whose last one has been removed. Such a tag is unlisted, so it gets no other. */

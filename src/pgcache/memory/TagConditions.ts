@@ -1,8 +1,8 @@
 /**
  * A cached result's tag names the rows that it has read. It may have a **condition**, so that only some changes of its
- * rows end it. That names the columns which the query has read, and the values of its further equalities. The second
- * tag below survives an update of another column, and any change of an Ann in organization 8. The entries that
- * processes share hold such tags, so they are a stored format.
+ * rows invalidate it. The condition names the columns which the query has read, and the values of its further
+ * equalities. The second tag below survives an update of another column, and any change of an Ann in organization 8.
+ * The entries that processes share hold such tags, so they are a stored format.
  *
  * ```text
  * outbox-table:users/login=ann                          the plain tag
@@ -12,10 +12,7 @@
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { ReadColumns } from "../../tables/declare/DeclaredTable.ts"
 
-/**
- * The columns that an update has kept, that is, left unchanged. It is undefined if it has kept none, and for any other
- * change.
- */
+/** The columns that an update has kept unchanged. It is undefined if there are none, and for any other change. */
 export type Kept = ReadonlySet<string> | undefined
 
 /** One changed row, as a trigger has recorded it. */
@@ -31,7 +28,7 @@ const maxValues = 10
 /** The room for the names of read columns, in characters. */
 const room = 1_000_000
 
-/** The condition of a tag, as `/?3fa0&org=7`, or else the empty text. The names of tables and columns are escaped in a tag. */
+/** A tag's condition, as `/?3fa0&org=7`, or else the empty text. Names of tables and columns are escaped in tags. */
 export const conditionOf = (tag: string): string => {
   const start = tag.indexOf("/")
   if (start < 0 || tag[start + 1] !== "?") return ""
@@ -76,10 +73,10 @@ const mayHave = ({ tags }: ChangedRow, part: string): boolean => {
 }
 
 export class Conditions {
-  /** The read columns by their ids. One that is unknown here stands for all. */
+  /** The lists of read columns by their ids. An id that is unknown here stands for all columns. */
   readonly #names = new Lru<string, ReadonlyArray<string>>(Infinity, room, (_, names) => 100 + names.join().length)
 
-  /** Gives the plain tags of some rows a condition. `also` has the plain tags of each further column. */
+  /** Adds a condition to plain tags: the columns that were read, and further filters, each given as plain tags. */
   add(
     tags: ReadonlyArray<string>,
     reads: ReadColumns | undefined,

@@ -2,18 +2,18 @@
  * Decides which misses of a query are worth caching. Any other miss is **skipped**: it runs the function as a program
  * without a cache would, with no query for new changes, no recording of its statements, and no copy of its result.
  * **That only decides what a call costs, and never which value it gets.** A valid entry is always used. A **load** is a
- * run of the function whose result may be cached, and its `Stake` is what that is charged to an account.
+ * run of the function whose result may be cached, and its `LoadCost` is what it is charged to an account.
  *
- * New keys and repeated ones each have an {@link Account}, which closes when their loads are wasted. A miss is admitted if
- * one of these holds:
+ * New keys and repeated ones each have an {@link Account}, which closes when their loads are wasted. A miss is admitted
+ * if one of these holds:
  *
  * 1. A recent result of its key was read. So hot keys keep their hits beside any number of others.
  * 2. Its account is open. If only that of new keys has closed, a key is stored when it comes again.
  * 3. Other calls of its key are running, and may share a load with it.
  * 4. It is its key's trial, which is one call in 200. A hit of that result opens the account again.
  *
- * Suppose that a row changes between all reads. After 264 loads, the account of repeated keys closes. Later the writes stop.
- * Within 200 calls a trial stores the row, the next call hits, and the query's other keys are admitted again.
+ * Suppose that a row changes between all reads. After 264 loads, the account of repeated keys closes. Later the writes
+ * stop. Within 200 calls a trial stores the row, the next call hits, and the query's other keys are admitted again.
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as Refusal from "../../tables/Refusal.ts"
@@ -25,7 +25,7 @@ import type { Call } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 import * as Services from "./Services.ts"
 
-/** Where calls of a key have overlapped without sharing a load, it takes so many running ones to count as a burst. */
+/** Once the account of bursts has closed, so many calls of a key must be running to count as a burst. */
 const leastBurst = 3
 
 const unprofitable = Refusal.make("unprofitable")
@@ -33,7 +33,10 @@ const unprofitable = Refusal.make("unprofitable")
 /** What the queries of one layer have in common. */
 class Common {
   readonly keys = new KeyHistory()
-  /** Whether a call has been skipped that may begin a resolver's batch, and whether any load has got a foreign one's answer. */
+  /**
+   * Whether a skipped call may have begun a `RequestResolver`'s batch, and whether any load has got a **foreign
+   * answer**: one from a batch that may have run with another caller's services.
+   */
   hasSkippedBatch = false
   hasForeignAnswer = false
 }
@@ -48,16 +51,13 @@ export class Admission {
   readonly diagnosis = new KeyDiagnosis(this.#ofNew)
   /** How many skipped calls are running, by their keys in memory. */
   readonly #skipped = new Map<string, number>()
-  /** How many of its last loads in a row could not be shared. */
+  /** How many of the query's last loads in a row could not be shared. */
   #refusals = 0
   /** How many results it has loaded for repeated keys. */
   #repeatedLoads = 0
   /** For how many milliseconds its last result was stored. A key that comes again later counts as new. */
   #lifetime = Infinity
-  /**
-   * Whether any of its loads has asked a resolver, and whether one has waited for a promise that the cache cannot
-   * follow.
-   */
+  /** Whether any of its loads has asked a resolver, and whether any has awaited a promise that was not observed. */
   #asksResolver = false
   #awaitsUnseen = false
   /** Whether any of its loads has called another query. */
@@ -72,12 +72,12 @@ export class Admission {
     return this.#refusals < 2
   }
 
-  /** Gives the stake of a call that has missed, or undefined to skip it. Its key `isAwaited` if a load of it is shared. */
+  /** Admits a miss, or gives undefined to skip it. `isAwaited` says that others are waiting for a load of its key. */
   admit<A, E, R>(call: Call<A, E, R>, isAwaited: boolean): Stake | undefined {
     const { cache, clock, slot } = call
     const [keys, hash, last] = [this.#common.keys, hashOf(slot), cache.memory.find(slot)?.content.stake]
     const isRepeated = keys.isRepeated(hash, clock.currentTimeMillisUnsafe(), this.#lifetime)
-    // Other keys may have taken its place in the history while it had only hits.
+    // Other keys may have evicted this key from `keys` while it had only hits.
     if (last?.isRead === true && !last.hasEnded) keys.onRead(hash)
     last?.end()
     if (keys.hasEarnedLoad(hash)) return new Stake(undefined, hash)
@@ -95,8 +95,7 @@ export class Admission {
     if (outer.length > 0 || cache.auditor !== undefined) return true
     // A load is not stored if it joins the resolver's batch of a skipped call, so trials could fail for ever.
     if (this.#asksResolver && this.#common.hasForeignAnswer) return true
-    // Only the first caller of a batch of promises shows whose `AsyncLocalStorage` value that has read. See
-    // `StoreReads.ts`.
+    // A DataLoader's batch reads the `AsyncLocalStorage` of its first caller, so that call must be observed too.
     return this.#awaitsUnseen && query.hasReads && query.services.known.some(({ key }) => Services.storageOf(key.key))
   }
 
@@ -112,7 +111,7 @@ export class Admission {
     }
   }
 
-  /** Says why a call was skipped. It does not matter whether the keys of a refused query repeat. */
+  /** Says why a call was skipped. The keys of a query whose results cannot be stored anyway are not diagnosed. */
   onSkipped<A, E, R>(call: Call<A, E, R>): Refusal.Refusal {
     return (this.isShareable ? this.diagnosis.onSkipped(call) : undefined) ?? unprofitable
   }
@@ -121,16 +120,16 @@ export class Admission {
   onLoaded<A, E, R>(call: Call<A, E, R>, load: Load, content?: Content): void {
     const { hasPosition, stake } = call
     this.#recordWaits(load)
-    // An early return says nothing of the query's other keys.
+    // A load that has returned without any statement says nothing of the query's other keys.
     const isEarlyReturn = load.refusal?.reason === "no_statement"
     if (isEarlyReturn && call.tally.hasShownStatement) return
     if (content !== undefined && !isEarlyReturn) this.#refusals = load.isPrivate ? this.#refusals + 1 : 0
-    // Neither does an outage.
+    // Neither does a load during an outage.
     if (stake === undefined || !hasPosition) return
     this.#common.keys.onLoaded(stake.hash)
     const isLost = content === undefined || load.isPrivate
     if (!isLost && stake.account === this.#ofRepeated && this.#repeatedLoads++ < limits.freeLoads) return
-    // A hit would save more of a slow load, but a refused one can have none.
+    // A slow load is cheaper, since a hit saves more. But a private result is never stored, and so can have no hit.
     stake.charge(load.isPrivate ? limits.price : priceOf(load.millis))
     if (isLost) stake.end()
     else if (stake.account === this.#ofNew) this.diagnosis.onLoaded(call, load, content)

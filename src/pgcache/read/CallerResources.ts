@@ -31,7 +31,7 @@ export class CallerResources {
     return this.#services
   }
 
-  /** Whether another caller has the same stores in these storages. They are then open for as long as that one waits. */
+  /** Whether another caller has the same stores in these storages. They then stay open while that caller waits. */
   storesAreHeldBy(other: CallerResources, storages: Iterable<AsyncStorage.Storage>): boolean {
     return Iterator.from(storages).every((storage) => Object.is(other.#storeOf(storage), this.#storeOf(storage)))
   }
@@ -54,7 +54,7 @@ export class CallerResources {
     )
   }
 
-  /** Gives a load a scope that its caller's cannot close while it runs. What it has acquired then passes to that one. */
+  /** Runs a load in its own scope, which the caller's cannot close. Its resources pass to the caller's afterwards. */
   inOwnScope<A, E, R>(load: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     const ofCaller = Context.getOrUndefined(this.#context, Scope.Scope)
     if (ofCaller === undefined) return load

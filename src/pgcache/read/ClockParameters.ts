@@ -3,8 +3,9 @@
  * `Date.now()`, such as "15 minutes ago".
  *
  * Such a time has a **grain**: it changes each millisecond, or was cut to a second, a minute, or a day. It also lies a
- * round distance from the present, or close to it. A constant or an id may do so by chance. So such a candidate only ends
- * its entry when its grain would make it change, and it is cleared once a later load of the same key has sent it again.
+ * round distance from the present, or close to it. A constant or an id may do so by chance. So such a **candidate**
+ * only expires its entry when its grain would make it change. It stops being one when a later load of the key sends the
+ * same time.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { Sent } from "../../tables/observe/Recording.ts"
@@ -17,7 +18,7 @@ import type { Tally } from "./Tally.ts"
 
 const [second, minute, quarterHour, hour] = [1000, 60_000, 900_000, 3_600_000]
 
-/** The finest comes first. A time is a candidate if it is `near` the present, or a multiple of `step` away from it. */
+/** The finest comes first. A time is a candidate if it is `near` the present, or a multiple of `step` from it. */
 const grains = [
   { size: 1, near: minute, step: second, changesEach: 1 },
   // `Math.round` changes in the middle of a second.
@@ -29,7 +30,10 @@ const grains = [
 const isShifted = (time: number, step: number, from: number, to: number): boolean =>
   (((time - from) % step) + step) % step <= to - from
 
-/** The grain with which a time may follow the clock. It has been the same for `steadyFor` milliseconds. */
+/**
+ * The grain of a time that may be computed from the clock, which ran from `from` to `to` during the load. The key's
+ * loads have sent this same time for `steadyFor` milliseconds.
+ */
 const grainOf = (time: number, from: number, to: number, steadyFor: number) =>
   grains.find(({ near, size, step }) => {
     if (time % size !== 0 || steadyFor >= size) return false
@@ -46,7 +50,7 @@ interface Earlier {
   readonly isShifted: boolean
 }
 
-/** The room for that in each query, in bytes. */
+/** The memory for the {@link Earlier} records of each query, in bytes. */
 const room = 1_000_000
 
 const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
@@ -54,7 +58,7 @@ const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
 const makeMemory = () =>
   new Lru<string, Earlier>(Infinity, room, (slot, { times }) => 300 + slot.length + 50 * times.size)
 
-/** So many are probably ids of ten or thirteen digits, some of which always match by chance. Only recent ones count then. */
+/** More times than `length` are probably ids of 10 or 13 digits. Then only those `within` range of now count. */
 const list = { length: 10, within: 400 * day }
 
 /** The times that a load has sent, or has passed to other queries, other than its own arguments. */
@@ -81,7 +85,7 @@ const timesOf = <A, E, R>(
 export interface Finding {
   /** When a rounded time may change, in milliseconds since 1970. */
   readonly changesAt: number
-  /** Whether a time may change each millisecond. It is `certain` if it has moved with the clock since the key's last load. */
+  /** Whether a time may change each millisecond. It is `certain` if it is now, or has moved with the clock. */
   readonly readsClock: "no" | "perhaps" | "certain"
 }
 

@@ -32,7 +32,7 @@ const ofPgResult = (whole: object, copy: Copy): object | undefined => {
 }
 
 /**
- * An object of the same kind, with `copy` applied to its members. It is undefined if the object may hide some state. With
+ * An object of the same kind, with `copy` applied to its members. It is undefined if the object may hide state. With
  * `onlyObjects`, the caller says that `copy` changes no other member.
  */
 const withParts = (whole: object, copy: Copy, onlyObjects = false): object | undefined => {
@@ -61,7 +61,7 @@ const withParts = (whole: object, copy: Copy, onlyObjects = false): object | und
   return isImmutable ? whole : (ValueKinds.withParts(whole, copy) ?? ofPgResult(whole, copy))
 }
 
-/** A caller's own form of what {@link ofLoaded} has given. */
+/** A caller's own copy of a result that {@link ofLoaded} has copied. */
 export const handOut: Copy = (value) => (isObject(value) ? withParts(value, handOut, true) : value)
 
 /** A copy of a value that a schema has decoded, and that therefore has no cycle and hides nothing. */
@@ -76,7 +76,7 @@ const hidesMembers = (value: object): boolean =>
     ? value.constructor === Array && value.length < 1000 && Object.keys(value).length > value.length
     : ValueKinds.isPlain(value) && Reflect.ownKeys(value).length > Object.keys(value).length)
 
-/** A copy of a load's result, or else the words for the part that cannot be copied. */
+/** A copy of a load's result, or else a description of the part that cannot be copied. */
 export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
   let [unfit, depth] = [undefined as string | undefined, 0]
   const copy: Copy = (value) => {

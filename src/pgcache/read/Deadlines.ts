@@ -18,7 +18,7 @@ import * as Moments from "./Moments.ts"
 import type { Call } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 
-/** Call it before a load's function runs. */
+/** Starts to collect the timestamps in a load's rows. Call it before the load's function runs. */
 export const begin = <A, E, R>({ clock }: Call<A, E, R>, load: Load, recording: Recording): void => {
   load.began = Moments.now(clock)
   recording.timesSince = Math.min(load.began.real, load.began.ofClock)

@@ -4,17 +4,17 @@
  * all rows of those tables that match its other equalities. Most entries end before that, or join tables that are
  * seldom written, and so never cost a lookup.
  *
- * **A late lookup finds the rows that the entry was made of, if none of the entry's rows has changed in between.** Only
- * a **confirmation**, the query for new change records, that follows the lookup can show that:
+ * **A late lookup finds the rows that the entry was made of, if none of the entry's rows has changed in between.** That
+ * is known only after a further **confirmation**, the query for new change records. Without one:
  *
  * 1. A cached query reads a todo and its author.
  * 2. The author is renamed, and a read gets that change record.
  * 3. The todo is deleted, so the lookup does not find the author.
  * 4. Without the todo's record, the read would get the old name.
  *
- * An entry often ends by a joined row, and its successor then needs the same lookup. So the answer is an entry in
- * memory too, which ends with the rows that it was read from. A change of those that has yet to arrive does no harm: it
- * also ends the entry that has used the answer, at that confirmation.
+ * An entry is often invalidated by a joined row, and its successor then needs the same lookup. So a lookup's answer is
+ * cached in memory too, until the rows change that it was read from. If the record of such a change has not arrived
+ * yet, the further confirmation brings it, and invalidates the entry that has used the answer.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -59,10 +59,11 @@ const lookUp = Effect.fnUntraced(function* (
   const found: Array<string> = []
   for (const join of joins) {
     const lookup = join.lookup.unpack()
-    if (lookup === undefined) for (const tag of join.tags) found.push(tag)
-    for (const rows of lookup === undefined
-      ? []
-      : yield* lookup.run(deadline, undefined, memoOf(log, memory, join.lookup))) {
+    if (lookup === undefined) {
+      for (const tag of join.tags) found.push(tag)
+      continue
+    }
+    for (const rows of yield* lookup.run(deadline, undefined, memoOf(log, memory, join.lookup))) {
       tally.narrowed.addCause(rows)
       for (const tag of tagsOf(log, rows) ?? join.tags) found.push(tag)
     }

@@ -13,7 +13,7 @@ export interface Definitions {
   place?: string | undefined
 }
 
-/** A name is never forgotten, or its next definition would pass for the only one. So only this many are remembered. */
+/** A forgotten name's next definition would pass for its only one. So none is evicted, and only so many are kept. */
 const mostNames = 10_000
 
 export const registry = perProcess("PgCache/definitions", () => ({

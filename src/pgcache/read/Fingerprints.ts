@@ -85,7 +85,7 @@ const byNumber = (value: WeakKey): string => numbers.getOrInsertComputed(value, 
 /** Whether a text stands for anything but data. JSON escapes that character in strings. */
 export const isOfIdentity = (text: string): boolean => text.includes(identityPrefix)
 
-/** The texts of the services that have no data, which are the same on each hit. */
+/** The fingerprints of the services that have no data, which never change, and so are computed once. */
 const fixed = new WeakMap<WeakKey, string>()
 
 const hasOnlyMethods = (value: object): boolean =>
@@ -105,7 +105,7 @@ export const ofService = (value: unknown): string => {
 /** An argument with more instances is too expensive to compare on each hit. */
 const mostInstances = 500
 
-/** The methods of the clients of pg, PGlite, Drizzle, Kysely and Prisma. Those of postgres.js and Effect are functions. */
+/** Methods that identify the clients of pg, PGlite, Drizzle, Kysely and Prisma. Other clients are functions. */
 const ofClients = [
   ["query", "connect"],
   ["query", "transaction"],
@@ -125,8 +125,8 @@ const ofClient = (client: object): string =>
   )
 
 /**
- * A caller may change an instance between two calls, so all its members count too. If they do not show its state, the
- * text is no key, and `onHidden` gets the words for that part.
+ * The fingerprint of an argument. A caller may change an instance between two calls, so all its members count too. If
+ * they do not show its state, the text cannot serve as a key, and `onHidden` gets a description of that part.
  */
 export const ofArgument = (whole: unknown, onHidden?: (part: string) => void): string => {
   if (!hasIdentity(whole)) return ofPrimitive(whole)

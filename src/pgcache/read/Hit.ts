@@ -1,8 +1,8 @@
 /**
  * A call of a `PgCache.query`, up to its hit. **It uses an entry only after a confirmation that was sent after the call
  * began.** A confirmation is one query that fetches the new change records from PostgreSQL, and flags the entries that
- * they end. A **load** is a run of the query's function. If that calls another query, it is a load **around** that call
- * (`outer`), and inherits its tags, which name the rows that it has read.
+ * they end. A **load** is a run of the query's function. If that function calls another query, the load is **around**
+ * the inner call (in its `outer`), and inherits the inner result's tags, which name the rows that were read.
  *
  * 1. {@link read} makes the key, and leaves the callers that must not use memory to `Miss.ts`.
  * 2. {@link confirm} waits for the confirmation. In `together`, only the first of several reads has to wait.
@@ -72,6 +72,7 @@ export const read = <A, E, R>(
     bypass = "key"
     warnings.push(Warnings.unfitKey(cache.context, query.name, String(refusal)))
   }
+  // A caller that works for all tenants, or may have lost its namespace, must get no tenant's entry.
   if ((owner === Owners.everybody || Namespaces.mayBeLost(namespace)) && cache.log !== undefined) {
     bypass = "namespace"
     const warn = owner === Owners.everybody ? Warnings.ambiguousNamespace : Warnings.queryWithoutNamespace
@@ -104,15 +105,16 @@ const confirm = <A, E, R>(
 ): Effect.Effect<A, E, R> => {
   const { cache, fiber, outer, query } = call
   const first = outer[0]
+  // Inside an audit's rerun of a load, each query runs its function too.
   if (first?.rerun !== undefined) {
     first.rerun.isInconclusive ||= !query.isAudited
     return Miss.alone(call, "absent")
   }
-  // Only a load's own fiber shares its confirmation. Another fiber, such as a batch's, may also work for later callers.
+  // Only a load's own fiber shares its confirmation. Any other, such as a batch's, may also work for later callers.
   const own = first?.fiber === fiber && first.isRunning && outer.length === 1 ? first : undefined
   const group = own === undefined ? ReadGroups.groupOf(fiber) : own.group
   call.since = own?.sinceOfInner(fiber) ?? (group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(group, fiber))
-  // Such a read relies on its load's confirmation, or shares its lack of one.
+  // A read in that fiber relies on the load's confirmation if that is new enough, or shares the load's lack of one.
   if (own !== undefined && (call.since < own.asOf || own.position === undefined))
     return answer(call, own.position !== undefined, bypass)
   if (cache.auditor?.mayDeadlock() === true) return Miss.alone(call, "transaction")
@@ -137,8 +139,8 @@ const answer = <A, E, R>(call: Call<A, E, R>, isConfirmed: boolean, bypass: Miss
 }
 
 /**
- * Looks into memory, unless the call is unconfirmed. If a joined table has changed, it waits for one query at most that
- * finds the joined rows.
+ * Looks into memory, unless the call is unconfirmed. If a table that the entry has joined has changed, it first waits,
+ * once, for a key lookup: the query that finds out which of that table's rows the entry depends on.
  */
 const find = <A, E, R>(
   call: Call<A, E, R>,
@@ -183,7 +185,7 @@ const hit = <A, E, R>(call: Call<A, E, R>, entry: Entry, value: A): Effect.Effec
 
 // Misses
 
-/** Whether a miss is worth caching. Otherwise its key's ended entry goes, so that later calls know that they miss. */
+/** Whether a miss is worth caching. If not, its invalid entry is removed, so that later calls know that they miss. */
 const isAdmitted = <A, E, R>(call: Call<A, E, R>): boolean => {
   call.stake ??= admissionOf(call).admit(call, Sharing.isAwaited(call))
   if (call.stake === undefined) call.cache.memory.remove(call.slot)
@@ -219,13 +221,13 @@ const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): 
 /** Another copy of this package may have made the load, so its class does not tell. */
 const isOfQuery = (load: EnclosingLoads.Load): load is Load => QueryLoads.is(load)
 
-/** The loads around a read may wait for it and still be stored, unless they abandon it, and so lack its tags. */
+/** Lets the loads around a read wait for it and still be stored, unless they abandon it, and so lack its tags. */
 const inside = <A, E, R>(outer: ReadonlyArray<Load>, read: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.onInterrupt(Waits.excused(read), () =>
     Effect.sync(() => outer.forEach(({ recording }) => recording?.onUnseen("unseen/abandoned")))
   )
 
-/** If a load's promise has started this fiber, the wait for that promise counts as seen, as for a driver's statement. */
+/** If a load has started this fiber by `runPromise`, its wait for that promise does not keep it from being stored. */
 const explainingPromise = <A, E, R>(fiber: Fiber.Fiber<unknown, unknown>, read: Effect.Effect<A, E, R>) => {
   const load = EnclosingLoads.carried(fiber)
   if (load === undefined) return read

@@ -2,8 +2,8 @@
  * Finds the argument or the service that keeps a query's keys from repeating, for a warning. It compares the parts of
  * some new keys in a row. A load is a run of the query's function.
  *
- * A warm-up has only new keys too, so that alone shows nothing until their results have ended unread. But a part will
- * hardly come again if it is another object each time, or the present time, or makes no difference to the load. The
+ * A warm-up has only new keys too, so new keys prove nothing until their results have expired unread. But a part is
+ * unlikely to repeat if it is another object each time, or the present time, or makes no difference to the load. The
  * `Account` of new keys then closes at once, so that their misses are no longer cached, but **skipped**.
  */
 import type * as Effect from "effect/Effect"
@@ -36,12 +36,13 @@ const leastDuplicates = 8
 
 const [firstArgument, secondArgument] = ["its argument 1", "its argument 2"]
 
+/** An argument or a service, with its fingerprint as `text`. */
 interface Part {
-  /** Its words in a message. */
+  /** Its name in a message, such as "its argument 2". */
   readonly words: string
   /** What the user should do if the function does not need it. */
   readonly omit: string
-  /** The same if the function may need some of it. */
+  /** What the user should do if the function may need some of it. */
   readonly narrow: string
   readonly text: string
 }
@@ -147,7 +148,7 @@ class Comparison {
         return `${words} has the present time; round that, or compare times after the read`
     for (const [words, { areObjects, narrow, omit }] of this.alwaysNew) {
       if (areObjects) return `${words} is another object in each call; ${narrow}`
-      // A walk may get one result for all its keys, as of a setting that no user has changed.
+      // A sole argument may rightly give one result for all its values, as for a setting that no user has changed.
       const isOnlyArgument = words === firstArgument && !this.values.has(secondArgument)
       if (!isOnlyArgument && this.makesNoDifference(words, Math.max(leastDuplicates, this.size / 10)))
         return `${words} differs from call to call, although the statements and the result stay the same; ${omit}`
@@ -169,7 +170,7 @@ export class KeyDiagnosis {
   #loads = 0
   #skipped = 0
   #comparison: Comparison | undefined
-  /** How often the query had saved a load when the comparison, or the row of skipped calls, began. */
+  /** How often the query had saved a load when the comparison, or the series of skipped calls, began. */
   #savings = 0
   #refusal: Refusal.Refusal | undefined
   #hasIndex = false
@@ -179,7 +180,7 @@ export class KeyDiagnosis {
     this.#account = account
   }
 
-  /** The warning that is due after a load, if any. An index is only named, since its keys do repeat in the end. */
+  /** The warning that is due after a load, if any. An array index closes no account, as its keys do repeat. */
   warning<A, E, R>(call: Call<A, E, R>): Effect.Effect<void> | undefined {
     if (this.#hasIndex) return warnOnce(call.cache.context, indexWarning(call.query.name))
     return this.#refusal && call.tally.warning(call.cache.context, call.query.name, this.#refusal)

@@ -22,7 +22,7 @@ export const limits = {
   leastGap: 20,
   /** How many loads of a key run at a time, unless they hang. */
   loads: 4,
-  /** How many loads of a query wait for a confirmation at first, and after one of its rows has changed. */
+  /** How many misses may not skip the confirmation: a query's first ones, and those after a change of its rows. */
   firstMisses: 8,
   missesAfterChange: 32,
   /** Misses skip the confirmation only for this long after one that has not, so the process keeps up with the log. */
@@ -40,8 +40,8 @@ export class LoadTiming {
   #missesToConfirm = limits.firstMisses
   #confirmedAt = -Infinity
   /**
-   * How often a pool's change of state, as by `SET`, had emptied the cache (`Sources.drops`) when this query last
-   * stored a result. After a further one, the query uses no other process's entry until it has stored one again.
+   * How many drops of entries a pool's change of state, as by `SET`, had caused when this query last stored a result.
+   * After a further drop, the query uses no other process's entry until it has stored a result again.
    */
   storedAfter = 0
 

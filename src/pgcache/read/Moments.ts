@@ -23,6 +23,6 @@ export const next = (times: ReadonlyArray<number>, from: Moment): Moment | undef
   return real < Infinity || ofClock < Infinity ? { real, ofClock } : undefined
 }
 
-/** Whether a result's time is up. Its `expiresAt` includes its next time by Effect's clock. */
+/** Whether a result has expired. `expiresAt` already covers `nextTime` by Effect's clock, but not by the platform's. */
 export const hasExpired = ({ expiresAt, nextTime }: Content, clock: Clock.Clock): boolean =>
   expiresAt <= clock.currentTimeMillisUnsafe() || (nextTime !== undefined && nextTime.real <= Date.now())

@@ -38,7 +38,7 @@ export class Narrowed {
     if (rows.cause !== undefined) this.#of(rows).cause = rows.cause
   }
 
-  /** Describes each table by its name in tags. A result has depended on those in `whole` as a whole. */
+  /** Describes each table, by its name in tags. `whole` has the tables on all of whose rows a result has depended. */
   describe(whole: ReadonlySet<string>): ReadonlyMap<string, string> {
     const described = new Map(Array.from(whole, (name) => [name, "all rows, because reads or an inner query has them"]))
     for (const { cause, columns, name } of this.#tables.values()) {

@@ -1,7 +1,4 @@
-/**
- * The feature tests for what `PgCache` needs of Node.js and Effect to tell callers apart. If one fails, nothing is
- * cached.
- */
+/** Tests that Node.js and Effect have what `PgCache` needs to tell callers apart. Otherwise nothing is cached. */
 import * as Effect from "effect/Effect"
 import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"

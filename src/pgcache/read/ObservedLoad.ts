@@ -4,12 +4,13 @@
  * gives the same value for as long as those statements' rows are unchanged.** So the services that it has read join its
  * key, the rows of its statements join its tags, and anything else is a **refusal**: a reason not to store it.
  *
- * Suppose that a load reads the service `Tenant`, and sends `select * from todos where org = 7`. {@link judge} finds
- * nothing against it, the statement's plan gives the tag `todos/org=7`, and {@link adopt} adds that to the load. Had it
- * also waited for a `fetch`, it would be refused as `unseen`.
+ * Suppose that a load reads the service `Tenant`, and sends `select * from todos where org = 7`. {@link checkCacheable}
+ * finds no refusal, the statement's plan gives the tag `todos/org=7`, and {@link addDerivedRows} adds that to the load.
+ * Had it also waited for a `fetch`, it would be refused as `unseen`.
  *
- * A load that is not stored hands its recording on to the loads around it (those of the queries that have called it),
- * which may have a `ttl` or `reads` that it lacks, or own the transaction that it has run in.
+ * A load that is not stored passes its recording to the loads around it (`outer`: those of the queries that have called
+ * it). They may still be stored, as they may have a `ttl` or `reads` that it lacks, or own its transaction.
+ * `load.keepPrivate` therefore refuses only this load, whereas `load.refuse` also refuses those around it.
  */
 
 import type * as Context from "effect/Context"
@@ -39,7 +40,7 @@ import * as Spies from "./Spy.ts"
 import * as StoreReads from "./StoreReads.ts"
 import * as Values from "./Values.ts"
 
-/** Prisma joins the calls of one tick into one statement, whoever has made them. */
+/** A load begins in a tick of its own, since Prisma merges the calls of one tick into one statement, across callers. */
 const ownTick = Effect.callback<void>((resume) => EventLoop.afterInput(() => resume(Effect.void)))
 
 const unwrapped =
@@ -57,7 +58,7 @@ const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording:
   }
 }
 
-/** A statement's strings and numbers may be personal data, so a message has only what precedes them. */
+/** The refusal for an unobserved wait. It quotes a statement only up to its first literal, which may be personal. */
 const ofUnseen = ({ after, kind }: Unseen, hasShownStatement: boolean): Refusal.Refusal => {
   if (kind === "unseen/promise" && !hasShownStatement) return Refusal.make("unseen/pool")
   const start =
@@ -102,7 +103,7 @@ const doubtOf = <A, E, R>(
   return spy?.readsRandom ? Refusal.make("random") : undefined
 }
 
-/** Takes on the rows that the statements have read. It may give a warning. */
+/** Adds the rows that the statements have read to the load's tags, or refuses the load. It may give a warning. */
 const adopt = <A, E, R>(
   call: Call<A, E, R>,
   load: Load,
@@ -119,7 +120,7 @@ const adopt = <A, E, R>(
   const rows = query.hasReads
     ? derived.rows.map((some) => ({ ...some, also: undefined, reads: undefined }))
     : derived.rows
-  // Where its own rows of a batch are declared, those of the other callers would only cost hits.
+  // A batch's statement also reads other callers' rows. If `reads` names this load's own, the rest would cost hits.
   const isDeclared = (some: Rows) =>
     cache.log &&
     load.tables.has(some.table) &&
@@ -145,7 +146,7 @@ const adopt = <A, E, R>(
     : undefined
 }
 
-/** Judges what is known as soon as the function has ended, and says whether its rows are worth deriving. */
+/** Looks for the refusals that show when the function has ended, and says whether to derive its rows. */
 const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, exit: Exit.Exit<A, E>): boolean => {
   const hasFailed = Exit.isFailure(exit)
   const { query } = call
@@ -174,9 +175,7 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
   return isDerived && !load.isPrivate
 }
 
-/**
- * Starts to record the services and `AsyncLocalStorage` values that a load reads, and gives the context for its fiber.
- */
+/** Starts to record the services and `AsyncLocalStorage` values that a load reads, and gives its fiber's context. */
 const watch = <A, E, R>({ query }: Call<A, E, R>, load: Load, waits: Waits.Waits, context: Context.Context<R>) => {
   const spy = new Spies.Spy(context, waits)
   load.spy = spy
@@ -207,7 +206,8 @@ const observed = <A, E, R>(
   const { cache, outer, query } = call
   const recording = new Recording(outer.map((other) => other.recording).filter((other) => other !== undefined))
   const waits = Waits.watch(recording)
-  const derive = deriver.begin(true)
+  const defersKeyLookups = true
+  const derive = deriver.begin(defersKeyLookups)
   load.recording = recording
   Deadlines.begin(call, load, recording)
   const copied = storing ? Effect.flatMap(effect, (loaded) => Values.copyInLoad(call, load, loaded)) : effect
@@ -236,7 +236,7 @@ const observed = <A, E, R>(
   })
 }
 
-/** Runs the function of a call as this load. It is observed only if its result may be stored, or somebody needs its rows. */
+/** Runs a call's function as this load. It is observed only if it may be stored, or somebody needs its rows. */
 export const run = <A, E, R>(call: Call<A, E, R>, load: Load, storing?: Storing<A, R>): Effect.Effect<A, E, R> => {
   const { cache, effect, id, outer, query } = call
   const declared = Effect.withFiber((fiber) => {

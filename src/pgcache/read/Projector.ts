@@ -1,6 +1,6 @@
 /**
- * Copies a result that stays in the process, with only what its schema declares. JSON would give the same copy, but for a
- * long list, writing and reading that takes several times as long as the query.
+ * Copies a result that stays in the process, with only what its schema declares. A round trip through JSON gives the
+ * same copy, but for a long list takes several times as long as the query.
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -9,8 +9,8 @@ import * as RoundTripLosses from "../../cache/codec/RoundTripLosses.ts"
 import * as Clones from "./Clones.ts"
 
 /**
- * Makes the function that gives a sealed copy. It gives none where JSON must decide: if the value does not fit, the schema
- * may change it, or each caller needs instances of its own.
+ * Makes the function that gives a sealed copy. It gives none, and leaves the copy to JSON, if the value does not fit,
+ * the schema may change it, or each caller needs instances of its own.
  */
 export const make = <A, R>(schema: Schema.Codec<A, unknown, R, R>): ((loaded: A) => Option.Option<A>) => {
   let project: ((loaded: A) => Option.Option<A>) | undefined

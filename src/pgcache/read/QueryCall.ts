@@ -27,7 +27,7 @@ import * as Tally from "./Tally.ts"
 
 /** What an audit does with a call. `audit/Audit.ts` provides it. */
 export interface Auditor {
-  /** Whether a confirmation might wait for a transaction that the caller is inside of without knowing. */
+  /** Whether a confirmation might wait for a connection that a transaction around the caller holds unnoticed. */
   readonly mayDeadlock: () => boolean
   /** Runs a load's effect, and then checks what it has read. */
   readonly aroundLoad: <A, E, R>(
@@ -52,7 +52,7 @@ export interface Cache {
   readonly servers: Backend | undefined
   readonly sharedKeys: SharedKeys | undefined
   readonly sources: Sources | undefined
-  /** The option of that layer. */
+  /** The option `release` of `layerShared`. */
   readonly release: string | undefined
   readonly auditor: Auditor | undefined
   /** In milliseconds. */
@@ -77,7 +77,7 @@ export class Call<A, E, R> {
   readonly query: Definition<A, R>
   /** The key on the servers and in messages. */
   readonly key: string
-  /** The arguments, as `query.rowsOf` takes them. */
+  /** The only argument, or the list of several. */
   readonly id: unknown
   /** The user's function, applied to them. */
   readonly effect: Effect.Effect<A, E, R>
@@ -87,16 +87,16 @@ export class Call<A, E, R> {
   readonly outer: ReadonlyArray<Load>
   /** The sequence number at which the read counts as begun. */
   since = 0
-  /** Whether a confirmation with a higher one has been applied. */
+  /** Whether a confirmation with a higher sequence number has been applied. */
   isConfirmed = false
   /** Whether it is known to miss, and so loads without waiting for that confirmation. */
   skipsConfirmation = false
-  /** Its load's cost, from when `Admission.ts` has found its miss worth caching. */
+  /** It is set once `Admission.ts` has found the miss worth caching. */
   stake: Stake | undefined
   readonly clock: Clock.Clock
   readonly #recorder: StoreStats.Recorder
   #slot = ""
-  /** How many services the query had in its keys when that was made. */
+  /** How many services were part of the query's keys when the key in memory was computed. */
   #services = -1
   #outcome: "Hit" | "Miss" | "Shared" = "Miss"
   #missReason: MissReason | undefined
@@ -123,7 +123,7 @@ export class Call<A, E, R> {
     this.#recorder = StoreStats.of(cache.context, query.entries.name)
   }
 
-  /** The key in memory and among the running loads. It changes when a load shows that the query reads another service. */
+  /** The key in memory: `key`, after a prefix for the caller's services. It changes when a load reads a new service. */
   get slot(): string {
     if (this.#services !== this.query.services.known.length) this.refresh()
     return this.#slot
@@ -133,7 +133,7 @@ export class Call<A, E, R> {
     return Tally.of(this.#recorder)
   }
 
-  /** Makes its slot from the services as they are now. */
+  /** Recomputes its key in memory from the services as they are now. */
   refresh(): void {
     const { slotPrefix, sameName, services } = this.query
     // A unique name's entries may come from the servers. Once it has a duplicate, they may be the other function's.
@@ -162,7 +162,7 @@ export class Call<A, E, R> {
     return this.outer[0]?.rerun !== undefined
   }
 
-  /** Whether its services are still held open. Inside a load, they are those of that load's first caller. */
+  /** Whether its services are still open. Inside a load they are those of its first caller, who may have left. */
   hasOwner(): boolean {
     return this.outer.every((load) => load.hasOwner())
   }

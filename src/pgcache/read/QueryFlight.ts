@@ -42,9 +42,8 @@ export const knownTags = ({ isUnguarded, joins, result, tags }: Outcome): Tags =
 
 export class Flight implements Frames.Framed {
   readonly frames: Array<Frames.Frame> = []
-  /** Whether its load relies on a confirmation. */
   readonly hasPosition: boolean
-  /** Those of its first caller. */
+  /** The services and `AsyncLocalStorage` values of its first caller. */
   readonly resources: CallerResources
   /** When it began, and from when on it counts as hung, by the monotonic clock. */
   readonly startedAt: number
@@ -54,7 +53,6 @@ export class Flight implements Frames.Framed {
   fiber: Fiber.Fiber<unknown, unknown> | undefined
   /** It is undefined while the flight asks the servers of `layerShared`. */
   load: Load | undefined
-  /** What `Admission.ts` has charged for this load. */
   stake: Stake | undefined
   outcome: Outcome | undefined
   hasEnded = false
@@ -79,15 +77,15 @@ export class Flight implements Frames.Framed {
   }
 
   /**
-   * Gives undefined if the result is known to be too old for a call, and otherwise the tags that are unchanged as of that
-   * call. `expected` are tags that the load may name only at its end. It is undefined if the result will hardly last.
+   * Decides whether a call may wait for this flight. It gives undefined if the result is known to be too old for the
+   * call, and otherwise the tags that are unchanged as of that call. `expected` are the tags of the key's last result,
+   * since the load may name its own only at its end. They are undefined if that result could not be reused.
    *
-   * A confirmed call never takes the result of a load that relies on no confirmation:
+   * A confirmed call never takes the result of a load that relies on no confirmation, because of this race:
    * 1. A confirmation is sent, and has its sequence number.
    * 2. The unconfirmed load begins, and reads a row.
    * 3. A write to that row commits, and the confirmation's snapshot sees it.
-   * 4. An outer query that has made the call would store the old row, since the change record has not arrived during
-   *    it.
+   * 4. An outer query that has made the call stores the old row, since no change record arrives during its load.
    */
   join<A, E, R>(call: Call<A, E, R>, expected: Tags | undefined): Tags | undefined {
     const { load } = this

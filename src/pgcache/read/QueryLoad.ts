@@ -42,13 +42,13 @@ export class Load implements QueryLoads.QueryLoad {
   readonly log: Log | undefined
   readonly rerun: Rerun | undefined
   readonly _tag = "QueryLoad"
-  /** The confirmation on which it relies. It is undefined if its caller has none, and its value is then not stored. */
+  /** The confirmation on which it relies. Without one, as in an outage, its value is not stored. */
   readonly position: Position | undefined
   /** That confirmation's sequence number. The load's own start would be too late, since it may use inner hits. */
   readonly asOf: number
   /** If its call has skipped the confirmation: that call's sequence number. Inner queries need a later confirmation. */
   unconfirmedSince: number | undefined
-  /** False if it may have used a service that was closed. See `CallerResources.ts`. */
+  /** False if the callers who held its services have left, so that it may have used a closed service. */
   hasOwner: () => boolean = always
   readonly tags = new Set<string>()
   /** The tables that it has joined, whose rows its tags lack. */
@@ -61,16 +61,16 @@ export class Load implements QueryLoads.QueryLoad {
   lacksTriggers = false
   /** Why its result is neither stored nor shared, if that is so and has a reason of its own. */
   refusal: Refusal.Refusal | undefined
-  /** True if it has read rows that its tags lack, and has only told the loads around it. */
+  /** True if its tags lack rows that it has read, because it has passed its statements to the loads around it. */
   isPartial = false
   /** Whether its value changes with time, and so ends the values that are made of it. */
   isTimed = false
-  /** When a value ends that it has used, in milliseconds since 1970. */
+  /** The earliest expiry among the values that it has used, in milliseconds since 1970. */
   expiresAt = Infinity
-  /** When it has begun, if it is observed, and the first time from then on that it has read. */
+  /** When it began, if it is observed, and the first timestamp in its rows that had not passed by then. */
   began: Moment | undefined
   nextTime: Moment | undefined
-  /** The last time that it has read from shortly before its begin. */
+  /** The latest timestamp in its rows that had passed shortly before it began. */
   lastTime: number | undefined
   /** The arguments of the queries that it has called. */
   readonly innerArguments: Array<unknown> = []
@@ -129,6 +129,7 @@ export class Load implements QueryLoads.QueryLoad {
     this.isRunning = false
   }
 
+  /** Makes its result depend on these rows. */
   follow(rows: Omit<Rows, "_tag">): void {
     if (!this.isRunning || this.log === undefined) return
     const { table } = rows
@@ -152,7 +153,7 @@ export class Load implements QueryLoads.QueryLoad {
     return tags
   }
 
-  /** Takes on the rows of a query inside it. */
+  /** Inherits the tags and the expiry of a query inside it. */
   inherit({ isUnguarded = false, joins = [], tags }: Inherited, content?: Content): void {
     if (!this.isRunning) return
     if (joins.length > 0) this.joins = [...new Set([...this.joins, ...joins])]
@@ -162,7 +163,7 @@ export class Load implements QueryLoads.QueryLoad {
     this.isUnguarded ||= isUnguarded
   }
 
-  /** Takes on the end of a value that it has used. With a `ttl` of its own, only one that changes with time counts. */
+  /** Inherits the expiry of an inner value. With its own `ttl`, it does so only if that value changes with time. */
   endWith({ expiresAt, isTimed = false, lastTime, nextTime }: Content): void {
     if (!this.isRunning) return
     this.endAt(nextTime)
@@ -171,7 +172,7 @@ export class Load implements QueryLoads.QueryLoad {
     if (isTimed || !this.#hasTtl) this.expiresAt = Math.min(this.expiresAt, expiresAt)
   }
 
-  /** Takes on the times in some rows that it has used. */
+  /** Takes the timestamps in rows that it has used, the first future one of which expires its value. */
   onTimes(times: ReadonlyArray<number>): void {
     if (!this.isRunning || this.began === undefined) return
     this.endAt(Moments.next(times, this.began))
@@ -185,7 +186,7 @@ export class Load implements QueryLoads.QueryLoad {
     this.expiresAt = Math.min(this.expiresAt, time.ofClock)
   }
 
-  /** Is called when it reads a store, whose entries the log does not invalidate. */
+  /** Is called when it reads a `GhostDB.store`, whose entries the log does not invalidate. */
   use(): void {
     this.refuse(Refusal.make("store"))
   }

@@ -47,7 +47,9 @@ export const nameOfStorage = (storage: Storage): string =>
 
 export const storageOf = (name: string): Storage | undefined => storages.get(name)
 
-/** A service in the words of a message. A storage has no name that a user knows, so the `place` of its reader says which. */
+/**
+ * A service's name in a message. An `AsyncLocalStorage` has none, so the `location` of the code that reads it is used.
+ */
 export const wordsOf = (name: string, place: string | undefined): string => {
   if (name === all) return "its context, which it copies"
   if (!storages.has(name)) return `the service ${shown(name)}`
@@ -57,7 +59,7 @@ export const wordsOf = (name: string, place: string | undefined): string => {
 
 export const allStorages = (): IteratorObject<Storage> => storages.values()
 
-/** The value of an `AsyncLocalStorage` is that of the calling code, which must run for the caller with this context. */
+/** A caller's service. An `AsyncLocalStorage` is read from the running code, which must be that caller's. */
 export const valueOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): unknown => {
   const value = Context.getOrUndefined(context, key)
   if (value === undefined) {
@@ -79,7 +81,7 @@ export const fingerprintOf = (context: Context.Context<never>, key: Context.Key<
   return names.map((name) => `${JSON.stringify(name)}=${fingerprintOf(context, keyOf(name))}`).join()
 }
 
-/** With more, as if a program makes a key for each request, the whole context counts. */
+/** Beyond so many services, as when a program makes a service key for each request, the whole context counts. */
 const most = 100
 
 export class Services {

@@ -1,7 +1,9 @@
 /**
- * What stands for a caller's services on the servers of `layerShared`, where an identity means nothing. Data counts by its
- * content, and a database's client by its role and its database. Any other service must be the layer's own, or have been
- * built together with it, since one that a request provides could be any user's. Otherwise the result stays in the process.
+ * Computes the part of a shared entry's key that stands for the services which its query reads from the caller's
+ * context. Under `layerShared`, other processes must be able to compare it, so an object's identity cannot serve. Data
+ * counts by its content, and a database's client by its role and its database. Any other service must be the layer's
+ * own, or have been built together with it, since one that a request provides could be any user's. Otherwise the result
+ * stays in the process.
  */
 import * as Context from "effect/Context"
 import * as Layer from "effect/Layer"
@@ -14,11 +16,11 @@ import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as Fingerprints from "./Fingerprints.ts"
 import * as Services from "./Services.ts"
 
-/** Hashes, since services hold personal data. */
+/** Both members are hashes, since services hold personal data. */
 export interface SharedKey {
-  /** What the key ends with. It covers only data, so that a process finds an entry before it knows of a client. */
+  /** The key's end. It covers only data, so a process finds an entry before it learns that the query reads a client. */
   readonly suffix: string
-  /** What the entry must have. */
+  /** It covers all services, and must equal the digest inside the entry. */
   readonly digest: string
 }
 

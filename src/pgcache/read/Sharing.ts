@@ -9,7 +9,8 @@
  *
  * - **The leader leaves.** A leads, B joins, and A times out. If B has each service that the load has read, those are
  *   still open, and the load goes on for B. Otherwise it could fail on a closed service, or return a fallback. So it is
- *   interrupted, then or when it reads such a service, and B begins another. A flight also ends when its last caller leaves.
+ *   interrupted, then or when it reads such a service, and B begins another. A flight also ends when its last caller
+ *   leaves. A waiting caller who has those services is the flight's **owner**.
  * - **The load reads a new service.** A leads, and B joins, since nothing has shown that the query reads the user. It
  *   does, and so both get other keys. If those differ, B starts anew under its own.
  * - **The plans that tell its rows are slow to come**, as on a busy pool. A gets the value, and the flight goes on
@@ -55,7 +56,7 @@ interface Key {
   /** Its flights, the oldest first. */
   running: ReadonlyArray<Flight>
   readonly callers: Set<Waiting>
-  /** The tags of its last result. It is undefined if that could not be reused. */
+  /** The tags of its last result, which a running load will probably have too. Undefined if that was not reusable. */
   expected: Tags | undefined
   /** How many of its flights have ended. */
   ends: number
@@ -73,7 +74,7 @@ interface Waiting {
   checkOwner(): void
 }
 
-/** A layer's keys, by their slots: their texts in memory, with the services that the query reads. */
+/** A layer's keys by their texts in memory, which include the services that the query reads. */
 const keysOf = ClientContext.slot(() => new Map<string, Key>())
 
 /** Whether another caller is waiting for a load of this call's key. */
@@ -96,9 +97,10 @@ export const share = <A, E, R>(call: Call<A, E, R>, reason: MissReason, find: Fi
 }
 
 /**
- * Wakes the callers of a key after the end of a flight, whose leader has the sequence number `since`. The first that needs
- * another load leads it, and that load may have to end with it. So the newest comes first, whose own timeout is furthest
- * away. But callers who have outlasted a newer leader have longer timeouts, and precede all others.
+ * Wakes the callers of a key after the end of a flight, whose leader has the sequence number `since`. The first caller
+ * that needs another load leads it, and that load may be interrupted when its leader times out. So the newest caller is
+ * woken first, as its timeout is furthest away. But callers who have outlasted a newer leader have longer timeouts, and
+ * precede all others.
  */
 const wakeAll = (key: Key, since: number): void => {
   key.ends++
@@ -115,7 +117,7 @@ const wakeAll = (key: Key, since: number): void => {
   key.isWaking = false
 }
 
-/** The leaders of the flights that have outlived them. */
+/** For each flight whose leader has left, that leader. */
 const departed = new WeakMap<Flight, Waiting>()
 
 /** A call, from its miss to its answer. */
@@ -132,7 +134,7 @@ export class Caller<A, E, R> implements Waiting {
   #failures = 0
   /** True if it could not take a refused result or a second failure. It then waits for no further flight. */
   #hasWaitedInVain = false
-  /** The key's `ends` when this caller last looked at the flights that it has joined. */
+  /** The key's `endCount` when this caller last looked at the flights that it has joined. */
   #seenEnds: number
   #resume: (() => void) | undefined
   /** The flight that it leads, and how that has ended. */
@@ -186,6 +188,7 @@ export class Caller<A, E, R> implements Waiting {
     }
     if (until === now && others.length === running.length) until = timingOf(call).nextStart(running, now)
     if (until <= now) return this.#lead()
+    // A resolver gives up on this wait after a while, since the flights may be waiting for its own batch.
     const isRecursive = call.outer.some(({ holder }) => holder.name === call.query.name)
     const waited = Resolvers.waitUnlessAsked(this.#wait(others, Math.min(until, deadline) - now), isRecursive)
     return Effect.flatMap(waited, (hasWaited) => (hasWaited ? this.#lookAgain() : this.#lead()))
@@ -218,7 +221,7 @@ export class Caller<A, E, R> implements Waiting {
 
   #lookAgain(): Effect.Effect<A, E, R> {
     const { call, joined } = this
-    // The reads of a `together` go on sharing their confirmation after a cache server's reply, which tells of no write.
+    // A flight without a load has only asked a cache server. Reads in `together` still share their confirmation then.
     if (this.#exit !== undefined) return this.#own?.load ? this.#exit : ReadGroups.reading(call.fiber, this.#exit)
     this.#seenEnds = this.#key.ends
     for (const [flight, tags] of joined) {
@@ -243,7 +246,9 @@ export class Caller<A, E, R> implements Waiting {
     })
   }
 
-  /** Counts the failure of a flight that it has joined. A leader waits for its own. */
+  /**
+   * Counts the failure of a joined flight. A caller accepts only the second one, and a leader awaits its own flight.
+   */
   mayTakeFailure(): boolean {
     return ++this.#failures > 1 && this.#own === undefined
   }
@@ -323,7 +328,7 @@ export class Caller<A, E, R> implements Waiting {
   hasOwner(): boolean {
     const own = this.#own
     if (own === undefined || own.hasEnded) return !this.#hasDropped
-    // The leader may go on to change a service, which the slot would then misstate.
+    // The leader may go on to change a service, which the entry's key would then misstate.
     if (own.hasAnswered) return own.load?.spy?.differenceTo(this.call.context) === undefined
     if (!this.#hasLeft) return this.call.hasOwner()
     // Two flights whose leaders have left may have joined each other, which gives neither an owner.
@@ -348,7 +353,7 @@ export class Caller<A, E, R> implements Waiting {
     this.#end(own)
   }
 
-  /** Ends the flights that have run only for this caller. It waits for the end of its own, before its services close. */
+  /** Ends the flights that have run only for this caller. It awaits the end of its own, before its services close. */
   leave(): Effect.Effect<void> {
     const [{ call, joined }, key, own] = [this, this.#key, this.#own]
     if (!key.callers.delete(this)) return Effect.void

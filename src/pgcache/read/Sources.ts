@@ -1,8 +1,8 @@
 /**
  * Watches the application's clients and pools (**sources**) whose statements have given the results that
- * `PgCache.layer` has stored. A result holds only while its pool would give the same answer. So all entries go when a
- * connection changes its state, as by `SET search_path`, or a pool no longer leads to the layer's server, as after a
- * switchover. A new temporary table ends only the entries that have read a table of its name.
+ * `PgCache.layer` has stored. A result holds only while its pool would give the same answer. So all entries are dropped
+ * when a connection changes its state, as by `SET search_path`, or a pool no longer leads to the layer's server, as
+ * after a switchover. A new temporary table ends only the entries that have read a table of its name.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -40,6 +40,7 @@ export class Sources implements Watcher {
 
   readonly onChange = (source: Source, isCustom: boolean): void => {
     const use = this.#bySource.get(source)
+    // A custom setting, such as `app.user`, matters only if a stored result's statement has read a setting.
     if (use !== undefined && (use.readsSettings || !isCustom)) this.#dropAll()
   }
 

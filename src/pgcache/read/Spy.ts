@@ -3,13 +3,13 @@
  * values can join its key. **Each service that may have shaped the result counts as read.** If a load reads
  * `CurrentUser`, Ann's result must not serve Bob.
  *
- * Effect has no hook for that, but a context keeps its services in a `Map`. So a load gets a {@link Window}: a map that
- * forwards each look-up to the caller's context, and reports it to the load's {@link Spy}.
+ * Effect has no hook for that, but a context keeps its services in a `Map`. So a load gets a {@link RecordingMap}: a
+ * map that forwards each look-up to the caller's context, and reports it to the load's {@link Spy}.
  *
- * `Effect.provide` and the like copy that map, and the copy tells nothing. So from the first copy on, each context that
- * a fiber of the load takes on gets such a map too. If a copy does not go to a fiber at once, anything may be read from
- * it, and the whole context counts as read. A **store** is the value of an `AsyncLocalStorage`, and a **batch** is that
- * of a `RequestResolver`, which may serve several loads.
+ * `Effect.provide` and the like copy that map, and the copy reports nothing. So from the first copy on, each context
+ * that is set on a fiber of the load gets such a map too. If a copy does not go to a fiber at once, anything may be
+ * read from it, and the whole context counts as read. A **store** is the value of an `AsyncLocalStorage`. A **batch**
+ * is a run of a `RequestResolver`, which may serve several loads.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -49,7 +49,7 @@ type Loggers = ReadonlySet<Logger.Logger<unknown, unknown>>
 
 const quietLoggers = new WeakMap<Loggers, Loggers>()
 
-/** A logger may read a request's id from the fiber. */
+/** Wraps loggers so that their reads are not recorded, since a logger may read a request's id from the fiber. */
 const quiet = (loggers: Loggers): Loggers =>
   quietLoggers.getOrInsertComputed(loggers, () => {
     const made: Loggers = new Set(
@@ -95,7 +95,7 @@ class Window extends Map<string, unknown> implements Fibers.Lister {
     return quietly(() => Option.isSome(Context.getOption(this.behind, Services.keyOf(name))))
   }
 
-  /** `Context.omit` copies a context without leaving the copy in it, where later ones would be made from it unseen. */
+  /** Lists the services. `Context.omit` does so without caching a plain map in the context, which would hide reads. */
   list(context: Context.Context<never>): ReadonlyMap<string, unknown> {
     return quietly(() => Context.omit()(context).mapUnsafe)
   }
@@ -153,9 +153,9 @@ export class Spy implements Waits.Reader {
   onRead: ((name: string) => void) | undefined
   readonly #caller: Context.Context<never>
   readonly #waits: Waits.Waits
-  /** The step in which the services were last copied, until a fiber has taken that copy on. */
+  /** The fiber and the step in which the services were last copied, until a fiber gets that copy as its context. */
   #copy: { readonly fiber: AnyFiber | undefined; readonly step: number | undefined } | undefined
-  /** The names that a batch may have read, be they in `read` or not. */
+  /** The names of the services that a batch of this load may have read, whether or not they are in `read`. */
   #shared: Set<string> | undefined
   /** True if the services were copied after the load's end, so that its batch may read any of them unseen. */
   #hasLateCopy = false
@@ -249,7 +249,7 @@ export class Spy implements Waits.Reader {
     return spyOf(context) === this
   }
 
-  /** Whether the load may take the answer of another's batch, because all that this has read is the same for both. */
+  /** Whether the load may use another load's batch, because all services that the batch has read are equal for both. */
   join({ context, readers, within }: Waits.BatchContext, own: Context.Context<never>): boolean {
     const other = spyOf(context)
     if (other === undefined) return false

@@ -14,7 +14,7 @@ import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as Readers from "../../tables/observe/Readers.ts"
 import * as Services from "./Services.ts"
 
-/** The last store that a load has read from one storage. Times are sequence numbers. */
+/** The last store that a load has read from one storage. `at` and `otherAt` are sequence numbers. */
 interface Last {
   readonly fingerprint: string
   readonly at: number

@@ -1,7 +1,4 @@
-/**
- * What `PgCache.layer` has counted for each name of a query, so that a user can see why it does not hit. No hit passes
- * here.
- */
+/** What `PgCache.layer` has counted for each query, so that a user can see why it misses. A hit runs none of this. */
 import type * as Effect from "effect/Effect"
 import type { NotStoredReason } from "../../cache/stats/Reasons.ts"
 import * as StoreStats from "../../cache/stats/StoreStats.ts"
@@ -47,7 +44,7 @@ const nameOf = (table: string) => table.split(":").map(decodeURIComponent).join(
 /** A first load may wait for a library to start, and so these causes are reported only from the second time on. */
 const mayPass: ReadonlyArray<Refusal.Reason> = ["unseen", "unplanned", "mutated"]
 
-/** These are normal, or are reported for another query. */
+/** These reasons get no warning. They are normal, or are reported for another query. */
 const silent: ReadonlyArray<Refusal.Reason> = ["no_statement", "inner", "changed", "unprofitable"]
 
 export class Tally {
@@ -103,16 +100,13 @@ export class Tally {
     this.onLoaded(all)
   }
 
-  /** Counts a load whose entry has ended with this tag. */
+  /** Counts a load whose previous entry was invalidated by this tag. */
   onEnded(tag: string | undefined): void {
     const table = tableOf(tag)
     if (table !== undefined) this.#ends.set(table, (this.#ends.get(table) ?? 0) + 1)
   }
 
-  /**
-   * The warning for a refusal (a reason not to cache) that has been counted, unless this query has had one for that
-   * reason.
-   */
+  /** The warning for a counted refusal (a reason not to cache), unless this query has had one for that reason. */
   warning(
     context: ClientContext,
     query: string,

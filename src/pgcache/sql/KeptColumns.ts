@@ -2,10 +2,10 @@
  * Finds the columns that an update has left unchanged, so that it spares the entries which have read only those. This
  * has the SQL for the trigger of a table that is declared only by its name, and the function that reads its answer.
  *
- * The migration lists the table's columns in a comment of the function, under an id. Each row of a small update's record
- * then has that id and a digit for each column, as in `"5d41402a 1101"`. A 1 says that the statement's old and new rows
- * agree in that column, pair by pair. Any pairing will do: if they agree in all that a query reads, it cannot tell the
- * table from what it was.
+ * The migration lists the table's columns in a comment of the function, under an id. Each row of a small update's
+ * record then has that id and a digit for each column, as in `"5d41402a 1101"`. A 1 says that the statement's old and
+ * new rows agree in that column, pair by pair. Any pairing will do: if old and new rows agree in all columns that a
+ * query reads, the query's result is unchanged.
  *
  * Columns go by their names, which are the same in all partitions. A column that the list lacks counts as changed. The
  * comparison is of bytes, so it needs no equality operator, depends on no setting, and tells `1.0` from `1.00`. Each
@@ -20,7 +20,7 @@ import * as Format from "./Format.ts"
 import type { Names } from "./LogNames.ts"
 import type { Routine } from "./LogSql.ts"
 
-/** An aggregate over `pg_attribute`, for the most rows of an update that is compared. Each value costs about a microsecond. */
+/** An aggregate over `pg_attribute`: the most rows of an update to compare. A value costs about a microsecond. */
 const maxRows = "least(100, greatest(10, 2000 / greatest(count(*), 1)))"
 
 /**
@@ -34,7 +34,10 @@ const commentStart = "-- The compared columns of the list "
 /** A trigger sees a virtual column as null. */
 const isCompared = "attnum > 0 and not attisdropped and attgenerated <> 'v'"
 
-/** An aggregate over `pg_attribute`, for the source of an array of images. `ifLarge` stands in for a large value, and equals no other image. */
+/**
+ * An aggregate over `pg_attribute`: the source of an array of images. `ifLarge` stands in for a large value, and equals
+ * no other image.
+ */
 const imagesOf = (prefix: string, ifLarge: string) => `'array[' || string_agg(format(case attlen
         when -1 then 'case when pg_column_size(${prefix}%1$s)>${maxBytes} then ${ifLarge} else row(${prefix}%1$s) end'
         else 'row(${prefix}%1$s)' end, quoted), ',' order by attnum) || ']'`
@@ -77,9 +80,9 @@ export const mayFireForRows = (root: string): string =>
         from pg_class where oid = ${root})`
 
 /**
- * The shared function that gives the text for a record, from a list's id and a composite of two matrices: the
- * images of the old rows, and of the new ones. PL/pgSQL takes no array of composites by itself. If a trigger has swallowed
- * a moved row, the matrices differ in height, and so in each column.
+ * The shared function that gives the id and the digits for a record, from a list's id and a composite of two matrices:
+ * the images of the old rows, and of the new ones. PL/pgSQL takes no array of composites by itself. If a trigger has
+ * swallowed a moved row, the matrices differ in height, and so in each column.
  */
 export const compare = (names: Names): Routine => ({
   signature: `${names.compare}(text, record)`,

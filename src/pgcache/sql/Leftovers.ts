@@ -1,6 +1,6 @@
 /**
- * Finds and drops leftover triggers: those that a table has kept after it was renamed, swapped out or detached. They cost
- * each write a change record that nobody reads, and name columns that the table may lose.
+ * Finds and drops leftover triggers: those that a table has kept after it was renamed, swapped out or detached. They
+ * cost each write a record that nobody reads, and name columns that the table may lose.
  *
  * **A trigger is left over only if no program can resolve its declaration (a table as given to `PgCache`) to its table,
  * or to a parent of that.** So the declarations of other programs and releases keep working, also where a `search_path`
@@ -24,8 +24,8 @@ const queueIn = (name: string) =>
   `left(encode(sha256(convert_to('["${tagPrefix}' || ${name} || '",""]', 'UTF8')), 'hex'), 8)`
 
 /**
- * The condition that the function's declaration may mean the table `relname`. The hash decides if it can be computed. It
- * cannot for a name with escapes, nor if the declaration may have a `cache`, which a table by name never has. The
+ * The condition that the function's declaration may mean the table `relname`. The hash decides, if it can be computed.
+ * It cannot be for a name with escapes, nor if the declaration may have a `cache`, which a table by name never has. The
  * beginning of the table's name then decides, in which an underscore may stand for any other character.
  */
 const mayBeDeclared = `case
@@ -37,8 +37,8 @@ const mayBeDeclared = `case
             or queue <> all (queues) and (select cardinality(${FoundColumns.listedIn("prosrc")}) = 0 from pg_proc where oid = noter) end`
 
 /**
- * A query for each pair of a trigger function and a table, for the triggers that pass a test. It needs a relation
- * `listed` with the arrays `roots` and `queues`. Only its owner may drop a table's triggers.
+ * A query for each pair of a trigger function (`noter`) and a table (`member`), for the triggers that pass a test. It
+ * needs a relation `listed` with the arrays `roots` and `queues`. Only its owner may drop a table's triggers.
  */
 const placesOf = (
   { schema }: Names,
@@ -55,7 +55,7 @@ const placesOf = (
         from line, lateral (select relname::text, (select nspname::text from pg_namespace where oid = relnamespace)
           from pg_class where oid = ancestor offset 0) as named (relname, nspname)) as found`
 
-/** The rest of a block that drops the triggers which the query `leftovers` gives, and their function if it has no others. */
+/** The rest of a block that drops the triggers of the query `leftovers`, and their function if it has no others. */
 const drop = `
     begin
       -- The copies on partitions go with their parent's trigger.
@@ -76,8 +76,8 @@ const drop = `
 
 /**
  * Adds a step of `LockRetries` for each function with leftover triggers that concerns these tables: it has a trigger on
- * one of them, or declares one. A step looks for its tables again once it has locked them, since one may be renamed back.
- * After the `patience`, an interval of SQL, it leaves a locked table for the next run.
+ * one of them, or declares one. A step looks for its tables again once it has locked them, since one may have been
+ * renamed back. After the `patience`, an interval of SQL, it leaves a locked table for the next run.
  */
 export const steps = (names: Names, tables: ReadonlyArray<Rule>, patience: string): string => {
   const ofFunction = `with listed (roots, queues) as (select '{}'::oid[], %L::text[])

@@ -1,9 +1,10 @@
 /**
  * `PgCache.migration` and `PgCache.removal`. The log is the table in which triggers record changed rows, and a
  * declaration (a `Rule`) is one table as the user has listed it, with its own triggers. Each of the two is one
- * statement, which any driver can run. The declarations are rows of a list, so that the SQL which serves them stands
- * once. A declaration that is up to date gets no step, so a second run only reads the catalog: it locks no table, and
- * makes no process drop its entries.
+ * statement, which any driver can run. It has a **step** for each transaction: a query for the tables to lock, and the
+ * work to do. The declarations are rows of a list, so that the SQL for them is not repeated. One that `isNamed` has
+ * only a table's name, and the migration finds its columns. A declaration that is up to date gets no step, so a second
+ * run only reads the catalog: it locks no table, and makes no process drop its entries.
  */
 import { array, dollarQuoted, identifier, literal, qualified } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
@@ -49,8 +50,8 @@ const ensure = ({ header, signature, source }: LogSql.Routine) => `
   end if;`
 
 /**
- * Installs one of the log's functions. Another owner's stays as it is, since that of each release serves all, and so does
- * a later release's. One that `isPublic` has its caller's rights, and anybody may call it.
+ * Installs one of the log's functions. It leaves a later release's function alone, and also another owner's, since any
+ * release's function serves all processes. One that `isPublic` has its caller's rights, and anybody may call it.
  */
 const ensureOfLog = ({ header, signature, source }: LogSql.Routine, isPublic = false) => `
   source := ${dollarQuoted(source)};
@@ -188,7 +189,7 @@ const planned = (code: string) => {
 `
 }
 
-/** Checks each declaration, and adds a step for it unless it is up to date. The texts of a step begin with a query for the declaration's row. */
+/** Checks each declaration, and adds a step unless it is up to date. Each step first selects the declaration's row. */
 const stepsOf = (names: Names, rules: ReadonlyArray<Rule>, guard: string) => {
   const record = Object.entries({ ...columns, source: "text" }).map((column) => column.join(" "))
   const hasColumns = rules.some(({ isNamed }) => !isNamed)
@@ -259,7 +260,7 @@ const dropUnused = (names: Names) => {
   end if;`
 }
 
-/** Drops the triggers of some declarations, which may be given by their names, and those that their tables have left over. */
+/** Drops the triggers of some declarations, which may be given by their names, and their tables' leftover ones. */
 export const down = (names: Names, rules: ReadonlyArray<Rule | string>): string => {
   const drop = (signature: string): LockRetries.Step => ({
     locks:

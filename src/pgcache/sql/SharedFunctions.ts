@@ -5,8 +5,8 @@
  * first call resolves it for all later ones. They wait only briefly for a lock, and leave `lastval()` alone.
  *
  * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
- * a transaction's first record is written there. That proves that the log works, and its lock keeps it so. The flag says
- * how far the transaction is:
+ * a transaction's first record is written there. That proves that the log works, and its lock keeps it so. A setting,
+ * the flag, says how far the transaction is:
  *
  * | flag      | meaning                                                                                       |
  * | --------- | --------------------------------------------------------------------------------------------- |
@@ -142,7 +142,7 @@ const write = (names: Names): Routine => {
   }
 }
 
-/** Gives the query that sums up the rows of a large statement on a table by name, from its recorded columns and `tg_op`. */
+/** Gives the query that sums up a large statement's rows, for a table that is given only by its name. */
 const summary = (names: Names): Routine => {
   const ofColumn = ChangedRows.entriesOf("%1$L", NamedTable.digestIn(ColumnKinds.textIn("r.%2$I", undefined)))
   const entries = `(select coalesce(string_agg(format(${literal(ofColumn)}, ${notedName("name")}, name), ' union all '),

@@ -41,7 +41,7 @@ const listen = <A>(listeners: Set<A> | undefined, listener: A) =>
     () => Effect.sync(() => listeners?.delete(listener))
   )
 
-/** Reports each change of these fingerprints until the scope closes. A client's first list moves no key. */
+/** Reports each change of these fingerprints until the scope closes. A client's first list of nodes moves no key. */
 export const onChange = (
   { ringChanges, snapshotRestarts }: ClientContext,
   tell: (haveKeysMoved: boolean) => void

@@ -33,14 +33,15 @@ export const recoveryOf = ({ serverInfo }: Installation, trustsRestarts: boolean
   trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
 
 /**
- * Computes each declared table's tags and three fingerprints. The first covers the database's history, the last lost
- * record with the transactions that may still commit its change (those in doubt), and the partitions, and all
- * declarations of the table share it. The second covers one declaration's triggers and columns, so a deploy with other
- * columns does not change it. The third changes with an `ALTER TABLE` that changes values.
+ * Computes each declared table's tags and fingerprints. These cover, in this order:
  *
- * If restarts are trusted, the last recovery is a fourth fingerprint. The server forgets it at a clean restart, which
- * must change nothing, so the fingerprint is then left out. A cache that has missed records while another cache owned
- * the queue has a further one, its `mark`.
+ * 1. the database's history, the last lost record, the transactions that may still commit its change (those in doubt),
+ *    and the partitions. All declarations of the table share it.
+ * 2. one declaration's triggers and columns, so that a deploy with other columns does not change it
+ * 3. each `ALTER TABLE` that changes values
+ * 4. the last recovery, if restarts are trusted. A clean restart makes the server forget it, and must change nothing,
+ *    so it is then left out.
+ * 5. the owner's `mark`, if this cache has missed records while another cache owned the queue
  */
 export const tableStatesOf = (
   rules: ReadonlyArray<Rule>,

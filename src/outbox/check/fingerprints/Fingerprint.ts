@@ -5,10 +5,7 @@
 export interface Fingerprint {
   readonly key: string
   readonly value: string
-  /**
-   * Whether entries stay valid that were made under another value, which is undefined if the cache has none. By default
-   * they do not.
-   */
+  /** Whether entries stay valid although the cache has this other value, or none (undefined). By default not. */
   readonly accepts?: (earlier: unknown) => boolean
 }
 

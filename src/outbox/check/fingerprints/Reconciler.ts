@@ -54,8 +54,8 @@ export interface TableState {
   /** False while the table's changes may not reach this cache. */
   readonly isReliable: boolean
   /**
-   * Whether another cache gets the table's changes. This process then only makes its own reads miss. If it is mistaken,
-   * an invalidation would cost that cache its entries.
+   * Whether another cache gets the table's changes. This process then only makes its own reads miss, and invalidates
+   * nothing: it may be mistaken, and share the owner's cache after all.
    */
   readonly isNonOwner?: boolean
 }
@@ -99,10 +99,7 @@ export interface Reconciler {
 interface Table extends PendingRemovals.Sender {
   tableState: TableState
   isNonOwner: boolean
-  /**
-   * The next step: compare the fingerprints with those in the cache, expire the table's tags, or store the
-   * fingerprints.
-   */
+  /** The next step: compare its fingerprints with the cache's, expire its tags, or store its fingerprints. */
   step: "compare" | "invalidate" | "store" | "done"
 }
 
@@ -118,7 +115,7 @@ const keepsEntries = (earlier: TableState, later: TableState) =>
   later.isReliable && later.fingerprints.every((fingerprint) => matches(fingerprint, valueIn(earlier, fingerprint)))
 
 /**
- * Lets the fingerprints that this process has seen change accept no other value. Only their own values in the cache
+ * Removes `accepts` from the fingerprints that this process has seen change. Only their exact new values in the cache
  * show that another process has dealt with that change.
  */
 const withExactChanges = (earlier: TableState, later: TableState): TableState => ({
@@ -147,6 +144,7 @@ export const make = Effect.fnUntraced(function* ({
   )
   let phase: "starting" | "running" | "closed" = "starting"
   const isCompared = yield* Latch.make(false)
+  /** Makes this process's reads of the tables that may be stale miss, and lets those of the others hit. */
   const publish = () => {
     if (tables.every(isSettled)) Later.open(isCompared)
     for (const table of tables) {
@@ -265,10 +263,7 @@ export const make = Effect.fnUntraced(function* ({
     )
   )
 
-  /**
-   * Renews the fingerprints in the cache. A fingerprint that another process has replaced is left alone, since that
-   * process may know better.
-   */
+  /** Renews the fingerprints in the cache, except those that another process has replaced, as it may know better. */
   const renew = Effect.gen(function* () {
     const fingerprints = fingerprintsOf(
       tables.filter(({ step }) => step === "done").map(({ tableState }) => tableState)

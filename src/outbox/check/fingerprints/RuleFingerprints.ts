@@ -32,8 +32,8 @@ import { changeOf, hash, historyOf, recoveryOf } from "./DatabaseFingerprints.ts
 const retryDelay = 200
 
 /**
- * Fingerprints are read this often, so that a full server keeps them. And a rule that fails again and again begins only
- * one fault epoch in this time.
+ * Fingerprints are read this often, in milliseconds, so that a full server does not evict them. A rule that fails again
+ * and again also begins only one fault epoch in this time.
  */
 const interval = 60_000
 
@@ -74,8 +74,8 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
   const clients = [...new Set(contexts)].flatMap((context) => NodeKeeper.use(context) ?? [])
   const keys = rules.map(({ name }) => ReservedKeys.ofOutbox(`rule/${name}`))
   /**
-   * The time of a trigger's failure that the fingerprints already accounted for at the start. The transactions that are
-   * open then cannot be the one whose change was missed.
+   * The time of a trigger's failure that the fingerprints already accounted for at the start. No transaction that is
+   * still open can be the one whose change was missed, so none counts as `inDoubt` for it.
    */
   let settledLoss: number | undefined
   const statesOf = (found: Installation) => {
@@ -86,8 +86,8 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
 
   let latest = installation
   /**
-   * What is to be done: to `"compare"` the fingerprints and accept missing ones, to `"expect"` that they show a change
-   * which this process has seen, or to `"begin"` a fault epoch in any case.
+   * The pending work: `"compare"` the fingerprints and accept missing ones, `"expect"` them to show a change that this
+   * process has seen, or `"begin"` a fault epoch in any case. Until it is done, this process's loaded entries miss.
    */
   let due: { readonly step: "compare" | "expect" | "begin" } | undefined
   let unhiders: ReadonlyArray<() => void> = []
@@ -118,6 +118,7 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
     isStarting = false
     const states = statesOf(found)
     const outdated = outdatedIn(states)
+    // A missing fingerprint (undefined in `outdated`) counts only if this process has itself seen a change.
     const isMissed =
       task !== undefined &&
       (task.step === "begin" || outdated.some((is) => is === true || (is === undefined && task.step === "expect")))

@@ -1,8 +1,8 @@
 /**
  * Only one cache, the owner, gets the changes that a table's triggers record. This tells whether the owner that the
  * database names is the cache of this `Outbox.layer`. A cache is known by random ids: each layer makes one up, and
- * stores it in its cache before it names it to anybody. So a cache can have several ids, and no two layers race for
- * one. A layer keeps the ids that it has found, and puts them back after a flush or an eviction, for the layers that
+ * stores it in its cache before it names it to anybody. So a cache can have several ids, and layers never compete for a
+ * key. A layer keeps the ids that it has found, and puts them back after a flush or an eviction, for the layers that
  * start later.
  */
 import * as Effect from "effect/Effect"
@@ -46,6 +46,7 @@ export const make = (backend: Backend): CacheIds => {
   if (isMemory === true) return { ...ofProcess, memory: memoryIdOf(backend.context) }
   if (isInProcess === true) return ofProcess
   const id = TagIds.random()
+  /** For each id that the cache has answered for, whether it is one of this cache's. */
   const known = new Map<string, boolean>().set(id, true).set(Election.inProcess, false)
 
   const put = (keys: ReadonlyArray<string>) =>
@@ -64,6 +65,7 @@ export const make = (backend: Backend): CacheIds => {
     )
     for (const one of ids.filter((one) => known.get(one) !== true)) {
       const copies = keysOf(one).map((key) => answers.get(key))
+      // One stored copy proves an id. To rule it out, all copies must be missing, and no read may have failed.
       if (copies.includes("Hit") || !copies.includes(undefined)) known.set(one, copies.includes("Hit"))
     }
     yield* put(ownKeys(ids).filter((key) => answers.get(key) === "Miss"))

@@ -4,12 +4,12 @@
  * cache is a non-owner, and reads the table from the database.
  *
  * **Invariant: only the last of a queue's listed owners takes records, and before it deletes one, every earlier owner
- * has got a new fingerprint.** So a cache that gets the queue back can tell whether it has missed a change.
+ * has got a new fingerprint**, a random text. So a cache that gets the queue back can tell that it has missed changes.
  *
  * For example, production checks first, and the owners are [production]. A laptop then starts, and is a non-owner.
  * Production stops for a deploy, so the laptop stands in: [production, laptop]. Before the laptop deletes a record,
- * {@link taking} gives production a new fingerprint. Production returns, and the owners are [production] again at once.
- * If its fingerprint is new, it invalidates the table, and otherwise it keeps its entries.
+ * {@link announceDeletes} gives production a new fingerprint. Production returns, and the owners are [production] again
+ * at once. If its fingerprint is new, it invalidates the table, and otherwise it keeps its entries.
  *
  * An `Ownership` is a stored format, in which it is called a `claim`, the owners `holders`, and a fingerprint `mark`.
  */
@@ -21,7 +21,7 @@ export interface Owner {
   readonly cache: string
   /** A hash of the servers' addresses. It does not identify a cache, since each machine has its own `localhost`. */
   readonly address?: string | undefined
-  /** Which `GhostDBMemory` it is, if any. Its layers count as running under this id, which other caches ignore. */
+  /** The random id of a `GhostDBMemory`. Its layers report as running under this id, which only such caches look at. */
   readonly memory?: string | undefined
   readonly since: number
   /** When it last had a running layer, to within {@link seenInterval}. */
@@ -34,29 +34,26 @@ export interface Ownership {
   readonly created: number
   /** The last one owns the queue. It stands in for those before it, who get the queue back when they return. */
   readonly holders: ReadonlyArray<Owner>
-  /**
-   * Whether the earlier owners have got new fingerprints. Until then the owner deletes no record, so they lose no
-   * entry.
-   */
+  /** Whether the owner has announced that it deletes records, which gives the earlier owners new fingerprints. */
   readonly isTaking: boolean
 }
 
 /** What the database says of a queue. */
 export interface Found {
   readonly claim: Ownership | undefined
-  /** The cache to which an administrator hands the queue. */
+  /** The id of the cache to which an administrator hands the queue, by an `update` of this column. */
   readonly heir: string | null
-  /** The caches of the running layers that have owned the queue at their last checks, with the times of those. */
+  /** The running layers that owned the queue at their last check: the id of each one's cache, and that check's time. */
   readonly running: ReadonlyArray<Pick<Owner, "cache" | "seen">>
 }
 
 /** What a layer knows beyond one queue's row. */
 export interface Knowledge {
-  /** Another cache that is running, and owns another of its queues. */
+  /** Another cache that is running, and owns another of the layer's queues. */
   readonly otherOwner?: Owner | undefined
-  /** The ownership after its last check. */
+  /** The queue's ownership as of the layer's last check. */
   readonly remembered: Ownership | undefined
-  /** The time of its first check. */
+  /** The time of the layer's first check. */
   readonly began: number
 }
 
@@ -65,15 +62,15 @@ export interface LayerCache {
   /** The id under which it takes a queue that it has not owned before. */
   readonly id: string
   readonly address: string | undefined
-  /** Its {@link Owner.memory}. */
+  /** The random id of a `GhostDBMemory`, if this cache is one. */
   readonly memory?: string | undefined
   /** Whether an id is one of this cache. That is undefined until the cache has answered. */
   readonly owns: (id: string) => boolean | undefined
 }
 
 /**
- * The id of all caches that live in a process. It is listed as an owner only to show that they take records. Nobody
- * counts as running under it, so they give way to any cache on a server.
+ * The one id of all caches that live inside a process. It is listed as an owner only to show that they delete records.
+ * No layer reports as running under it, so such a cache gives way to any cache on a server.
  */
 export const inProcess = "in-process"
 
@@ -93,15 +90,15 @@ const seenInterval = 3_600_000
 const hasLeft = ({ cache, seen, since }: Owner, now: number) =>
   cache === inProcess || now - seen > Math.max(2 * seenInterval, seen - since)
 
-/** The most earlier owners that are listed. Those in the middle go, since a burst of test runs may add many. */
+/** The most earlier owners that are listed. Those in the middle are dropped, since test runs may add many. */
 const maxEarlier = 7
 
 const withNewFingerprints = (holders: ReadonlyArray<Owner>) =>
   holders.map((owner) => ({ ...owner, mark: TagIds.random() }))
 
 /**
- * A crash or a failover empties the unlogged table, so a layer puts back the ownership that it remembers. Its owner
- * also does so if another cache has made a new one meanwhile.
+ * A crash or a failover empties the unlogged table, so a layer puts back the ownership that it remembers. A layer whose
+ * cache was the owner does so even if another cache has created a new ownership meanwhile.
  */
 const restored = (stored: Ownership | undefined, remembered: Ownership | undefined, own: LayerCache) => {
   if (stored === undefined || remembered === undefined || stored.created <= remembered.created)
@@ -111,14 +108,17 @@ const restored = (stored: Ownership | undefined, remembered: Ownership | undefin
   return wasOwner && isForeign ? { ...remembered, holders: withNewFingerprints(remembered.holders) } : stored
 }
 
-/** The ownership after a layer's check. It is the same object if nothing changes. */
+/**
+ * The ownership after a layer's check, which is the same object if nothing changes. The cache stays or becomes the
+ * owner if it is the `heir`, is listed and has not left, replaces an emptied cache, or finds no owner running.
+ */
 export const next = (found: Found, ownCache: LayerCache, now: number, known: Knowledge): Ownership => {
   const { address, id, memory, owns } = ownCache
   const { heir, running } = found
   const newcomer = { cache: id, address, memory, since: now, seen: now }
   const ownership = restored(found.claim, known.remembered, ownCache)
-  // The first owner has no fingerprint, so the entries from before queues had owners stay valid. A preview declares a
-  // new table before production does, so a non-owner only stands in for the owner of its other queues.
+  // The first owner has no fingerprint, so the entries from before queues had owners stay valid. A preview deploy may
+  // declare a new table before production does, so it only stands in for the owner of its other queues.
   const otherOwners = known.otherOwner === undefined ? [] : [known.otherOwner]
   if (ownership === undefined)
     return { created: now, holders: [...withNewFingerprints(otherOwners), newcomer], isTaking: true }
@@ -141,17 +141,13 @@ export const next = (found: Found, ownCache: LayerCache, now: number, known: Kno
   const hasRunSince = ({ cache }: Owner, time: number) => running.some((one) => one.cache === cache && one.seen > time)
   const isFree = !holders.slice(-1).some((owner) => hasRunSince(owner, -Infinity))
   if (id === inProcess) {
-    // Another GhostDBMemory keeps the queue only while it reports, since a successor never has its id. It is replaced,
-    // so that a row of such caches pushes none on a server from the list.
+    // Another GhostDBMemory keeps the queue only while it reports as running, since its successor has another id. It is
+    // dropped from the list, so that a series of such caches pushes out no cache on a server.
     const isKept = running.some(
       ({ cache, seen }) => cache === holders.at(-1)?.memory && seen > now - timeLimits.ownership
     )
-    return isFree && !isKept
-      ? ownedBy(
-          self,
-          holders.filter(({ cache }) => cache !== inProcess)
-        )
-      : ownership
+    const onServers = holders.filter(({ cache }) => cache !== inProcess)
+    return isFree && !isKept ? ownedBy(self, onServers) : ownership
   }
 
   // A cache that was emptied while none of its layers ran has lost its id. It succeeds the owner at its address,
@@ -172,7 +168,7 @@ export const otherOwnerIn = (all: Iterable<Found>, { owns }: LayerCache): Owner 
     )
   )[0]
 
-/** The ownership once its owner is about to delete records. */
+/** Announces that the owner is about to delete records, by giving all earlier owners new fingerprints. */
 export const taking = (ownership: Ownership): Ownership => {
   if (ownership.isTaking) return ownership
   return {

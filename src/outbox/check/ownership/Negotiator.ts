@@ -21,6 +21,7 @@ import * as Later from "../../../core/runtime/Later.ts"
 import * as RealTime from "../../../tables/connection/RealTime.ts"
 import type { Query, QueryError, Session } from "../../../tables/connection/Session.ts"
 import { timeLimits } from "../../../tables/connection/TimeLimits.ts"
+import { isTable } from "../../../tables/declare/DeclaredTable.ts"
 import { literal } from "../../../tables/declare/Quote.ts"
 import { describe, type Rule } from "../../../tables/declare/Rule.ts"
 import * as Names from "../../declare/Names.ts"
@@ -43,7 +44,6 @@ export interface Settings {
   readonly pollInterval: number
 }
 
-/** The end of an update. */
 export interface Updated {
   /** Which queues this cache owns. It is valid after a failure too. */
   readonly standing: OwnershipState.Standing
@@ -53,7 +53,7 @@ export interface Updated {
 }
 
 export interface Negotiator {
-  /** Brings the standing up to date, and announces that the layer deletes records of the queues in `taken`. */
+  /** Reads and renews the ownerships, and announces that the layer deletes records of the queues in `toAnnounce`. */
   readonly update: (installation: Installation, taken: ReadonlyArray<string>) => Effect.Effect<Updated>
   /** Waits until the cache has said whether it is the owner. */
   readonly decided: Effect.Effect<void>
@@ -64,7 +64,7 @@ export interface Negotiator {
   readonly run: (check: Query<void>) => Effect.Effect<never>
 }
 
-/** Waits for some work for a moment, and lets it go on. Neither a start nor a stop may hang with a server. */
+/** Waits `millis` for some work, which then goes on alone. A hanging server must not block a start or a stop. */
 const briefly = <E>(work: Effect.Effect<unknown, E>, millis: number) =>
   Effect.flatMap(Effect.forkDetach(Effect.exit(Effect.interruptible(work))), (fiber) =>
     RealTime.joinWithin(fiber, Math.max(Math.ceil(millis), 0))
@@ -78,14 +78,14 @@ const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
 
 export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<Negotiator, never, Scope.Scope> {
   const { backend, health, pollInterval, query, rules } = settings
-  // Only the rules that `Outbox.table` makes have `kinds`, those of their columns.
-  const tables = rules.filter(({ kinds }) => kinds !== undefined)
+  const tables = rules.filter(isTable)
   const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
   const [isDecided, isUndecided] = [yield* Latch.make(false), yield* Latch.make(false)]
   let state = OwnershipState.initial(ids)
   /** Where and when the layer last said that it owns queues. It is undefined after a failure. */
   let reported: { readonly schema: string; readonly at: number } | undefined
 
+  /** Reports that the layer runs as the owner of the queues in `held`, proposes `changes`, and reads the ownerships. */
   const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
     const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.ownership} milliseconds` })
     reported = undefined
@@ -133,6 +133,7 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   const conclude = (schema: string, agreed: OwnershipState.OwnershipState) => {
     state = agreed
     const unowned = OwnershipState.certainlyUnowned(state)
+    // The outcome is undecided while the cache has not said whether an owner's id is its own.
     isUndecided.closeUnsafe()
     const latch = unowned.length < state.standing.unowned.length ? isUndecided : isDecided
     Later.open(latch)
