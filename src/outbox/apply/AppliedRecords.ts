@@ -27,15 +27,16 @@ const deletePause = 20
 const capacity = 2000
 
 export interface AppliedRecords {
-  readonly has: (record: Records.Taken) => boolean
+  readonly has: (record: Records.TakenRecord) => boolean
   readonly remember: (records: ReadonlyArray<Records.PrimaryKey>) => void
   /** Deletes records in the background, also if another process has leased them by then. */
-  readonly deleteLater: (records: ReadonlyArray<Records.Listed | Records.Own>) => Effect.Effect<unknown>
+  readonly deleteLater: (records: ReadonlyArray<Records.KeyAndRule | Records.PreCommitRecord>) => Effect.Effect<unknown>
 }
 
 const preCommitKey = (id: string, rule: string, rows: ReadonlyArray<string>) => `${id} ${rule} ${rows}`
 
-const isPreCommit = (record: Records.Listed | Records.Own): record is Records.Own => "data" in record
+const isPreCommit = (record: Records.KeyAndRule | Records.PreCommitRecord): record is Records.PreCommitRecord =>
+  "data" in record
 
 /** Starts the fiber that sends the deletes, one at a time. The last delete is sent when the scope closes. */
 export const make = Effect.fnUntraced(function* (
@@ -47,7 +48,7 @@ export const make = Effect.fnUntraced(function* (
    * The records to delete. A pre-commit record counts as applied only while it is here, since another record may get
    * its id after a failover. Any other record is found in `recent`.
    */
-  const undeleted = new Map<string, Records.Listed | Records.Own>()
+  const undeleted = new Map<string, Records.KeyAndRule | Records.PreCommitRecord>()
   const hasUndeleted = yield* Latch.make(false)
   let hasFailed = false
 
@@ -72,16 +73,17 @@ export const make = Effect.fnUntraced(function* (
 
   return {
     has: (record) =>
-      recent.get(Records.nameOf(record)) ??
+      recent.get(Records.keyText(record)) ??
       (undeleted.size > 0 && undeleted.has(preCommitKey(record.id, record.rule, record.rows))),
     remember: (applied) => {
-      for (const record of applied) recent.set(Records.nameOf(record), true)
+      for (const record of applied) recent.set(Records.keyText(record), true)
     },
     deleteLater: (applied) =>
       Effect.suspend(() => {
         for (const record of applied) {
-          if (isPreCommit(record)) undeleted.set(preCommitKey(record.id, record.rule, Records.rowsOf(record.data)), record)
-          else undeleted.set(Records.nameOf(record), { id: record.id, noted: record.noted, rule: record.rule })
+          if (isPreCommit(record))
+            undeleted.set(preCommitKey(record.id, record.rule, Records.rowsOf(record.data)), record)
+          else undeleted.set(Records.keyText(record), { id: record.id, noted: record.noted, rule: record.rule })
         }
         return applied.length === 0 ? Effect.void : hasUndeleted.open
       })

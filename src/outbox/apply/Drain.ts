@@ -34,7 +34,7 @@ const [sweepInterval, sweepRetry] = [60_000, 5000]
  * Once records have waited so many milliseconds for the cache, even a few are taken lane by lane. The cache of only one
  * rule may hang, and the fibers of the others then take their records when the leases have ended.
  */
-const slowCache = 100
+const slowCacheMillis = 100
 
 /** For how many milliseconds at most a poll leaves the records that it has found to their writers. */
 const longestGrace = 400
@@ -62,7 +62,7 @@ export const make = Effect.fnUntraced(function* ({
   pollInterval
 }: Settings): Effect.fn.Return<Drain> {
   const clock = yield* Clock.Clock
-  const [wake, isWaiting] = [yield* Latch.make(false), yield* Latch.make(false)]
+  const [wake, hasWaitingRecords] = [yield* Latch.make(false), yield* Latch.make(false)]
   const workers = new Map<Lane, Fiber.Fiber<unknown>>()
   const busy = new Set<Lane>()
   let hasMore = false
@@ -133,9 +133,9 @@ export const make = Effect.fnUntraced(function* ({
   const poll = Effect.fnUntraced(function* (isSweep: boolean) {
     const askedAt = RealTime.now()
     const result = yield* isSweep ? lanes.sweep : lanes.poll
-    const { found, isPartial, needsWork } = result
+    const { found, isPartial, needsPerLane } = result
     if (isSweep) failedSweeps = 0
-    if (found.length > 0 && !needsWork && !batches.hasWaited(slowCache)) {
+    if (found.length > 0 && !needsPerLane && !batches.hasWaited(slowCacheMillis)) {
       yield* Effect.catchCause(takeAll(result, RealTime.now() - askedAt), onFailure)
     } else {
       for (const one of found.filter(({ lane }) => !busy.has(lane))) {
@@ -147,17 +147,17 @@ export const make = Effect.fnUntraced(function* ({
     for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
     // A partial poll has skipped older records, which may be waiting, so it does not count for the health gauge.
     if (!isPartial) yield* health.polled(ages)
-    if (found.length > 0 || isPartial) yield* isWaiting.open
+    if (found.length > 0 || isPartial) yield* hasWaitingRecords.open
   })
 
   const pause =
     pollInterval > retryDelay
-      ? Effect.race(wake.await, Effect.andThen(isWaiting.await, Effect.sleep(retryDelay)))
+      ? Effect.race(wake.await, Effect.andThen(hasWaitingRecords.await, Effect.sleep(retryDelay)))
       : wake.await
 
   const run = Effect.gen(function* () {
     while (true) {
-      yield* Effect.andThen(wake.close, isWaiting.close)
+      yield* Effect.andThen(wake.close, hasWaitingRecords.close)
       hasMore = false
       const began = Fibers.now(clock)
       const isSweep = began >= nextSweep
@@ -169,12 +169,12 @@ export const make = Effect.fnUntraced(function* ({
         const wait = isSweep ? 2 * retryDelay + (now - began) * 2 ** failedSweeps : sweepRetry
         nextSweep = Math.min(nextSweep, now + wait)
         failedSweeps = isSweep ? Math.min(failedSweeps + 1, 16) : 0
-        return Effect.all([onFailure(cause), Effect.sleep(retryDelay), isWaiting.open])
+        return Effect.all([onFailure(cause), Effect.sleep(retryDelay), hasWaitingRecords.open])
       })
       yield* Effect.timeoutOption(pause, pollInterval)
       const rest = began + Math.min(shortestPause, pollInterval) - Fibers.now(clock)
       if (!hasMore && rest > 0) yield* Effect.sleep(rest)
     }
   })
-  return { run, wake: wake.open, requestRetry: isWaiting.open }
+  return { run, wake: wake.open, requestRetry: hasWaitingRecords.open }
 })

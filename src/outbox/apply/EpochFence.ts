@@ -12,20 +12,20 @@
 import * as Effect from "effect/Effect"
 import type { Query, QueryError } from "../../tables/connection/Session.ts"
 import { type CatalogWatch, derived } from "../check/CatalogWatch.ts"
-import type { Fenced, Records } from "./Records.ts"
+import type { FencedWrite, Records } from "./Records.ts"
 
 /** Fences the writes of `records`: each leaves out other caches' queues, and is repeated if the epoch has changed. */
 export const around = (records: () => Records, watch: CatalogWatch): (() => Records) => {
   const write = Effect.fnUntraced(function* <A extends { readonly rule: string }>(
     all: ReadonlyArray<A>,
-    send: (own: ReadonlyArray<A>) => Query<Fenced>
-  ): Effect.fn.Return<Fenced, QueryError> {
+    send: (own: ReadonlyArray<A>) => Query<FencedWrite>
+  ): Effect.fn.Return<FencedWrite, QueryError> {
     while (true) {
-      const { epoch, unowned, unannounced } = watch.current().standing
+      const { epoch, unowned, unannounced } = watch.current().ownerStatus
       const own = all.filter(({ rule }) => !unowned.includes(rule))
       if (own.length === 0) return { count: 0, epoch }
       const toAnnounce = unannounced.filter((queue) => own.some(({ rule }) => rule === queue))
-      if (toAnnounce.length > 0) yield* watch.checkAndTake(toAnnounce)
+      if (toAnnounce.length > 0) yield* watch.checkAndAnnounce(toAnnounce)
       else {
         const result = yield* send(own)
         if (result.epoch === epoch) return result
@@ -33,9 +33,11 @@ export const around = (records: () => Records, watch: CatalogWatch): (() => Reco
       }
     }
   })
-  const writes: Pick<Records, "remove" | "keep"> = {
+  const writes: Pick<Records, "remove" | "update"> = {
     remove: (keys) => write(keys, (own) => records().remove(own)),
-    keep: (updates) => write(updates, (own) => records().keep(own))
+    update: (updates) => write(updates, (own) => records().update(own))
   }
-  return derived(watch, ({ standing }) => (standing.epoch === undefined ? records() : { ...records(), ...writes }))
+  return derived(watch, ({ ownerStatus }) =>
+    ownerStatus.epoch === undefined ? records() : { ...records(), ...writes }
+  )
 }

@@ -91,7 +91,7 @@ const wait = (variant: QueryVariant): string => {
 const lease = (variant: QueryVariant): string => {
   const records = recordsOf(variant)
   const columns = `${Peek.json({})} as fields, note.ctid as address, xid as writer, size as weight,
-    postponed is null as is_new, xid >= $3::text::bigint and xid < $4::text::bigint and ${Peek.isOwn} as is_wanted`
+    postponed is null as is_new, xid >= $3::text::bigint and xid < $4::text::bigint and ${Peek.isOfGivenRules} as is_wanted`
   return `with seen as materialized (
       select *, case when is_wanted and is_new then
         (select ctid from ${records} where ${lockable(variant, "ctid = address and due <= now()")} for update skip locked) end as locked

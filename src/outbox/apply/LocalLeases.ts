@@ -23,7 +23,7 @@ export class LocalLeases {
     records: ReadonlyArray<Records.PrimaryKey>,
     apply: (release: () => void) => Effect.Effect<A, E>
   ): Effect.Effect<A, E> {
-    const [names, deadline] = [records.map(Records.nameOf), RealTime.now() + timeLimits.localLease]
+    const [names, deadline] = [records.map(Records.keyText), RealTime.now() + timeLimits.localLease]
     const own: Lease = new Set()
     const release = () => {
       for (const name of names) if (this.#leases.get(name) === own) this.#leases.delete(name)

@@ -24,7 +24,7 @@ export const apply = Effect.fnUntraced(function* (
   { records, targets, watch }: Settings,
   since: number
 ): Effect.fn.Return<string | undefined, QueryError> {
-  const { unowned } = watch.current().standing
+  const { unowned } = watch.current().ownerStatus
   const found = yield* records().read(unowned, since)
   const changes = targets
     .filter(({ rule }) => unowned.includes(rule.name))

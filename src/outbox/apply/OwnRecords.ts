@@ -40,10 +40,10 @@ export interface Settings {
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
 }
 
-type Listed = readonly [rule: string, id: string, data: unknown]
+type ListItem = readonly [rule: string, id: string, data: unknown]
 
 interface OwnChange extends Change {
-  readonly own: ReadonlyArray<{ readonly key: Records.Own; readonly rows: ReadonlyArray<string> }>
+  readonly records: ReadonlyArray<{ readonly key: Records.PreCommitRecord; readonly rows: ReadonlyArray<string> }>
 }
 
 /** An outbox layer that takes part in the query which reads a transaction's list of records before its commit. */
@@ -102,12 +102,12 @@ const listen = Effect.fnUntraced(function* (sql: SqlClient.SqlClient, listener: 
 
 /** The changes in a transaction's list, which is a series of `,[rule, id, data]`, in the order of the rules. */
 const changesOf = (list: string, targets: ReadonlyArray<Target>): ReadonlyArray<OwnChange> => {
-  const listed: ReadonlyArray<Listed> = JSON.parse(`[${list.slice(list.indexOf(",") + 1)}]`)
+  const listed: ReadonlyArray<ListItem> = JSON.parse(`[${list.slice(list.indexOf(",") + 1)}]`)
   return targets.flatMap((target) => {
-    const own = listed.flatMap(([rule, id, data]) =>
+    const records = listed.flatMap(([rule, id, data]) =>
       rule === target.rule.name ? [{ key: { id, rule, data }, rows: Records.rowsOf(data) }] : []
     )
-    return own.length === 0 ? [] : [{ target, own, rows: own.flatMap(({ rows }) => rows) }]
+    return records.length === 0 ? [] : [{ target, records, rows: records.flatMap(({ rows }) => rows) }]
   })
 }
 
@@ -125,14 +125,14 @@ export const start = Effect.fnUntraced(function* (
 
   /** Applies one rule's records, and says whether the cache was reached. Unless `isFinal`, they stay in the table. */
   const settle = Effect.fnUntraced(function* (
-    { own, target }: OwnChange,
+    { records, target }: OwnChange,
     applying: Effect.Effect<Outcome>,
     isFinal: boolean
   ) {
     const { outage, rejected, waiting } = yield* applying
-    const done = own.filter(({ rows }) => isFinal && rows.every((row) => !waiting.has(row) && !rejected.has(row)))
+    const done = records.filter(({ rows }) => isFinal && rows.every((row) => !waiting.has(row) && !rejected.has(row)))
     yield* applied.deleteLater(done.map(({ key }) => key))
-    if (done.length < own.length) yield* requestRetry
+    if (done.length < records.length) yield* requestRetry
     yield* health.count(target.rule.name, "applied", done.flatMap(({ rows }) => rows).length)
     return outage === undefined
   })
@@ -165,8 +165,8 @@ export const start = Effect.fnUntraced(function* (
       Effect.catchCause((cause) => Effect.andThen(giveUp(cause), onUnapplied(xid, isCommitted))),
       Effect.asVoid
     )
-  const stepOn = yield* listen(sql, { candidateSchemas: watch.candidateSchemas, apply: applyOwn })
+  const stepFor = yield* listen(sql, { candidateSchemas: watch.candidateSchemas, apply: applyOwn })
   const hasSameAddress = ClientAddress.sameAs(sql)
   // The cast is safe, because only a `PgClient` has an address.
-  return (client) => (hasSameAddress(client) ? stepOn(client as SqlClient.SqlClient) : undefined)
+  return (client) => (hasSameAddress(client) ? stepFor(client as SqlClient.SqlClient) : undefined)
 })

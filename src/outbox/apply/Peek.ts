@@ -56,15 +56,12 @@ export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
     ...open.map((position) => ({ place: position }))
   ])
 
-/**
- * Whether a peek from this cursor reaches the latest records. It does not if the ids of records have wrapped around
- * since the cursor's `from`.
- */
+/** Whether a peek from this cursor reaches the latest records, which fails if record ids have wrapped around since. */
 export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boolean =>
   Math.floor(from / Names.xidSpan) === Math.floor(next / Names.xidSpan)
 
 /** The condition that a record belongs to one of the rules in the parameter `$2`, which is a JSON array. */
-export const isOwn = "jsonb_exists((select $2::text::jsonb), rule)"
+export const isOfGivenRules = "jsonb_exists((select $2::text::jsonb), rule)"
 
 /** An expression for a record's `content`. */
 export const content = "json_build_object('id', note.id::text, 'noted', noted, 'data', data::text)"
@@ -98,7 +95,7 @@ export const query = (records: string, { hasOpen, limit }: Extent, columns: stri
       ]
     : ["low", "high", "true"]
   return `select found.* from jsonb_to_recordset($1::text::jsonb) as ranges (low bigint, high bigint, place bigint), lateral (
-      select ${columns} ${byId(records, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${limit + 1}
+      select ${columns} ${byId(records, low, high, `error is null and (low = 0 or ${isOfGivenRules})`)} limit ${limit + 1}
     ) as found
     where ${condition} and ${hasEnded} limit ${limit + 1}`
 }

@@ -24,7 +24,7 @@ export interface PrimaryKey {
 }
 
 /** A record's primary key, with the rule whose queue it is in. */
-export interface Listed extends PrimaryKey {
+export interface KeyAndRule extends PrimaryKey {
   readonly rule: string
 }
 
@@ -39,7 +39,7 @@ export interface ChangeRecord extends PrimaryKey {
  * A record that its own transaction has read before the commit, from the setting in which the triggers list them. That
  * list lacks `noted`, and its ids repeat after a `RESET ALL`, so `rule` and `data` help to identify the record.
  */
-export interface Own {
+export interface PreCommitRecord {
   readonly id: string
   readonly rule: string
   readonly data: unknown
@@ -52,7 +52,7 @@ export interface Queue {
 }
 
 /** The new state of a record that stays in the table. With an error it is set aside, and otherwise it is postponed. */
-export interface RecordUpdate extends Listed {
+export interface RecordUpdate extends KeyAndRule {
   /** The rows that are left, if they are fewer than before. */
   readonly rows: ReadonlyArray<string> | undefined
   readonly replicas: string | null
@@ -105,7 +105,7 @@ export interface VersionedSnapshot {
 }
 
 /** How many records a query has changed. It changes none if the database's `epoch` is not the expected one. */
-export interface Fenced {
+export interface FencedWrite {
   readonly count: number
   readonly epoch: string | undefined
 }
@@ -114,7 +114,7 @@ export interface PeekResult extends VersionedSnapshot {
   /** The records that the query has found, or undefined if they were too many or it may have missed some. */
   readonly seen: ReadonlyArray<Peek.PeekedRecord> | undefined
   /** The records that the peek has taken: all of a transaction or none, which keeps the rules' order. */
-  readonly taken: ReadonlyArray<Taken>
+  readonly taken: ReadonlyArray<TakenRecord>
 }
 
 export interface Heads extends VersionedSnapshot {
@@ -122,7 +122,7 @@ export interface Heads extends VersionedSnapshot {
   readonly heads: ReadonlyArray<ReadonlyArray<Head>>
 }
 
-export interface Taken extends ChangeRecord, Listed {
+export interface TakenRecord extends ChangeRecord, KeyAndRule {
   /** The id of the record's transaction. */
   readonly xid: string
   /** Whether its transaction has a postponed record of an earlier rule. It must be applied again after that one. */
@@ -132,7 +132,7 @@ export interface Taken extends ChangeRecord, Listed {
 }
 
 export interface Batch {
-  readonly taken: ReadonlyArray<Taken>
+  readonly taken: ReadonlyArray<TakenRecord>
   /** Some records were left alone, because their transactions still have new records of earlier rules. */
   readonly isBlocked: boolean
 }
@@ -163,17 +163,19 @@ export interface Records {
   readonly read: (
     rules: ReadonlyArray<string>,
     since: number
-  ) => Query<ReadonlyArray<Pick<Taken, "rule" | "rows">> | undefined>
+  ) => Query<ReadonlyArray<Pick<TakenRecord, "rule" | "rows">> | undefined>
   /** The keys of the given records that exist in this database. */
   readonly present: (keys: ReadonlyArray<PrimaryKey>) => Query<ReadonlyArray<PrimaryKey>>
   /** Deletes records. One that was taken without a lease stays if another process has leased it. */
-  readonly remove: (keys: ReadonlyArray<(Listed | Own) & Pick<Taken, "isUnleased">>) => Query<Fenced>
+  readonly remove: (
+    keys: ReadonlyArray<(KeyAndRule | PreCommitRecord) & Pick<TakenRecord, "isUnleased">>
+  ) => Query<FencedWrite>
   /** Postpones records, or sets them aside. */
-  readonly keep: (records: ReadonlyArray<RecordUpdate>) => Query<Fenced>
+  readonly update: (records: ReadonlyArray<RecordUpdate>) => Query<FencedWrite>
 }
 
 /** A record's primary key as a text, for maps and sets. */
-export const nameOf = ({ id, noted }: PrimaryKey): string => `${id} ${noted}`
+export const keyText = ({ id, noted }: PrimaryKey): string => `${id} ${noted}`
 
 export const rowsOf = (data: unknown): ReadonlyArray<string> =>
   (Array.isArray(data) ? data : [data]).map((row) => JSON.stringify(row))
@@ -183,17 +185,17 @@ export const retryRejected = (schema: string): string =>
   `update ${Names.records(schema)} set due = now(), error = null
    where error is not null and rule in (select jsonb_array_elements_text($1::text::jsonb))`
 
-const key = "note.id::text, to_jsonb(note.noted) #>> '{}' as noted"
+const keyColumns = "note.id::text, to_jsonb(note.noted) #>> '{}' as noted"
 
 const keysOf = (keys: ReadonlyArray<PrimaryKey>) => JSON.stringify(keys.map(({ id, noted }) => ({ id, noted })))
 
-const given = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted timestamptz)"
+const keysInParameter = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted timestamptz)"
 
 /**
  * The condition that a record is among the given keys. The comparison of both columns would be enough, but the test of
  * the id alone makes the planner look each id up in the index.
  */
-const isGiven = `note.id = any (array(select id from ${given})) and (note.id, note.noted) in (select * from ${given})`
+const hasGivenKey = `note.id = any (array(select id from ${keysInParameter})) and (note.id, note.noted) in (select * from ${keysInParameter})`
 
 type Stored = PrimaryKey & { readonly data: string; readonly replicas: string | null }
 
@@ -258,12 +260,12 @@ const versionedSnapshotOf = (row: Row<never> | undefined): VersionedSnapshot => 
   }
 }
 
-const fencedOf = ([row]: ReadonlyArray<Row<"gone">>): Fenced => ({
+const fencedOf = ([row]: ReadonlyArray<Row<"gone">>): FencedWrite => ({
   count: Number(row?.gone),
   epoch: row?.epoch ?? undefined
 })
 
-export const isIn = ({ before = Cursor.maxXid, since }: XidRange, { xid }: Peek.PeekedRecord): boolean =>
+export const isInRange = ({ before = Cursor.maxXid, since }: XidRange, { xid }: Peek.PeekedRecord): boolean =>
   xid >= since && xid < before
 
 export const exceedBatch = (some: ReadonlyArray<Peek.PeekedRecord>): boolean =>
@@ -271,7 +273,7 @@ export const exceedBatch = (some: ReadonlyArray<Peek.PeekedRecord>): boolean =>
 
 /** Chooses the records that a writer takes without a lease, by the same rules as the query `lease`. */
 const takeable = (seen: ReadonlyArray<Peek.PeekedRecord>, span: XidRange) => {
-  const wanted = seen.filter((record) => isIn(span, record))
+  const wanted = seen.filter((record) => isInRange(span, record))
   const blocked = new Set(wanted.flatMap(({ content, xid }) => (content ? [] : xid)))
   return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !blocked.has(xid))
 }
@@ -279,18 +281,18 @@ const takeable = (seen: ReadonlyArray<Peek.PeekedRecord>, span: XidRange) => {
 /** Makes the queries for the outbox in `schema`. `coarseVersion` is the SQL for that of {@link VersionedSnapshot}. */
 export const make = (
   query: Session,
-  { schema, standing }: Pick<Installation, "schema" | "standing">,
+  { schema, ownerStatus }: Pick<Installation, "schema" | "ownerStatus">,
   coarseVersion: string,
   byFunction: QueryFunction.Run
 ): Records => {
   const records = `${Names.records(schema)} as note`
-  const whole = `${key}, data::text, replicas`
-  const moment = FrequentQueries.snapshotColumns(coarseVersion)
-  const fence = FrequentQueries.fenceOf(schema, standing.epoch)
+  const recordColumns = `${keyColumns}, data::text, replicas`
+  const snapshotColumns = FrequentQueries.snapshotColumns(coarseVersion)
+  const fence = FrequentQueries.fenceOf(schema, ownerStatus.epoch)
   // A record that another process has locked is left to it, so that two processes never wait for each other.
-  const unlocked = `note.ctid = any (array(select ctid from ${records} where ${isGiven} for update skip locked))`
+  const unlocked = `note.ctid = any (array(select ctid from ${records} where ${hasGivenKey} for update skip locked))`
 
-  const frequent = (name: FrequentQueries.Name, extent: Peek.Extent, ...parameters: ReadonlyArray<string>) => {
+  const sendFrequent = (name: FrequentQueries.Name, extent: Peek.Extent, ...parameters: ReadonlyArray<string>) => {
     const sendText = () => {
       const variant = { ...extent, schema, coarseVersion, fence, isRepeatableRead: query.isRepeatableRead() }
       return query.autocommit<Row<"seen" | "taken" | "gone">>(FrequentQueries.texts[name](variant), ...parameters)
@@ -306,22 +308,23 @@ export const make = (
     limit: number
   ) => {
     const common = [{ hasOpen: cursor.open.length > 0, limit }, Peek.rangesOf(cursor), JSON.stringify(rules)] as const
-    if (wanted?.isLeased) return frequent("lease", ...common, `${wanted.since}`, `${wanted.before ?? Cursor.maxXid}`)
-    return frequent(wanted === undefined ? "poll" : "wait", ...common)
+    if (wanted?.isLeased)
+      return sendFrequent("lease", ...common, `${wanted.since}`, `${wanted.before ?? Cursor.maxXid}`)
+    return sendFrequent(wanted === undefined ? "poll" : "wait", ...common)
   }
 
   return {
     peek: (rules, cursor, wanted, limit) =>
       sendPeek(rules, cursor, wanted, limit).pipe(
         Effect.map(([row]) => {
-          const [moment, all] = [versionedSnapshotOf(row), Peek.parseRecords(row?.seen)]
-          const isWhole = all.length <= limit && Peek.reaches(cursor, moment.snapshot)
+          const [versioned, all] = [versionedSnapshotOf(row), Peek.parseRecords(row?.seen)]
+          const isComplete = all.length <= limit && Peek.reaches(cursor, versioned.snapshot)
           const seen = all.filter(({ rule }) => rules.includes(rule))
           const isUnleased = wanted?.isLeased === false
-          const taken = isUnleased && isWhole ? takeable(seen, wanted) : Peek.parseRecords(row?.taken)
+          const taken = isUnleased && isComplete ? takeable(seen, wanted) : Peek.parseRecords(row?.taken)
           return {
-            ...moment,
-            seen: isWhole ? seen : undefined,
+            ...versioned,
+            seen: isComplete ? seen : undefined,
             taken: taken.flatMap(({ content, replicas, rule, xid }) =>
               content
                 ? { ...recordOf({ ...content, replicas }), xid: `${xid}`, rule, isOutOfOrder: false, isUnleased }
@@ -353,7 +356,7 @@ export const make = (
         }))
       )
       return query<Row<"heads">>(
-        `select ${moment},
+        `select ${snapshotColumns},
            json_agg(json_build_array(part, place, xid, extract(epoch from clock_timestamp() - noted)))::text as heads${fence.column}
          from jsonb_to_recordset($1::text::jsonb) as ranges (part int, name text, is_postponed boolean,
            low bigint, high bigint, before bigint, since bigint), lateral (${head(false)} union all ${head(true)}) as head`,
@@ -384,7 +387,7 @@ export const make = (
          ), taken as (
            update ${records} set ${leased}
            where ctid = any (array(select address from counted where before < ${batchSize}))
-           returning ${whole}, xid::text as xid, (xid in (table early))::text as is_early
+           returning ${recordColumns}, xid::text as xid, (xid in (table early))::text as is_early
          )
          select * from (select exists (table held)::text as is_held) as batch left join taken on true`,
         rule,
@@ -421,9 +424,10 @@ export const make = (
       const rows = keys.map((key) =>
         "noted" in key ? { id: key.id, noted: key.noted, is_unleased: key.isUnleased || undefined } : key
       )
-      return Effect.map(frequent("remove", { hasOpen: false, limit: Peek.maxRecords }, JSON.stringify(rows)), fencedOf)
+      const removed = sendFrequent("remove", { hasOpen: false, limit: Peek.maxRecords }, JSON.stringify(rows))
+      return Effect.map(removed, fencedOf)
     },
-    keep: (kept) =>
+    update: (kept) =>
       query<Row<"gone">>(
         `with changed as (update ${records} set postponed = txid_current(), replicas = kept.replicas,
            data = coalesce(kept.data::jsonb, note.data), size = coalesce(kept.size, note.size), error = kept.error,

@@ -10,7 +10,7 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import type { Health } from "../check/Health.ts"
-import { nameOf, type PrimaryKey, type Records } from "./Records.ts"
+import { keyText, type PrimaryKey, type Records } from "./Records.ts"
 
 /**
  * Asks the replicas which of these records they have. The resulting function gives a record one digit for each replica:
@@ -41,7 +41,7 @@ const checkerOf = (replica: () => Records, index: number, health: Health, scope:
     const answer = yield* replica()
       .present(keys)
       .pipe(
-        Effect.map((present) => new Set(present.map(nameOf))),
+        Effect.map((present) => new Set(present.map(keyText))),
         Effect.catchCause((cause) => Effect.as(health.failed("a replica cannot be read", cause, `${index}`), nothing)),
         Effect.tap((present) =>
           Effect.sync(() => {
@@ -64,6 +64,6 @@ export const make = (replicas: ReadonlyArray<() => Records>, health: Health, sco
   return (keys, isUrgent) =>
     Effect.map(
       Effect.forEach(checkers, (ask) => ask(keys, isUrgent), { concurrency: "unbounded" }),
-      (answers) => (key) => answers.map((present) => (present.has(nameOf(key)) ? "1" : "0")).join("")
+      (answers) => (key) => answers.map((present) => (present.has(keyText(key)) ? "1" : "0")).join("")
     )
 }

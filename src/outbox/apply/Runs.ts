@@ -20,7 +20,7 @@ import type { Run } from "./CatchUp.ts"
  * After how many milliseconds a further run may start beside a slow one. The slow run may have a large change to apply,
  * or wait for a cache server that the next writer does not need.
  */
-const headStart = 100
+const overtakeAfter = 100
 
 /** How often to check whether the queued writers' run can start, or their wait has timed out, in milliseconds. */
 const checkInterval = 25
@@ -77,7 +77,7 @@ export const make = Effect.fnUntraced(function* ({
 
   const mayStart = () =>
     running.size < concurrency ||
-    ((!running.has(latest.run) || RealTime.now() - latest.startedAt >= headStart) && mayOvertake())
+    ((!running.has(latest.run) || RealTime.now() - latest.startedAt >= overtakeAfter) && mayOvertake())
 
   const startNext = () => {
     if (next.writers.size === 0 || isClosed || !mayStart()) return

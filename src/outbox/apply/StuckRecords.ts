@@ -55,7 +55,7 @@ export const rangeOf = (xids: ReadonlyArray<string>): XidRange => ({
 
 const endOf = ({ before = Cursor.maxXid }: XidRange) => before
 
-const hull = (one: XidRange, other = one): XidRange => ({
+const rangeCovering = (one: XidRange, other = one): XidRange => ({
   since: Math.min(one.since, other.since),
   before: Math.max(endOf(one), endOf(other))
 })
@@ -67,7 +67,7 @@ export const make = Effect.fnUntraced(function* ({
   rules,
   unapplied
 }: Settings): Effect.fn.Return<StuckRecords, never, Scope.Scope> {
-  const unsent = PendingRemovals.of(cache)
+  const pendingRemovals = PendingRemovals.of(cache)
   const tables = rules.filter(isTable)
   /** Each `add` replaces a table's state, so that the answer to a query from before it cannot unstick the table. */
   const stuck = new Map<Rule, { range: XidRange; readonly sender: PendingRemovals.Sender }>()
@@ -78,15 +78,15 @@ export const make = Effect.fnUntraced(function* ({
     if (isClosed) return
     for (const table of queues === undefined ? tables : named(tables, queues)) {
       const { range: earlier, sender = PendingRemovals.withoutRetries() } = stuck.get(table) ?? {}
-      stuck.set(table, { range: hull(range, earlier), sender })
-      for (const key of TableTags.keysOfAllReaders(table)) unsent.add(key, sender)
+      stuck.set(table, { range: rangeCovering(range, earlier), sender })
+      for (const key of TableTags.keysOfAllReaders(table)) pendingRemovals.add(key, sender)
       Later.open(hasStuck)
     }
   }
 
   const remove = (table: Rule, sender: PendingRemovals.Sender) => {
     stuck.delete(table)
-    for (const key of TableTags.keysOfAllReaders(table)) unsent.delete(key, sender)
+    for (const key of TableTags.keysOfAllReaders(table)) pendingRemovals.delete(key, sender)
     // A near cache must ask anew what has changed, since another process may have applied the records meanwhile.
     ReadGroups.restartAll()
   }

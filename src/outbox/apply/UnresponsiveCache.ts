@@ -49,7 +49,7 @@ export const make = Effect.fnUntraced(function* (
   const isAwaited = yield* Latch.make(false)
   let [isUnresponsive, firstKey] = [false, 0]
   /** Why the last writer has given way, until that is logged. */
-  let unlogged: string | undefined
+  let unloggedReason: string | undefined
 
   // Only the back end for Redis has `takesLeases`.
   const onRedis = distinct.filter((backend) => backend.takesLeases !== undefined)
@@ -88,8 +88,8 @@ export const make = Effect.fnUntraced(function* (
     yield* Effect.andThen(Effect.exit(probe), isAwaited.close)
     yield* RealTime.sleep(pause)
     // A writer's fiber lacks the layer's logger, so the warning is logged here.
-    const reason = unlogged
-    unlogged = undefined
+    const reason = unloggedReason
+    unloggedReason = undefined
     if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its invalidations", reason)
   }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
@@ -98,7 +98,7 @@ export const make = Effect.fnUntraced(function* (
     const waiting = yield* Fibers.forkNow(wait)
     for (let waited = 0; ; waited += checkInterval) {
       const reason = reasonAfter(waited)
-      unlogged = reason ?? unlogged
+      unloggedReason = reason ?? unloggedReason
       if (waited >= pause || reason !== undefined) yield* Effect.andThen(isAwaited.open, stalls.watch)
       if (reason !== undefined) return reason
       const result = yield* RealTime.joinWithin(waiting, checkInterval)

@@ -4,10 +4,7 @@ import { literal } from "../../tables/declare/Quote.ts"
 import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
 import * as Names from "../declare/Names.ts"
 
-/**
- * The condition that an oid belongs to a user's object. Triggers with one of PostgreSQL's own functions, as for foreign
- * keys, are of no interest.
- */
+/** The condition that an oid is not built in. That leaves out the triggers of foreign keys, for example. */
 const isOfUser = (column: string) => `${column} >= 16384`
 
 /**

@@ -35,6 +35,7 @@ export const coarse = (option: string | undefined): string => {
   // Layers that name a default schema and layers that name none share one function for their queries, and so one
   // version.
   const candidateSchemas = Names.candidateSchemas(option !== undefined && Names.isDefault(option) ? undefined : option)
+  // These are the two prefixes of the functions' names. A backtick is the character after the underscore.
   const [first, last] = Names.functions("")
   return `concat_ws(' ', ${candidateSchemas.map(tables).join(", ")}, (select sum(hashtext(xmin::text)) from pg_proc
     where proname > ${literal(first)} and proname < ${literal(last.replace(/_$/, "`"))} and pronamespace in (${candidateSchemas.map(namespace).join(", ")})))`

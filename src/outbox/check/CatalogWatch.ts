@@ -37,10 +37,8 @@ export interface CatalogWatch {
   readonly coarseVersion: () => string
   /** Reads the installation at once. */
   readonly check: Query<void>
-  /**
-   * The same, and announces in the database that this layer deletes records of these queues, if its cache owns them.
-   */
-  readonly checkAndTake: (queues: ReadonlyArray<string>) => Query<void>
+  /** Like `check`, and announces in the database that this layer deletes records of those queues that it owns. */
+  readonly checkAndAnnounce: (queues: ReadonlyArray<string>) => Query<void>
   /** Reads the installation at once, unless it has this epoch, a number that grows with each change of an owner. */
   readonly checkEpoch: (epoch: string | undefined) => Query<void>
   /** Reads the installation at once if the server is another, or a migration has moved or replaced the outbox. */
@@ -93,16 +91,16 @@ export const make = Effect.fnUntraced(function* ({
   ]
   const start = () => (current.serverInfo.startedAt === undefined ? "null" : startTime)
   const coarseVersion = () => (current.serverInfo.startedAt === undefined ? withoutStart : withStart)
-  const checkAndTake = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
+  const checkAndAnnounce = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
     const found = yield* read(query)
     // What the catalog says counts even if the ownership cannot be written, as on a full disk.
-    const { exit, standing } = yield* negotiator.update(found, queues)
-    current = { ...found, standing }
+    const { exit, ownerStatus } = yield* negotiator.update(found, queues)
+    current = { ...found, ownerStatus }
     yield* health.checked(current)
     yield* onChecked(current)
     yield* exit
   })
-  const check = checkAndTake([])
+  const check = checkAndAnnounce([])
   const checkIfChanged = Effect.gen(function* () {
     const [row] = yield* query<Record<"stamp" | "rough" | "start", string>>(
       `select ${exactVersion} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
@@ -119,12 +117,12 @@ export const make = Effect.fnUntraced(function* ({
     candidateSchemas: Names.candidateSchemas(option),
     coarseVersion,
     check,
-    checkAndTake,
-    checkEpoch: (epoch) => (epoch === current.standing.epoch ? Effect.void : check),
+    checkAndAnnounce,
+    checkEpoch: (epoch) => (epoch === current.ownerStatus.epoch ? Effect.void : check),
     checkIfChanged,
     used: isUsed.open,
     onLoad: () => {
-      if (current.standing.unowned.length > 0) Later.open(isUsed)
+      if (current.ownerStatus.unowned.length > 0) Later.open(isUsed)
     },
     run
   }

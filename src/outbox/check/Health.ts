@@ -80,7 +80,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     let check = { at: now(), unserved: [] as ReadonlyArray<string> }
     let hasChecked = false
     let isUnhealthy = () => false
-    let tellRejected = () => {}
+    let rejectionListener = () => {}
     let reportedLoss: number | undefined
 
     const throttle = new LogThrottle()
@@ -88,8 +88,8 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
       Effect.suspend(() =>
         throttle.admit(message, now(), subject) ? log(`GhostDB outbox: ${message}:`, detail) : Effect.void
       )
-    const [warn, alarm] = [throttled(Effect.logWarning), throttled(Effect.logError)]
-    const raise = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
+    const [warn, logError] = [throttled(Effect.logWarning), throttled(Effect.logError)]
+    const alarmUntil = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
 
     /** Updates the gauges. The time by which a poll is overdue counts as lag, as a record may have waited that long. */
     const publish = Effect.fnUntraced(function* (at: number) {
@@ -111,7 +111,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     return {
       warn,
       onRejected: (listener) => {
-        tellRejected = listener
+        rejectionListener = listener
       },
       unhealthyWhile: (condition) => {
         isUnhealthy = condition
@@ -121,11 +121,11 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
           poll = { at: now(), ages }
           return publish(poll.at)
         }),
-      checked: Effect.fnUntraced(function* ({ broken, lastLoss, outdated, standing }) {
-        check = { at: now(), unserved: [...broken.map(Names.queue), ...standing.unowned] }
+      checked: Effect.fnUntraced(function* ({ broken, lastLoss, outdated, ownerStatus }) {
+        check = { at: now(), unserved: [...broken.map(Names.queue), ...ownerStatus.unowned] }
         if (broken.length > 0) {
           const some = named(rules, broken)
-          yield* alarm(
+          yield* logError(
             `changes ${some.every(({ kinds }) => kinds) ? "to" : "for"} ${describe(...some)} are not recorded`,
             "a table, column or trigger is missing. Check the names in your code, and run the SQL of Outbox.migration"
           )
@@ -140,9 +140,9 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
           reportedLoss = lastLoss.at
           // A running process raises the alarm for the full time, since with a long `pollInterval` it may learn of a
           // loss long after it.
-          for (const rule of queues.keys()) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
+          for (const rule of queues.keys()) alarmUntil(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
           const when = new Date(lastLoss.at).toISOString()
-          yield* alarm("a trigger has failed to record a change", `it was at ${when}. PostgreSQL's log says why`)
+          yield* logError("a trigger has failed to record a change", `it was at ${when}. PostgreSQL's log says why`)
         }
         hasChecked = true
         yield* publish(now())
@@ -151,8 +151,8 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
         Effect.suspend(() => {
           const counter = queues.get(rule)?.[outcome]
           if (outcome === "rejected" && rows > 0) {
-            raise(rule, now() + alarmTime)
-            tellRejected()
+            alarmUntil(rule, now() + alarmTime)
+            rejectionListener()
           }
           return counter === undefined ? Effect.void : Metric.update(counter, rows)
         }),

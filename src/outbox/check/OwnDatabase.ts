@@ -29,14 +29,14 @@ export interface Settings {
 const idOf = ({ branch, database, startedAt, system, timeline }: ServerInfo, trustsRestarts: boolean) =>
   [database, startedAt, branch, ...(trustsRestarts ? [system, timeline] : [])].join("/")
 
-const place = { start: 1, system: 3 }
+const fieldIndex = { start: 1, system: 3 }
 
 /** Whether two ids agree in the fields that both have. If both trust restarts, the server's start does not count. */
 const mayBeSame = (one: string, other: string) => {
   const [ours, theirs] = [one.split("/"), other.split("/")]
-  const trustsRestarts = place.system in ours && place.system in theirs
+  const trustsRestarts = fieldIndex.system in ours && fieldIndex.system in theirs
   return ours.every(
-    (field, at) => !field || !theirs[at] || field === theirs[at] || (trustsRestarts && at === place.start)
+    (field, at) => !field || !theirs[at] || field === theirs[at] || (trustsRestarts && at === fieldIndex.start)
   )
 }
 
@@ -53,7 +53,7 @@ export const register = Effect.fnUntraced(function* ({
   /** The tables with entries of another database since the last check. */
   const foreignTables = new Set<string>()
   /** How many checks under the current id have found `foreignTables` non-empty. The second one warns. */
-  let findings = 0
+  let foreignChecks = 0
   const database = {
     tables: new Set(
       rules.flatMap(({ schema, table }) => TableTagPrefix.tableOf(TableTags.ofTable(schema, table)) ?? [])
@@ -75,10 +75,10 @@ export const register = Effect.fnUntraced(function* ({
       foreignTables.clear()
       if (!database.mayBe(id)) {
         formerId = database.id
-        findings = 0
-      } else if (tables.length > 0) findings++
+        foreignChecks = 0
+      } else if (tables.length > 0) foreignChecks++
       database.id = id
-      if (tables.length === 0 || findings < 2) return Effect.void
+      if (tables.length === 0 || foreignChecks < 2) return Effect.void
       return health.warn(
         "another database shares this cache",
         `its entries of ${tables.join(", ")} are misses here. Give each database its own prefix on Redis, or other nodes`,

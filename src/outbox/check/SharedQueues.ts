@@ -65,4 +65,5 @@ export const foreign = (found: {
   readonly broken: ReadonlyArray<string>
   readonly shared: ReadonlyMap<string, unknown>
 }): ReadonlyArray<string> =>
+  // Only a declared table's name differs from that of its queue.
   found.broken.filter((name) => found.shared.has(name) && Names.queue(name) !== name).map(Names.queue)

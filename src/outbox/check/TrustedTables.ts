@@ -52,7 +52,7 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
   return tables
 }
 
-const cachedOf = (rules: ReadonlyArray<Rule>, installation: Installation) =>
+const cacheableTablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) =>
   tablesOf(
     rules.filter((rule) => isReliable(rule, installation) && !isNonOwner(rule, installation)),
     installation
@@ -71,7 +71,7 @@ const exposedSecretWarnings = (rules: ReadonlyArray<Rule>) =>
     )
   )
 
-const withoutLineage =
+const noSystemIdWarning =
   "GhostDB outbox: the server refuses pg_control_system() or pg_current_wal_lsn(), so with trustRestarts a failover, a restore or another cluster can pass for a restart. Grant them to the layer's role, or flush the cache after each of those"
 
 /** Logs what the user should change. */
@@ -127,11 +127,11 @@ export const make = Effect.fnUntraced(function* ({
   yield* advise(rules, installation)
   yield* warnOfChanges(all, installation)
   const { serverInfo } = installation
-  const identify = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
+  const checkDatabaseId = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
   const { system, timeline } = serverInfo
-  if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
+  if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(noSystemIdWarning)
   const unlessSettled = yield* SettledLoss.make(backend, rules, installation, trustsRestarts)
-  let [latest, tables] = [unlessSettled(installation), cachedOf(rules, installation)]
+  let [latest, tables] = [unlessSettled(installation), cacheableTablesOf(rules, installation)]
   const tableStates = tableStatesOf(rules, latest, trustsRestarts)
   const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
   const plainRules = all.filter((rule) => !isTable(rule))
@@ -144,10 +144,10 @@ export const make = Effect.fnUntraced(function* ({
       const checked = unlessSettled(found)
       const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
       latest = checked
-      tables = cachedOf(rules, checked)
+      tables = cacheableTablesOf(rules, checked)
       const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
       return Effect.asVoid(
-        Effect.all([warned, identify(checked.serverInfo), updated, ofRules?.onChecked(found) ?? Effect.void])
+        Effect.all([warned, checkDatabaseId(checked.serverInfo), updated, ofRules?.onChecked(found) ?? Effect.void])
       )
     })
   return {

@@ -20,7 +20,7 @@ export interface Settings {
   readonly query: Session
   readonly health: Health
   /** The backends of the layer's own pool, if its driver tells them. */
-  readonly own: Writer["backendPids"]
+  readonly layerPids: Writer["backendPids"]
   /** A text that changes when the layer has moved to another database. */
   readonly identity: () => string
 }
@@ -51,7 +51,7 @@ const isBehindPooler = (backendPids: Writer["backendPids"]): boolean => {
 export const make = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<(writer: Writer) => void, never, Scope.Scope> {
-  const { health, identity, own, query } = settings
+  const { health, identity, layerPids, query } = settings
   const [findings, written] = [new WeakMap<Writer, Finding>(), new WeakSet<Writer>()]
   const isDue = yield* Latch.make(false)
   let isForbidden = false
@@ -63,28 +63,34 @@ export const make = Effect.fnUntraced(function* (
   const writesElsewhere = (writer: Writer) =>
     written.has(writer) && isNotFound(writer) && ![...layers].some((all) => all.get(writer)?.misses === 0)
   /** The wrapped drivers, without the pools that have ended. */
-  const open = () =>
+  const openPools = () =>
     Writers.list().filter(({ backendPids }) => backendPids === undefined || backendPids() !== undefined)
-  const areAllElsewhere = () => open().some(writesElsewhere) && open().every(isNotFound)
+  const areAllElsewhere = () => openPools().some(writesElsewhere) && openPools().every(isNotFound)
 
   /** The backends to look for. A pool needs no search while it has one that was found in this database. */
-  const wantedOf = (writer: Writer) => {
+  const pidsToSearch = (writer: Writer) => {
     const [ids, last] = [isBehindPooler(writer.backendPids) ? [] : (writer.backendPids?.() ?? []), findings.get(writer)]
     return last?.identity === identity() && ids.some((pid) => last.found.includes(pid)) ? [] : ids
   }
 
   const search = Effect.gen(function* () {
-    const wanted = open().map((writer) => ({ writer, ids: wantedOf(writer) }))
-    if (isForbidden || isBehindPooler(own) || !wanted.some(({ ids, writer }) => ids.length > 0 && written.has(writer)))
+    const wanted = openPools().map((writer) => ({ writer, ids: pidsToSearch(writer) }))
+    if (
+      isForbidden ||
+      isBehindPooler(layerPids) ||
+      !wanted.some(({ ids, writer }) => ids.length > 0 && written.has(writer))
+    )
       return
     const searched = identity()
     const running = new Set((yield* query<{ pid: string }>(backendsOfDatabase)).map(({ pid }) => Number(pid)))
-    const ofLayer = own?.() ?? []
+    const ofLayer = layerPids?.() ?? []
     // The layer's own connections are missing only if a pooler has made up their ids.
     if (ofLayer.length > 0 && !ofLayer.some((pid) => running.has(pid))) return
     for (const { ids, writer } of wanted) {
       // Two servers can have similar ids, so one of the layer's own backends is no match for another pool.
-      const found = ids.filter((pid) => running.has(pid) && (writer.backendPids === own || !ofLayer.includes(pid)))
+      const found = ids.filter(
+        (pid) => running.has(pid) && (writer.backendPids === layerPids || !ofLayer.includes(pid))
+      )
       // A connection that the pool has closed meanwhile proves nothing.
       if (found.length === 0 && !writer.backendPids?.()?.some((pid) => ids.includes(pid))) continue
       const misses = found.length > 0 ? 0 : (findings.get(writer)?.misses ?? 0) + 1
@@ -95,7 +101,7 @@ export const make = Effect.fnUntraced(function* (
 
   /** Warns, and has the searches go on without writes, so that the alarm ends by itself. */
   const report = Effect.gen(function* () {
-    if (!open().some(writesElsewhere)) return
+    if (!openPools().some(writesElsewhere)) return
     Later.open(isDue)
     // The condition is set only now, because each poll tests it.
     health.unhealthyWhile(areAllElsewhere)

@@ -24,7 +24,7 @@ interface Store<Self> {
 }
 
 /** The options, as untyped code may give them. */
-type Given = Readonly<Record<string, unknown>>
+type UntypedOptions = Readonly<Record<string, unknown>>
 
 /**
  * Makes the test of whether an entry's tags cover all rows that `reads` names now. An entry in memory keeps its list of
@@ -49,18 +49,18 @@ const coverageBy = (rowsOf: (key: unknown) => ReadonlyArray<DeclaredTable.Rows>)
 export const make = <A, E, R>(
   name: string,
   f: (...args: Args) => Effect.Effect<A, E, R>,
-  { args, local = false, reads, schema, ...others }: Given
+  { args, local = false, reads, schema, ...others }: UntypedOptions
 ): Query<Args, A, E, R> => {
   if (typeof f !== "function") throw illegal(`it takes a name, a function and its options, not ${shown(f)}`)
   const options = Defaults.ofNamedStore(name, { ...others, key: args })
-  const [described, rowsOf] = [Arguments.ofQuery(args), QueryRows.make("Outbox.query", name, reads)]
+  const [argsShape, rowsOf] = [Arguments.ofQuery(args), QueryRows.make("Outbox.query", name, reads)]
   if (others.prefix === "") throw illegal('each function needs a prefix of its own, as "todos:"')
   if (typeof local !== "boolean") throw illegal(`local is true or false, not ${shown(local)}`)
   if (local && others.lock !== undefined && others.lock !== false)
     throw illegal("lock cannot be combined with local, since each process loads for itself")
 
   // The key is the list of arguments, or the only one.
-  const isCovered = coverageBy((key) => rowsOf(described.isList ? (key as Args) : [key]))
+  const isCovered = coverageBy((key) => rowsOf(argsShape.isList ? (key as Args) : [key]))
   // `Stores.make` checks the schema, and leaves the store's type to its caller.
   const store = Stores.make(tag, schema as Schema.Codec<A>, options, {
     isTransparent: true,
@@ -74,7 +74,7 @@ export const make = <A, E, R>(
     Effect.flatMap(DeclaredTable.reads(rowsOf(args)), () =>
       misuse.effect("a cached function returns an effect", f(...args))
     )
-  const taking = Arguments.taking(load, described, f)
+  const taking = Arguments.taking(load, argsShape, f)
   const on = <Self>(store: Store<Self>) => {
     const storeOf = Internals.byVariant(store)
     return taking((key, result, variant) => storeOf(variant).getOrElse(key, result))

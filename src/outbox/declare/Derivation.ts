@@ -30,14 +30,14 @@ import * as Names from "./Names.ts"
 const outboxesOf = perOwner<ClientContext, Set<() => Derive.Finish>>("Outbox/derivations", () => new Set())
 
 /** A derivation that is refused for one of these reasons still knows which tables were read. */
-const certain = ["unlisted", "changed", "writes", "locks"]
+const refusalsWithKnownTables = ["unlisted", "changed", "writes", "locks"]
 
 const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): DerivedRows.Found => ({
   tables: [...new Set(rows.map(({ table }) => table))],
   unlisted: unlisted.filter((name) => !/^(?:pg_catalog|information_schema)\./.test(name)),
   time,
   ignored,
-  doubt: refusal === undefined || certain.includes(refusal.reason) ? undefined : refusal.message
+  doubt: refusal === undefined || refusalsWithKnownTables.includes(refusal.reason) ? undefined : refusal.message
 })
 
 /** Runs a load while its statements are recorded. With `addsRows`, the load then depends on the derived rows. */
@@ -46,7 +46,7 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
     const { context } = load.backend
     const isAudited = Audited.auditedOf(context) !== undefined
     if (!isAudited && !(addsRows && load.holder.holdsTags)) return effect
-    const [recording, begun] = [new Recording([]), Array.from(outboxesOf(context), (begin) => begin())]
+    const [recording, finishers] = [new Recording([]), Array.from(outboxesOf(context), (begin) => begin())]
     return Effect.flatMap(Effect.exit(Observe.statements(load, recording, effect)), (exit) => {
       const [{ statements }, declared] = [recording, [...(load.tables ?? [])]]
       // Nothing is derived in a transaction, since `EXPLAIN` might wait for the very connection that it holds.
@@ -55,7 +55,7 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
       const covered = new Set(load.wholeTables)
       let all: ReadonlyArray<Derive.Derived> | undefined
       const derived = Effect.suspend(() =>
-        all === undefined ? Effect.forEach(begun, (finish) => finish(statements, covered)) : Effect.succeed(all)
+        all === undefined ? Effect.forEach(finishers, (finish) => finish(statements, covered)) : Effect.succeed(all)
       )
       const ask = Effect.map(derived, (all) => all.map(foundOf))
       if (isAudited)
@@ -94,7 +94,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   if (tables.length === 0) return
   if (sql !== undefined) yield* EffectSql.follow(sql)
   const run = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
-  let [recorded, spelled, refreshedAt] = [columns(), "", -Infinity]
+  let [recorded, columnsText, refreshedAt] = [columns(), "", -Infinity]
   const deriver = Derive.make({
     tables,
     columnsOf: (table) => recorded.get(table),
@@ -111,8 +111,8 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     refreshedAt = RealTime.now()
     recorded = columns()
     const now = JSON.stringify(Array.from(recorded, ([table, names]) => [table, ...names]))
-    if (now !== spelled) deriver.checkPlans()
-    spelled = now
+    if (now !== columnsText) deriver.checkPlans()
+    columnsText = now
     const done = Effect.map(deriver.refresh, () => {
       hasCatalog = true
       deriver.takeOutdated()

@@ -85,7 +85,7 @@ export interface RuleOptions<C extends Columns, K> {
   readonly namespace?: ((row: Row<C>) => string | number | bigint | null) | undefined
 }
 
-const known: { readonly [Name in keyof RuleOptions<Columns, unknown>]-?: true } = {
+const optionNames: { readonly [Name in keyof RuleOptions<Columns, unknown>]-?: true } = {
   name: true,
   table: true,
   schema: true,
@@ -133,8 +133,9 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
   if (namespace !== undefined && typeof namespace !== "function")
     throw illegal(`namespace is a function of a row, not ${shown(namespace)}`)
   // The store's namespaces, if the rule removes keys without saying in which namespace.
-  const unnamed = keys !== undefined && namespace === undefined ? internals?.views : undefined
-  if (unnamed?.rule === "required") throw illegal("its store demands a namespace, so it needs namespace: (row) => ...")
+  const namespaces = keys !== undefined && namespace === undefined ? internals?.views : undefined
+  if (namespaces?.rule === "required")
+    throw illegal("its store demands a namespace, so it needs namespace: (row) => ...")
   // A rule gives the arguments of every cached function as a list.
   const idOf = (key: unknown) => (internals?.isKeyedByArgument === true && Array.isArray(key) ? key[0] : key)
   const entriesOf = (json: string): Entries => {
@@ -155,8 +156,8 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     client: internals?.client,
     store: keys && internals?.entries.name.text,
     entriesOf: (json) => Result.try({ try: () => entriesOf(json), catch: String }),
-    lacksNamespace: (context) => unnamed?.expectsNamespace(context) === true,
+    lacksNamespace: (context) => namespaces?.expectsNamespace(context) === true,
     crossing: internals && namespace && ((backend) => Border.ofRule(internals, backend)),
-    warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)
+    warnings: unknownOptions(options, (option) => Object.hasOwn(optionNames, option), `tags in the rule ${shown(name)}`)
   }
 }

@@ -166,7 +166,8 @@ export const up = (
 const dropRecords = (schema: string, name: string) => {
   const queue = Names.queue(name)
   const remove = `delete from ${Names.records(schema)} where rule = ${literal(queue)}`
-  if (queue === name) return `${remove};`
+  const isPlainRule = queue === name
+  if (isPlainRule) return `${remove};`
   return `${remove} and not exists (${Names.rulesOfQueue(queue)});\n    ${recordAllRows(schema, name)}`
 }
 
@@ -176,10 +177,7 @@ const drop = (schema: string, name: string) => `
     ${dropRecords(schema, name)}
   end if;`
 
-/**
- * Drops the ownership tables and the functions for the layers' queries if no rule is left, since they would keep the
- * schema from being dropped.
- */
+/** Drops the ownership tables and the query functions if no rule is left, so that the schema can be dropped. */
 const dropUnused = (schema: string) => {
   const inSchema = `from pg_proc where pronamespace = to_regnamespace(${literal(identifier(schema))})`
   const hasNoRule = `not exists (select ${inSchema} and proname ^@ ${literal(Names.functions("")[0])})`
@@ -195,19 +193,19 @@ const dropUnused = (schema: string) => {
 /** Drops the triggers and the records of a rule. */
 export const down = (schema: string | undefined, name: string): string =>
   statement(schema, [name], (outboxSchema) => {
-    const second = Compat.leftoverTriggerFunctions(schema, name)
+    const inPublic = Compat.leftoverTriggerFunctions(schema, name)
     const triggerFunctions = [
       Names.triggerFunction(outboxSchema, name),
       Compat.triggerFunction(outboxSchema, name),
-      ...second
+      ...inPublic
     ]
     const locks = `
   select tgrelid::regclass as member, true as is_exclusive from pg_trigger join pg_class on pg_class.oid = tgrelid
   where tgfoid in (${triggerFunctions.map((triggerFunction) => `to_regprocedure(${literal(triggerFunction)})`).join(", ")}) order by relispartition`
-    const dropSecond = second.map(
+    const dropInPublic = inPublic.map(
       (triggerFunction) => `
   if to_regprocedure(${literal(triggerFunction)}) is not null then${drop("public", name)}
   end if;`
     )
-    return [{ locks, code: drop(outboxSchema, name) + dropSecond.join("") + dropUnused(outboxSchema) }]
+    return [{ locks, code: drop(outboxSchema, name) + dropInPublic.join("") + dropUnused(outboxSchema) }]
   })

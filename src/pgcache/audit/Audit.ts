@@ -16,7 +16,7 @@ import * as Loads from "./Loads.ts"
 import * as Reports from "./Reports.ts"
 
 /** The defect at the layer's end lists at most this many findings. */
-const shownFindings = 10
+const maxShownFindings = 10
 
 /**
  * `sharesConnections` says whether the layer queries on the application's own connection, as with a PGlite.
@@ -24,7 +24,7 @@ const shownFindings = 10
  */
 export const make = Effect.fnUntraced(function* (
   sharesConnections: () => boolean,
-  isOnDriver: boolean
+  hasDriverOption: boolean
 ): Effect.fn.Return<Auditor, never, Scope.Scope> {
   /** When each result was stored, in milliseconds since 1970. */
   const storedAt = new WeakMap<Content, number>()
@@ -35,32 +35,33 @@ export const make = Effect.fnUntraced(function* (
     return Effect.die(new Error(report))
   }
   yield* Effect.addFinalizer(() =>
-    findings.size === 0 ? Effect.void : Effect.die(new Error([...findings].slice(0, shownFindings).join("\n")))
+    findings.size === 0 ? Effect.void : Effect.die(new Error([...findings].slice(0, maxShownFindings).join("\n")))
   )
   const isChecked = <A, E, R>({ isOfAudit, query }: Call<A, E, R>) => query.isAudited && !isOfAudit
-  const checkSetUp = <A, E, R>({ cache, query }: Call<A, E, R>) =>
+  const checkSetup = <A, E, R>({ cache, query }: Call<A, E, R>) =>
     cache.log === undefined
       ? Effect.void
       : Effect.flatMap(cache.log.mistake, (mistake) => raise(mistake && Reports.notCached(query.name, mistake)))
 
   return {
     // The layer's query would wait for an open transaction on that connection, which may be waiting for this caller.
-    mayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
+    confirmationMayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
     aroundLoad: (call, load, effect) => {
       // A result from inside a transaction is never stored, so what it reads does not matter.
       if (!isChecked(call) || (Transaction.of(call.fiber.context) ?? DriverTransactions.of(call.fiber)) !== undefined)
         return effect
       // Only a query with a `ttl` may read the clock.
-      const checked = Effect.flatMap(Effect.exit(call.query.hasTtl ? effect : Dates.watch(load, effect)), (exit) =>
+      const watched = call.query.hasTtl ? effect : Dates.detectClockReads(load, effect)
+      const checked = Effect.flatMap(Effect.exit(watched), (exit) =>
         Exit.hasInterrupts(exit)
           ? exit
-          : Effect.flatMap(Loads.check(call, load, Exit.isSuccess(exit), isOnDriver), (report) =>
+          : Effect.flatMap(Loads.check(call, load, Exit.isSuccess(exit), hasDriverOption), (report) =>
               Effect.andThen(raise(report), exit)
             )
       )
-      return Effect.andThen(checkSetUp(call), checked)
+      return Effect.andThen(checkSetup(call), checked)
     },
-    onDerived: Loads.onDerived,
+    onRowsDerived: Loads.onRowsDerived,
     onStored: ({ clock }, content) => void storedAt.set(content, clock.currentTimeMillisUnsafe()),
     onHit: (call, entry) =>
       Effect.suspend(() => {

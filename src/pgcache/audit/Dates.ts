@@ -11,13 +11,13 @@ const watched = new Set<unknown>()
 const readers = new WeakSet<object>()
 
 /** Matches a frame of a library, of the runtime, or of this package's sources. */
-const foreign = /node_modules|\bnode:|\/src\/(?:core|cache|near|tables|pgcache|outbox)\//
+const libraryFrame = /node_modules|\bnode:|\/src\/(?:core|cache|near|tables|pgcache|outbox)\//
 
 /** Matches a frame of a source file. Bun omits the frame of a tail call, which may leave one of WebAssembly on top. */
-const ofFile = /[\\/].*:\d+:\d+/
+const fileFrame = /[\\/].*:\d+:\d+/
 
 /** In a bundle, even this file's frame is no `libraryFrame`, so a library's call would pass for the program's. */
-const isBundled = (): boolean => !foreign.test(String(new Error().stack).split("\n")[1] ?? "")
+const isBundled = (): boolean => !libraryFrame.test(String(new Error().stack).split("\n")[1] ?? "")
 
 /** Flags the running loads if the program itself has called `patch`, the replacement of a function of `Date`. */
 const onRead = (patch: (...parts: never) => unknown): void => {
@@ -26,7 +26,7 @@ const onRead = (patch: (...parts: never) => unknown): void => {
   const holder = { stack: "" }
   Object(Error).captureStackTrace?.(holder, patch)
   const caller = String(holder.stack).split("\n")[1] ?? ""
-  if (!ofFile.test(caller) || foreign.test(caller) || isBundled()) return
+  if (!fileFrame.test(caller) || libraryFrame.test(caller) || isBundled()) return
   for (const load of loads) readers.add(load)
 }
 
@@ -53,7 +53,7 @@ const patch = (): (() => void) => {
 
 let restore = () => {}
 
-export const watch = <A, E, R>(load: Load, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+export const detectClockReads = <A, E, R>(load: Load, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.acquireUseRelease(
     Effect.sync(() => {
       if (watched.add(load).size === 1) restore = patch()
@@ -62,4 +62,4 @@ export const watch = <A, E, R>(load: Load, effect: Effect.Effect<A, E, R>): Effe
     () => Effect.sync(() => watched.delete(load) && watched.size === 0 && restore())
   )
 
-export const areReadBy = (load: Load): boolean => readers.has(load)
+export const hasReadClock = (load: Load): boolean => readers.has(load)

@@ -19,27 +19,27 @@ import * as RealTime from "../../tables/connection/RealTime.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import { type Database, isWrapped } from "../../tables/driver/Driver.ts"
 import * as EffectSql from "../../tables/observe/EffectSql.ts"
-import type { Copy } from "./Copy.ts"
+import type { PoolCopy } from "./Copy.ts"
 import * as DriverCopies from "./DriverCopies.ts"
 import * as EffectSqlCopy from "./EffectSqlCopy.ts"
 
 export type Connections = Pick<Database, "pool" | "sharesConnections">
 
 /** The client or driver that the layer was given. */
-interface Given extends Connections {
+interface Original extends Connections {
   readonly isOfApplication: () => boolean
   readonly isPGlite: boolean
-  readonly copy: (size: number) => Effect.Effect<Copy | undefined>
+  readonly copy: (size: number) => Effect.Effect<PoolCopy | undefined>
 }
 
-const ofDriver = (driver: Database): Given => {
+const ofDriver = (driver: Database): Original => {
   driver.onLayer()
   const copy = (size: number) => DriverCopies.of(driver.id, size)
   return { ...driver, isOfApplication: () => isWrapped(driver.id), isPGlite: "exec" in driver.id, copy }
 }
 
 /** A client of Effect is always copied. One that was made just for the layer stays unused, and opens no connection. */
-const ofClient = (sql: SqlClient.SqlClient): Effect.Effect<Given> =>
+const ofClient = (sql: SqlClient.SqlClient): Effect.Effect<Original> =>
   Effect.as(EffectSql.follow(sql), {
     pool: Pool.ofClient(sql),
     sharesConnections: () => false,
@@ -49,7 +49,7 @@ const ofClient = (sql: SqlClient.SqlClient): Effect.Effect<Given> =>
   })
 
 /** For how many milliseconds a query waits to learn whether the server is a PGlite. */
-const longestQuestion = 250
+const pgliteCheckTimeout = 250
 
 /**
  * Says whether a pool of one connection leads to a PGlite, whose socket may refuse a second connection. It asks the
@@ -66,7 +66,7 @@ const leadsToPGlite = (pool: Pool.Pool): Effect.Effect<boolean> => {
       onSuccess: ([row]) => (known = /emscripten|wasm|pglite/i.test(row?.version ?? ""))
     })
   )
-  const wait = Effect.flatMap(Effect.forkDetach(ask), (asking) => RealTime.joinWithin(asking, longestQuestion))
+  const wait = Effect.flatMap(Effect.forkDetach(ask), (asking) => RealTime.joinWithin(asking, pgliteCheckTimeout))
   return Effect.gen(function* () {
     if (known !== undefined) return known
     waiting ??= yield* Effect.forkDetach(wait)
@@ -83,26 +83,26 @@ export const make = Effect.fnUntraced(function* (
   driver: Database | undefined,
   size: number
 ): Effect.fn.Return<Connections, never, Scope.Scope | SqlClient.SqlClient> {
-  const given = driver === undefined ? yield* ofClient(yield* SqlClient.SqlClient) : ofDriver(driver)
-  if (given.isPGlite) return given
-  const copy = yield* given.copy(size)
+  const original = driver === undefined ? yield* ofClient(yield* SqlClient.SqlClient) : ofDriver(driver)
+  if (original.isPGlite) return original
+  const copy = yield* original.copy(size)
   if (copy === undefined)
-    return yield* Effect.as(given.isOfApplication() ? Effect.logWarning(notCopied) : Effect.void, given)
+    return yield* Effect.as(original.isOfApplication() ? Effect.logWarning(notCopied) : Effect.void, original)
   // A server that does not answer must not hold up the program's end.
   yield* Effect.addFinalizer(() =>
     Effect.flatMap(Effect.forkDetach(copy.close), (closing) => RealTime.joinWithin(closing, timeLimits.startup))
   )
   let isShared = false
   const copied: Pool.Pool = Effect.map(copy.pool, (connection) => ({ ...connection, isPrivate: true }))
-  const own = !copy.isOfOne
+  const own = !copy.isOriginalSingle
     ? copied
-    : Effect.flatMap(leadsToPGlite(given.pool), (isPGlite) => {
+    : Effect.flatMap(leadsToPGlite(original.pool), (isPGlite) => {
         isShared = isPGlite
-        return isPGlite ? given.pool : copied
+        return isPGlite ? original.pool : copied
       })
   return {
     // A program may wrap its driver after the layer has started.
-    pool: Effect.suspend(() => (given.isOfApplication() ? own : given.pool)),
-    sharesConnections: () => (isShared || !given.isOfApplication()) && given.sharesConnections()
+    pool: Effect.suspend(() => (original.isOfApplication() ? own : original.pool)),
+    sharesConnections: () => (isShared || !original.isOfApplication()) && original.sharesConnections()
   }
 })

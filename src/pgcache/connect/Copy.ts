@@ -5,11 +5,11 @@
 import type * as Effect from "effect/Effect"
 import type { Pool } from "../../tables/connection/Pool.ts"
 
-export interface Copy {
+export interface PoolCopy {
   /** It connects at its first query. */
   readonly pool: Pool
   /** Whether the application's client has only one connection. Its server may be a PGlite, which takes no second. */
-  readonly isOfOne: boolean
+  readonly isOriginalSingle: boolean
   /** Closes each connection once its query has ended. */
   readonly close: Effect.Effect<void>
 }

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Drivers from "../../tables/driver/Driver.ts"
 import { isListenerOfHook } from "../../tables/driver/Pg.ts"
-import { type Copy, limits } from "./Copy.ts"
+import { limits, type PoolCopy } from "./Copy.ts"
 
 interface PgPool {
   readonly Client: new (options: object) => object
@@ -19,10 +19,10 @@ interface PostgresJs {
   readonly options: { readonly max: number; readonly transform: object }
 }
 
-const copyOf = (made: Drivers.Driver, original: PgPool | PostgresJs, end: () => Promise<void>): Copy => {
+const copyOf = (made: Drivers.Driver, original: PgPool | PostgresJs, end: () => Promise<void>): PoolCopy => {
   const { onLayer, pool } = Drivers.databaseOf(made)
   onLayer()
-  return { pool, isOfOne: original.options.max === 1, close: Effect.ignore(Effect.tryPromise(end)) }
+  return { pool, isOriginalSingle: original.options.max === 1, close: Effect.ignore(Effect.tryPromise(end)) }
 }
 
 /** pg exports the class `BoundPool`, which dd-trace patches. It extends that of pg-pool, which has `totalCount`. */
@@ -36,7 +36,7 @@ const baseOf = (pool: object): (object & { readonly connect?: unknown }) | null 
 }
 
 /** A pool whose `connect` was replaced is not copied, since that method may do anything to a connection. */
-const ofPgPool = (pool: PgPool, size: number): Copy | undefined => {
+const ofPgPool = (pool: PgPool, size: number): PoolCopy | undefined => {
   const base = baseOf(pool)
   if (base === null || base.connect !== pool.connect) return undefined
   const { connectionTimeoutMillis, stream } = pool.options
@@ -72,7 +72,7 @@ const importPostgresJs = async () => {
 }
 
 /** Given the options of a client, postgres.js takes them as they are. It makes its client for `listen` in that way. */
-const ofPostgresJs = async (client: PostgresJs, size: number): Promise<Copy | undefined> => {
+const ofPostgresJs = async (client: PostgresJs, size: number): Promise<PoolCopy | undefined> => {
   const postgres = await importPostgresJs()
   if (postgres === undefined) return undefined
   // The copy inherits from the client's options, so that it sees a password that is replaced later.
@@ -109,7 +109,7 @@ const has = <A>(driver: unknown, name: string): driver is A => Predicate.hasProp
  * Copies the driver itself, and not its proxy from `PgCache.driver`. There is no copy of a `Client` of pg, which
  * forgets a password's function.
  */
-export const of = (driver: object, size: number): Effect.Effect<Copy | undefined> =>
+export const of = (driver: object, size: number): Effect.Effect<PoolCopy | undefined> =>
   Effect.tryPromise(async () => {
     if (has<PgPool>(driver, "totalCount")) return ofPgPool(driver, size)
     return has<PostgresJs>(driver, "reserve") ? ofPostgresJs(driver, size) : undefined

@@ -8,7 +8,7 @@ import * as Scope from "effect/Scope"
 import * as SqlClient from "effect/sql/SqlClient"
 import * as Clocks from "../../core/runtime/Clocks.ts"
 import * as Pool from "../../tables/connection/Pool.ts"
-import { type Copy, limits } from "./Copy.ts"
+import { limits, type PoolCopy } from "./Copy.ts"
 
 const importPgClient = async () => {
   // A bundler accepts a missing package only in a `try`.
@@ -37,7 +37,8 @@ export const of = Effect.fnUntraced(
     })
     const scope = yield* Scope.make()
     const pool = Pool.ofClient(Context.get(yield* Layer.buildWithScope(made, scope), SqlClient.SqlClient))
-    return { pool, isOfOne: yield* Pool.hasOneConnection(sql), close: Scope.close(scope, Exit.void) } satisfies Copy
+    const isOriginalSingle = yield* Pool.hasOneConnection(sql)
+    return { pool, isOriginalSingle, close: Scope.close(scope, Exit.void) } satisfies PoolCopy
   },
   Effect.provideService(Clock.Clock, Clocks.real()),
   Effect.withTracerEnabled(false),

@@ -32,7 +32,7 @@ export class Declarations {
   }
 
   /** The table tags under which a declaration's records expire rows. Another program's declaration has none. */
-  tablesOf(name: string): ReadonlyArray<string> {
+  tableTagsOf(name: string): ReadonlyArray<string> {
     return this.#tables.get(name) ?? []
   }
 
@@ -47,7 +47,7 @@ export class Declarations {
   }
 
   /** The same rows, but with their declaration's own set of tags, if it has one. */
-  recorded<Given extends Pick<Rows, "declaration" | "tagsFor">>(rows: Given): Given {
+  withReaderTags<Given extends Pick<Rows, "declaration" | "tagsFor">>(rows: Given): Given {
     const [shared = "", own] = this.#tables.get(rows.declaration) ?? []
     if (own === undefined) return rows
     const tagsFor: Rows["tagsFor"] = (columns) => rows.tagsFor(columns).map((tag) => own + tag.slice(shared.length))

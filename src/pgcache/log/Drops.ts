@@ -91,7 +91,7 @@ export class Drops {
       // A record of unknown rows has expired the table's readers already, and its transaction is known.
       if (table !== undefined && cause !== "unknown_rows")
         for (const { name } of this.declarations.ofTable(table))
-          for (const tag of this.declarations.tablesOf(name)) this.memory.dropTable(tag, position)
+          for (const tag of this.declarations.tableTagsOf(name)) this.memory.dropTable(tag, position)
       this.meter.dropped(cause, table)
     }
     // DDL on a listed table changes a definition too.

@@ -31,7 +31,7 @@ import type { Meter } from "./Meter.ts"
 import type { Answer, ChangeRecord, Inspected, Queries, WithVersions } from "./Queries.ts"
 
 /** Whether a change record may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
-const isOfRecord = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
+const mayBeCausedByRecord = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
 
 const isInspection = (answer: Answer | Inspected): answer is Inspected => "working" in answer
 
@@ -103,7 +103,7 @@ export class Follower {
         // The next attempt skips `markerOfAll`: its function may be gone, and an answer to it would make the session
         // drop the server's timeout.
         this.#checkedAt = -Infinity
-        if (!isOfRecord(error)) return Effect.fail(error)
+        if (!mayBeCausedByRecord(error)) return Effect.fail(error)
         // Such a record would fail each later confirmation too. So this asks for no records, which drops all entries.
         return Effect.flatMap(this.queries.inspect(undefined), (answer) =>
           this.#finish(answer, sequenceNumber, sentAt, true)
@@ -113,22 +113,22 @@ export class Follower {
   }
 
   #ask(checksAll: boolean): Session.Query<Answer | Inspected> {
-    const [{ catalog, queries }, seen] = [this, this.position?.snapshot.text]
-    if (catalog === undefined || seen === undefined) return queries.inspect(seen)
-    if (checksAll || !this.mayWatch) return this.#compare(catalog, seen)
+    const [{ catalog, queries }, lastSnapshot] = [this, this.position?.snapshot.text]
+    if (catalog === undefined || lastSnapshot === undefined) return queries.inspect(lastSnapshot)
+    if (checksAll || !this.mayWatch) return this.#compare(catalog, lastSnapshot)
     const { epoch, members } = catalog.inspected
-    return Effect.flatMap(queries.confirm(seen, epoch, members), ({ answer, marker }) => {
-      if (answer !== undefined && !catalog.isOfEpoch(answer)) return queries.inspect(seen)
+    return Effect.flatMap(queries.confirm(lastSnapshot, epoch, members), ({ answer, marker }) => {
+      if (answer !== undefined && !catalog.hasSameEpoch(answer)) return queries.inspect(lastSnapshot)
       // A new marker may be younger than its answer's snapshot, so the versions need a query of their own.
-      if (!catalog.trusts(marker)) return this.#compare(catalog, seen, marker)
-      return Effect.succeed(answer ?? { epoch, snapshot: seen, notes: [], due: false })
+      if (!catalog.trusts(marker)) return this.#compare(catalog, lastSnapshot, marker)
+      return Effect.succeed(answer ?? { epoch, snapshot: lastSnapshot, notes: [], due: false })
     })
   }
 
   /** Confirms with the catalog versions. If they have changed, it inspects the triggers, and else trusts the marker. */
-  #compare(catalog: Catalog, seen: string, marker?: string): Session.Query<Answer | Inspected> {
-    return Effect.flatMap(this.queries.versions(seen), (answer) => {
-      if (!catalog.holdsFor(answer)) return this.queries.inspect(seen)
+  #compare(catalog: Catalog, lastSnapshot: string, marker?: string): Session.Query<Answer | Inspected> {
+    return Effect.flatMap(this.queries.versions(lastSnapshot), (answer) => {
+      if (!catalog.isCurrentFor(answer)) return this.queries.inspect(lastSnapshot)
       if (marker !== undefined) catalog.trust(marker)
       return Effect.succeed(answer)
     })
@@ -160,7 +160,7 @@ export class Follower {
     if ("mayWatch" in answer) this.mayWatch = answer.mayWatch
     if (isInspection(answer)) {
       this.catalog = new Catalog(this.declarations, answer)
-      if (before?.isOfEpoch(answer)) this.deriver.checkPlans()
+      if (before?.hasSameEpoch(answer)) this.deriver.checkPlans()
       else this.deriver.forgetPlans()
     }
     const changed = this.#tagsOf(answer.notes ?? [])
@@ -188,7 +188,7 @@ export class Follower {
   #tagsOf(records: ReadonlyArray<ChangeRecord>): ReadonlyMap<string, Changed> {
     const changed = new Map<string, Changed>()
     for (const [rule, xid, data] of records) {
-      for (const table of this.declarations.tablesOf(rule)) {
+      for (const table of this.declarations.tableTagsOf(rule)) {
         for (const json of Array.isArray(data) ? data : [data]) {
           const tags = TableTags.expired(table, json, []).map((tag) => tag.toWellFormed())
           const row = { tags, kept: this.catalog?.keptBy(rule, json) }

@@ -60,7 +60,7 @@ export class Catalog {
         tagOf(other) === tagOf(rule) ? `${other.name} ${stamps?.[at]}` : []
       )
       const hash = Sha256.hex([epoch, ...versions.sort()].join()).slice(0, 16)
-      for (const table of declarations.tablesOf(rule.name)) this.#epochs.set(TableTagPrefix.tableOf(table), hash)
+      for (const table of declarations.tableTagsOf(rule.name)) this.#epochs.set(TableTagPrefix.tableOf(table), hash)
     }
   }
 
@@ -72,12 +72,12 @@ export class Catalog {
     return this.#markers.use(marker) === true
   }
 
-  isOfEpoch({ epoch }: Answer): boolean {
+  hasSameEpoch({ epoch }: Answer): boolean {
     return epoch === this.inspected.epoch
   }
 
-  holdsFor(answer: WithVersions): boolean {
-    return this.isOfEpoch(answer) && String(answer.stamps) === String(this.inspected.stamps)
+  isCurrentFor(answer: WithVersions): boolean {
+    return this.hasSameEpoch(answer) && String(answer.stamps) === String(this.inspected.stamps)
   }
 
   /** The declarations for which an earlier inspection has found another catalog version, or other columns. */

@@ -21,7 +21,7 @@ import { isLate } from "./Patience.ts"
 const lacksLog = (error: unknown): boolean => hasCode(error, /^(?:3F000|42883|42P01)$/)
 
 /** The mistake in the set-up that has caused an error, with its remedy. It is undefined for an outage. */
-const mistakeOf = ({ confirm, prune, schema }: Names, error: unknown): string | undefined => {
+const setupErrorOf = ({ confirm, prune, schema }: Names, error: unknown): string | undefined => {
   if (lacksLog(error))
     return `the schema ${shown(schema)} has no log, or a part of it is missing: run the SQL of PgCache.migration, with the same option schema as the layer`
   if (hasCode(error, /^42501$/))
@@ -54,7 +54,7 @@ export class Health {
   /** A fault in the set-up, such as missing triggers, with its remedy. An audit reports it. */
   mistake: string | undefined
   /** The catalog that the gauges show, or the problem of the last confirmation. */
-  #shown: Catalog | string | undefined
+  #lastReported: Catalog | string | undefined
 
   constructor(context: ClientContext, names: Names, rules: ReadonlyArray<Rule>, migrates: boolean) {
     this.context = context
@@ -64,9 +64,9 @@ export class Health {
   }
 
   confirmed(catalog: Catalog): Effect.Effect<void> {
-    if (this.#shown === catalog) return Effect.void
+    if (this.#lastReported === catalog) return Effect.void
     const [{ broken, inexact }, before] = [catalog, this.mistake]
-    this.#shown = catalog
+    this.#lastReported = catalog
     this.unmigrated = broken
     this.#publish(catalog)
     this.mistake =
@@ -92,17 +92,17 @@ export class Health {
 
   failed(cause: Cause.Cause<unknown>): Effect.Effect<void> {
     const [error = Cause.squash(cause)] = Fibers.errorsOf(cause)
-    this.mistake = mistakeOf(this.names, error)
+    this.mistake = setupErrorOf(this.names, error)
     const problem = this.mistake ?? outageOf(error)
-    if (this.#shown === problem) return Effect.void
-    this.#shown = problem
+    if (this.#lastReported === problem) return Effect.void
+    this.#lastReported = problem
     this.#publish(undefined)
     if (lacksLog(error)) this.unmigrated = this.rules
     if (lacksLog(error) && this.migrates) return Effect.void
     return warn(this.context, `GhostDB PgCache: all reads run their loads, because ${problem}`, reasonOf(error))
   }
 
-  unwatched(): Effect.Effect<void> {
+  warnOfMissingMarkers(): Effect.Effect<void> {
     const message = `GhostDB PgCache: each confirmation reads the catalog, which is slow, because the function ${this.names.watch} is missing, or the layer's role may not execute it: run the SQL of PgCache.migration`
     return warnOnce(this.context, message)
   }
@@ -111,7 +111,7 @@ export class Health {
   notPruned(error: unknown): Effect.Effect<void> {
     const mistake = isLate(error)
       ? `that takes longer than the layer's timeout: truncate the table ${this.names.log} if it is huge, or raise the timeout`
-      : mistakeOf(this.names, error)
+      : setupErrorOf(this.names, error)
     if (mistake === undefined) return Effect.void
     const message = `GhostDB PgCache: the log is not pruned, so each write will come to drop all entries, because ${mistake}`
     return warnOnce(this.context, message, reasonOf(error))

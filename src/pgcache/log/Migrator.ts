@@ -43,14 +43,14 @@ export const limits = {
 }
 
 /** A pass that has left work undone is repeated up to so many times. After that, only reads begin passes. */
-const mostRepeats = 8
+const maxRepeats = 8
 
 /** The random part keeps processes that have started together from acting together. */
 const pauseAfter = (attempts: number) =>
   Math.min(limits.firstPause * 2 ** (attempts - 1), limits.longestPause) * (0.75 + Math.random() / 4)
 
 /** Whether the server has refused a statement, and can take another. */
-const isOfStatement = (error: unknown) => hasCode(error, /^(?!08|53|57P)(?:\d\w|P0|XX)\w{3}$/)
+const isStatementError = (error: unknown) => hasCode(error, /^(?!08|53|57P)(?:\d\w|P0|XX)\w{3}$/)
 
 /** Why a table's triggers do not work, with the remedy. */
 const causes = {
@@ -82,7 +82,7 @@ class Progress {
   heldSince: number | undefined
 }
 
-interface Due {
+interface DueTable {
   readonly rule: Rule
   readonly progress: Progress
   readonly installed: string
@@ -104,7 +104,7 @@ class Migrator {
   #checksAt = 0
   #isClosed = false
   /** Whether the last pass has found that a table does not exist. */
-  #missesTable = false
+  #isTableMissing = false
 
   /** `run` runs an effect that belongs to no caller. */
   constructor(
@@ -128,7 +128,7 @@ class Migrator {
 
   /** A program often creates its tables between the layer's start and its first read, which can then hit at once. */
   beforeFirstConfirmation(): Effect.Effect<unknown> {
-    return this.#missesTable ? this.passWithin(timeLimits.startup) : Effect.void
+    return this.#isTableMissing ? this.passWithin(timeLimits.startup) : Effect.void
   }
 
   /** Runs a pass as {@link passWithin} does, and says whether these declarations are migrated, or soon will be. */
@@ -162,7 +162,7 @@ class Migrator {
       this.#running = undefined
       this.#checksAt = RealTime.now() + limits.interval
       if (Exit.isSuccess(exit) && exit.value) this.#repeats = 0
-      else if (!this.#isClosed && this.#repeats < mostRepeats) {
+      else if (!this.#isClosed && this.#repeats < maxRepeats) {
         this.#timer = setTimeout(() => this.#begin([]), pauseAfter(++this.#repeats))
         // Some runtimes give a number.
         this.#timer.unref?.()
@@ -176,8 +176,8 @@ class Migrator {
     return Effect.gen({ self: this }, function* () {
       const rows = yield* this.#session<Survey.Table>(Survey.tables(this.#names, this.#rules))
       const [tables, now] = [new Map(rows.map((row) => [row.name, row])), RealTime.now()]
-      const due: Array<Due> = []
-      this.#missesTable = rows.some(({ obstacle }) => obstacle === "missing")
+      const due: Array<DueTable> = []
+      this.#isTableMissing = rows.some(({ obstacle }) => obstacle === "missing")
       for (const rule of this.#rules) {
         const { installed = "", obstacle, shape } = tables.get(rule.name) ?? {}
         const known = this.#progress.get(rule.name)
@@ -195,8 +195,8 @@ class Migrator {
           `GhostDB PgCache: reads of ${describe(rule)} run their loads, because ${causes[cause]}`
         )
       }
-      yield* this.#migrate(yield* this.#free(due.filter(({ progress }) => now >= progress.nextAt)))
-      return !this.#missesTable && due.every(({ installed, progress }) => progress.migrated === installed)
+      yield* this.#migrate(yield* this.#withoutLongLocks(due.filter(({ progress }) => now >= progress.nextAt)))
+      return !this.#isTableMissing && due.every(({ installed, progress }) => progress.migrated === installed)
     })
   }
 
@@ -204,7 +204,7 @@ class Migrator {
    * Leaves out each table that may be locked by a long transaction: one that held it in the last pass too, or any
    * transaction if the last pass did not look.
    */
-  #free(due: ReadonlyArray<Due>): Session.Query<ReadonlyArray<Due>> {
+  #withoutLongLocks(due: ReadonlyArray<DueTable>): Session.Query<ReadonlyArray<DueTable>> {
     if (due.length === 0) return Effect.succeed(due)
     return Effect.map(this.#session<Survey.Holder>(Survey.holders(due.map(({ rule }) => rule))), (rows) => {
       const byName = Map.groupBy(rows, ({ name }) => name)
@@ -218,7 +218,7 @@ class Migrator {
     })
   }
 
-  #migrate(due: ReadonlyArray<Due>): Effect.Effect<void> {
+  #migrate(due: ReadonlyArray<DueTable>): Effect.Effect<void> {
     if (due.length === 0) return Effect.void
     const rules = due.map(({ rule }) => rule)
     const end = (hasSucceeded: boolean) => {
@@ -232,7 +232,7 @@ class Migrator {
     return Effect.matchEffect(this.#send(Migration.up(this.#names, rules, { sparesDisabled: true })), {
       onSuccess: () => Effect.sync(() => end(true)),
       onFailure: (error) => {
-        if (due.length > 1 && isOfStatement(error))
+        if (due.length > 1 && isStatementError(error))
           return Effect.forEach(due, (one) => this.#migrate([one]), { discard: true })
         end(false)
         return this.#failed(error)
@@ -260,7 +260,7 @@ class Migrator {
 
   /** Warns of a refused statement. An outage is reported by the confirmations instead. */
   #failed(error: unknown): Effect.Effect<void> {
-    if (!isOfStatement(error)) return Effect.void
+    if (!isStatementError(error)) return Effect.void
     const reason = String(Object(driverErrorOf(error)).message).replace(/^GhostDB PgCache: /, "")
     return warnOnce(this.#context, `GhostDB PgCache: the option migrate has failed, and tries again later: ${reason}`)
   }

@@ -22,8 +22,8 @@ export const isLate = (error: unknown): boolean => error instanceof NoAnswer || 
 export class Patience {
   readonly #timeout: number
   /** The timeout that a slow answer justifies: three times its duration. It shrinks by half a second each second. */
-  #earned = 0
-  #earnedAt = 0
+  #allowance = 0
+  #allowanceAt = 0
   /** The timeout of the running attempt. */
   forAttempt: number
 
@@ -34,30 +34,30 @@ export class Patience {
 
   /** How long reads wait for a confirmation, before they run their loads. That leaves room for a second attempt. */
   forReads(): number {
-    return Math.min(1.5 * this.#silenceAt(RealTime.now()), this.#timeout)
+    return Math.min(1.5 * this.#silenceLimit(RealTime.now()), this.#timeout)
   }
 
   /** Sends a confirmation, and again on another connection if it gets no answer in time. */
   attempts<A>(send: () => Query<A>, left = shortAttempts): Query<A> {
     const sentAt = RealTime.now()
-    this.forAttempt = left === 0 ? this.#timeout : Math.min(this.#silenceAt(sentAt), this.#timeout)
+    this.forAttempt = left === 0 ? this.#timeout : Math.min(this.#silenceLimit(sentAt), this.#timeout)
     const mayRepeat = this.forAttempt < this.#timeout
     return Effect.matchEffect(send(), {
       onFailure: (error) => (mayRepeat && isLate(error) ? this.attempts(send, left - 1) : Effect.fail(error)),
       onSuccess: (answer) => {
         const now = RealTime.now()
-        this.#earned = Math.max(this.#earnedBy(now), 3 * (now - sentAt))
-        this.#earnedAt = now
+        this.#allowance = Math.max(this.#allowanceLeft(now), 3 * (now - sentAt))
+        this.#allowanceAt = now
         return Effect.succeed(answer)
       }
     })
   }
 
-  #earnedBy(now: number): number {
-    return this.#earned - (now - this.#earnedAt) / 2
+  #allowanceLeft(now: number): number {
+    return this.#allowance - (now - this.#allowanceAt) / 2
   }
 
-  #silenceAt(now: number): number {
-    return Math.max(limits.silence, this.#earnedBy(now))
+  #silenceLimit(now: number): number {
+    return Math.max(limits.silence, this.#allowanceLeft(now))
   }
 }

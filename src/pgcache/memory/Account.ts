@@ -28,7 +28,7 @@ interface Period {
   /** The prices of all its loads, and those of its wasted loads, each less what its hits have earned. */
   debt: number
   waste: number
-  readonly watched: Array<Stake>
+  readonly watched: Array<LoadCost>
 }
 
 const newPeriod = (): Period => ({ debt: 0, waste: 0, watched: [] })
@@ -61,7 +61,7 @@ export class Account {
   }
 
   /** Nothing notices that a result has expired if its key never comes again. So each new result checks earlier ones. */
-  watch(stake: Stake, hasEnded: (stake: Stake) => boolean): void {
+  watch(loadCost: LoadCost, hasEnded: (loadCost: LoadCost) => boolean): void {
     const { watched } = this.#period
     for (let first = watched.shift(); first !== undefined; first = watched.shift()) {
       if (hasEnded(first)) first.end()
@@ -69,12 +69,12 @@ export class Account {
       watched.push(first)
       break
     }
-    if (watched.length < limits.watched) watched.push(stake)
+    if (watched.length < limits.watched) watched.push(loadCost)
   }
 }
 
 /** What one load has cost its account. It holds neither key nor result, so it keeps no evicted entry alive. */
-export class Stake {
+export class LoadCost {
   /** It is undefined if the load is free, because an earlier result of its key was read. */
   readonly account: Account | undefined
   /** The hash of its key. */

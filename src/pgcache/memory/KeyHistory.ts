@@ -18,20 +18,18 @@ const bits = 15
 /** The product spreads similar texts over the high bits, which choose a key's index. */
 export const hashOf = (key: string): number => Math.imul(Hash.string(key), 0x9e3779b1)
 
-const placeOf = (hash: number) => hash >>> (32 - bits)
+const indexOf = (hash: number) => hash >>> (32 - bits)
 
 export class KeyHistory {
   readonly #hashes = new Int32Array(2 ** bits)
   /** When each key has last missed, in milliseconds, which wrap around. */
   readonly #times = new Int32Array(2 ** bits)
-  /**
-   * How many calls precede each key's next trial. A negative number counts the cached loads that a hit has earned it.
-   */
+  /** How many calls precede each key's next trial. A negative number counts the loads that a hit has earned it. */
   readonly #waits = new Int16Array(2 ** bits)
 
   /** Records a miss, and says whether the key has had another in the last so many milliseconds. */
   isRepeated(hash: number, now: number, within: number): boolean {
-    const at = placeOf(hash)
+    const at = indexOf(hash)
     const isRepeated = this.#hashes[at] === hash && ((now - (this.#times[at] ?? 0)) | 0) < within
     // Keys begin at different points of the interval, so that some of them are tried at each pass over many.
     if (this.#hashes[at] !== hash) this.#set(hash, (hash >>> 0) % limits.trialInterval)
@@ -59,11 +57,11 @@ export class KeyHistory {
   }
 
   #waitOf(hash: number): number {
-    return this.#hashes[placeOf(hash)] === hash ? (this.#waits[placeOf(hash)] ?? 0) : 0
+    return this.#hashes[indexOf(hash)] === hash ? (this.#waits[indexOf(hash)] ?? 0) : 0
   }
 
   #set(hash: number, wait: number): void {
-    this.#hashes[placeOf(hash)] = hash
-    this.#waits[placeOf(hash)] = wait
+    this.#hashes[indexOf(hash)] = hash
+    this.#waits[indexOf(hash)] = wait
   }
 }

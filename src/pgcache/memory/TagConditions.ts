@@ -26,7 +26,7 @@ export interface ChangedRow {
 const maxValues = 10
 
 /** The room for the names of read columns, in characters. */
-const room = 1_000_000
+const capacity = 1_000_000
 
 /** A tag's condition, as `/?3fa0&org=7`, or else the empty text. Names of tables and columns are escaped in tags. */
 export const conditionOf = (tag: string): string => {
@@ -74,7 +74,7 @@ const mayHave = ({ tags }: ChangedRow, part: string): boolean => {
 
 export class Conditions {
   /** The lists of read columns by their ids. An id that is unknown here stands for all columns. */
-  readonly #names = new Lru<string, ReadonlyArray<string>>(Infinity, room, (_, names) => 100 + names.join().length)
+  readonly #names = new Lru<string, ReadonlyArray<string>>(Infinity, capacity, (_, names) => 100 + names.join().length)
 
   /** Adds a condition to plain tags: the columns that were read, and further filters, each given as plain tags. */
   add(

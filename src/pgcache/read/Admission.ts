@@ -17,7 +17,7 @@
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as Refusal from "../../tables/Refusal.ts"
-import { Account, limits, priceOf, Stake } from "../memory/Account.ts"
+import { Account, LoadCost, limits, priceOf } from "../memory/Account.ts"
 import { hashOf, KeyHistory } from "../memory/KeyHistory.ts"
 import type { Content } from "../memory/Memory.ts"
 import { KeyDiagnosis } from "./KeyDiagnosis.ts"
@@ -26,12 +26,12 @@ import type { Load } from "./QueryLoad.ts"
 import * as Services from "./Services.ts"
 
 /** Once the account of bursts has closed, so many calls of a key must be running to count as a burst. */
-const leastBurst = 3
+const minBurst = 3
 
 const unprofitable = Refusal.make("unprofitable")
 
 /** What the queries of one layer have in common. */
-class Common {
+class LayerState {
   readonly keys = new KeyHistory()
   /**
    * Whether a skipped call may have begun a `RequestResolver`'s batch, and whether any load has got a **foreign
@@ -41,14 +41,14 @@ class Common {
   hasForeignAnswer = false
 }
 
-const commonOf = ClientContext.slot(() => new Common())
+const layerStateOf = ClientContext.slot(() => new LayerState())
 
 export class Admission {
-  readonly #common: Common
-  readonly #ofNew = new Account()
-  readonly #ofRepeated = new Account()
-  readonly #ofBursts = new Account()
-  readonly diagnosis = new KeyDiagnosis(this.#ofNew)
+  readonly #layer: LayerState
+  readonly #newKeys = new Account()
+  readonly #repeatedKeys = new Account()
+  readonly #bursts = new Account()
+  readonly diagnosis = new KeyDiagnosis(this.#newKeys)
   /** How many skipped calls are running, by their keys in memory. */
   readonly #skipped = new Map<string, number>()
   /** How many of the query's last loads in a row could not be shared. */
@@ -63,8 +63,8 @@ export class Admission {
   /** Whether any of its loads has called another query. */
   hasInner = false
 
-  constructor(common: Common) {
-    this.#common = common
+  constructor(layer: LayerState) {
+    this.#layer = layer
   }
 
   /** Whether its callers can expect to use each other's loads. */
@@ -73,20 +73,20 @@ export class Admission {
   }
 
   /** Admits a miss, or gives undefined to skip it. `isAwaited` says that others are waiting for a load of its key. */
-  admit<A, E, R>(call: Call<A, E, R>, isAwaited: boolean): Stake | undefined {
+  admit<A, E, R>(call: Call<A, E, R>, isAwaited: boolean): LoadCost | undefined {
     const { cache, clock, slot } = call
-    const [keys, hash, last] = [this.#common.keys, hashOf(slot), cache.memory.find(slot)?.content.stake]
+    const [keys, hash, last] = [this.#layer.keys, hashOf(slot), cache.memory.find(slot)?.content.loadCost]
     const isRepeated = keys.isRepeated(hash, clock.currentTimeMillisUnsafe(), this.#lifetime)
     // Other keys may have evicted this key from `keys` while it had only hits.
     if (last?.isRead === true && !last.hasEnded) keys.onRead(hash)
     last?.end()
-    if (keys.hasEarnedLoad(hash)) return new Stake(undefined, hash)
-    const account = isRepeated ? this.#ofRepeated : this.#ofNew
+    if (keys.hasEarnedLoad(hash)) return new LoadCost(undefined, hash)
+    const account = isRepeated ? this.#repeatedKeys : this.#newKeys
     if (isRepeated) this.diagnosis.onRepeat()
-    if (account.isOpen || this.#mustObserve(call)) return new Stake(account, hash)
-    const isBurst = isAwaited || (this.#skipped.get(slot) ?? 0) >= (this.#ofBursts.isOpen ? 1 : leastBurst)
-    if (isBurst && this.isShareable) return new Stake(this.#ofBursts, hash)
-    return keys.takeTrial(hash) ? new Stake(account, hash) : undefined
+    if (account.isOpen || this.#mustObserve(call)) return new LoadCost(account, hash)
+    const isBurst = isAwaited || (this.#skipped.get(slot) ?? 0) >= (this.#bursts.isOpen ? 1 : minBurst)
+    if (isBurst && this.isShareable) return new LoadCost(this.#bursts, hash)
+    return keys.takeTrial(hash) ? new LoadCost(account, hash) : undefined
   }
 
   /** Whether anything but its own entry needs to know what a call reads. */
@@ -94,7 +94,7 @@ export class Admission {
     // If a cached query has made this call, that needs its rows. And an audit is there to check each load.
     if (outer.length > 0 || cache.auditor !== undefined) return true
     // A load is not stored if it joins the resolver's batch of a skipped call, so trials could fail for ever.
-    if (this.#asksResolver && this.#common.hasForeignAnswer) return true
+    if (this.#asksResolver && this.#layer.hasForeignAnswer) return true
     // A DataLoader's batch reads the `AsyncLocalStorage` of its first caller, so that call must be observed too.
     return this.#awaitsUnseen && query.hasReads && query.services.known.some(({ key }) => Services.storageOf(key.key))
   }
@@ -102,7 +102,7 @@ export class Admission {
   /** Counts a skipped call as running, until the function that it gives is called. */
   beginSkipped(slot: string): () => void {
     const skipped = this.#skipped
-    this.#common.hasSkippedBatch ||= this.#asksResolver
+    this.#layer.hasSkippedBatch ||= this.#asksResolver
     skipped.set(slot, (skipped.get(slot) ?? 0) + 1)
     return () => {
       const others = (skipped.get(slot) ?? 1) - 1
@@ -118,58 +118,58 @@ export class Admission {
 
   /** Counts a load that has ended, other than by an interruption. A failure has no `content`. */
   onLoaded<A, E, R>(call: Call<A, E, R>, load: Load, content?: Content): void {
-    const { hasPosition, stake } = call
+    const { reliesOnConfirmation, loadCost } = call
     this.#recordWaits(load)
     // A load that has returned without any statement says nothing of the query's other keys.
     const isEarlyReturn = load.refusal?.reason === "no_statement"
     if (isEarlyReturn && call.tally.hasShownStatement) return
     if (content !== undefined && !isEarlyReturn) this.#refusals = load.isPrivate ? this.#refusals + 1 : 0
     // Neither does a load during an outage.
-    if (stake === undefined || !hasPosition) return
-    this.#common.keys.onLoaded(stake.hash)
+    if (loadCost === undefined || !reliesOnConfirmation) return
+    this.#layer.keys.onLoaded(loadCost.hash)
     const isLost = content === undefined || load.isPrivate
-    if (!isLost && stake.account === this.#ofRepeated && this.#repeatedLoads++ < limits.freeLoads) return
+    if (!isLost && loadCost.account === this.#repeatedKeys && this.#repeatedLoads++ < limits.freeLoads) return
     // A slow load is cheaper, since a hit saves more. But a private result is never stored, and so can have no hit.
-    stake.charge(load.isPrivate ? limits.price : priceOf(load.millis))
-    if (isLost) stake.end()
-    else if (stake.account === this.#ofNew) this.diagnosis.onLoaded(call, load, content)
+    loadCost.charge(load.isPrivate ? limits.price : priceOf(load.millis))
+    if (isLost) loadCost.end()
+    else if (loadCost.account === this.#newKeys) this.diagnosis.onLoaded(call, load, content)
   }
 
   #recordWaits(load: Load): void {
-    const [common, { recording, refusal }] = [this.#common, load]
+    const [layer, { recording, refusal }] = [this.#layer, load]
     this.hasInner ||= load.hasInner
     if (recording === undefined) return
     this.#asksResolver ||= recording.hasBatch || recording.hasBegunBatch || recording.hasForeignAnswer
     this.#awaitsUnseen ||= recording.hasUnseenPromise
     if (!recording.hasForeignAnswer) return
-    common.hasForeignAnswer = true
+    layer.hasForeignAnswer = true
     // That batch may be a skipped call's, for which the user needs no remedy.
-    if (common.hasSkippedBatch && refusal !== undefined) load.refusal = { ...refusal, isGuess: true }
+    if (layer.hasSkippedBatch && refusal !== undefined) load.refusal = { ...refusal, isGuess: true }
   }
 
   /** Watches a result that memory has taken. */
-  onStored<A, E, R>({ cache, clock, stake }: Call<A, E, R>, { expiresAt }: Content, asOf: number): void {
-    if (stake === undefined) return
+  onStored<A, E, R>({ cache, clock, loadCost }: Call<A, E, R>, { expiresAt }: Content, asOf: number): void {
+    if (loadCost === undefined) return
     const now = clock.currentTimeMillisUnsafe()
     this.#lifetime = expiresAt - now
-    stake.expiresAt = expiresAt
-    stake.asOf = asOf
+    loadCost.expiresAt = expiresAt
+    loadCost.asOf = asOf
     // A process often drops all entries soon after its start, which must not end a warm-up.
-    const isDropped = (one: Stake) =>
-      one.account !== this.#ofNew && !cache.memory.history.isUnchangedSince(one.asOf, [])
-    stake.account?.watch(stake, (one) => one.expiresAt <= now || isDropped(one))
+    const isDropped = (one: LoadCost) =>
+      one.account !== this.#newKeys && !cache.memory.history.isUnchangedSince(one.asOf, [])
+    loadCost.account?.watch(loadCost, (one) => one.expiresAt <= now || isDropped(one))
   }
 
   /** Says that a result has saved a load. Only the first time counts, so hot keys do not pay for the others. */
-  onRead(stake: Stake | undefined): void {
-    if (stake === undefined || stake.isRead) return
-    stake.isRead = true
-    stake.account?.earn()
-    this.#common.keys.onRead(stake.hash)
+  onRead(loadCost: LoadCost | undefined): void {
+    if (loadCost === undefined || loadCost.isRead) return
+    loadCost.isRead = true
+    loadCost.account?.earn()
+    this.#layer.keys.onRead(loadCost.hash)
   }
 }
 
 const byQuery = ClientContext.slot(() => new WeakMap<object, Admission>())
 
 export const admissionOf = <A, E, R>({ cache: { context }, query }: Call<A, E, R>): Admission =>
-  byQuery(context).getOrInsertComputed(query.id, () => new Admission(commonOf(context)))
+  byQuery(context).getOrInsertComputed(query.id, () => new Admission(layerStateOf(context)))

@@ -42,7 +42,7 @@ export class CallerResources {
   }
 
   /** Whether all of the others have a resource that these lack, such as a pool on which their loads may all hang. */
-  lackCommon([first, ...rest]: ReadonlyArray<CallerResources>): boolean {
+  lackWhatAllHave([first, ...rest]: ReadonlyArray<CallerResources>): boolean {
     if (first === undefined) return false
     const lacks = (valueIn: (one: CallerResources) => unknown) => {
       const isHeldBy = (one: CallerResources) => Object.is(valueIn(one), valueIn(first))

@@ -51,19 +51,19 @@ interface Earlier {
 }
 
 /** The memory for the {@link Earlier} records of each query, in bytes. */
-const room = 1_000_000
+const maxBytes = 1_000_000
 
 const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
 
 const makeMemory = () =>
-  new Lru<string, Earlier>(Infinity, room, (slot, { times }) => 300 + slot.length + 50 * times.size)
+  new Lru<string, Earlier>(Infinity, maxBytes, (slot, { times }) => 300 + slot.length + 50 * times.size)
 
 /** More times than `length` are probably ids of 10 or 13 digits. Then only those `within` range of now count. */
-const list = { length: 10, within: 400 * day }
+const idList = { length: 10, within: 400 * day }
 
 /** The times that a load has sent, or has passed to other queries, other than its own arguments. */
 const timesOf = <A, E, R>(
-  { id }: Call<A, E, R>,
+  { args }: Call<A, E, R>,
   load: Load,
   statements: ReadonlyArray<Sent>
 ): ReadonlyArray<number> => {
@@ -75,11 +75,11 @@ const timesOf = <A, E, R>(
   }
   scanner.scan(load.innerArguments)
   if (found.length === 0) return []
-  const given = new Set<number>()
-  new Scanner((time, local) => given.add(time).add(local), -Infinity, isClient).scan(id)
-  const others = found.filter((meanings) => !meanings.some((time) => given.has(time)))
+  const ownArguments = new Set<number>()
+  new Scanner((time, local) => ownArguments.add(time).add(local), -Infinity, isClient).scan(args)
+  const others = found.filter((meanings) => !meanings.some((time) => ownArguments.has(time)))
   const now = Date.now()
-  return others.flat().filter((time) => others.length <= list.length || Math.abs(time - now) < list.within)
+  return others.flat().filter((time) => others.length <= idList.length || Math.abs(time - now) < idList.within)
 }
 
 export interface Finding {
@@ -98,16 +98,16 @@ export const judge = <A, E, R>(
 ): Finding | undefined => {
   const times = timesOf(call, load, statements)
   if (times.length === 0) return undefined
-  const [to, memory] = [Date.now(), byTally.getOrInsertComputed(call.tally, makeMemory)]
-  const earlier = memory.use(call.slot)
+  const [to, earlierLoads] = [Date.now(), byTally.getOrInsertComputed(call.tally, makeMemory)]
+  const earlier = earlierLoads.use(call.slot)
   const after = (span: number) => (Math.floor(from / span) + 1) * span
   let changesAt = Infinity
-  let [hasGrain, isFine, isRound, isPresent] = [false, false, false, false]
+  let [hasGrain, changesEachMillisecond, isRound, isPresent] = [false, false, false, false]
   for (const time of times) {
     const grain = grainOf(time, from, to, from - (earlier?.times.get(time) ?? from))
     hasGrain ||= grain !== undefined
     if (grain?.size === 1) {
-      isFine = true
+      changesEachMillisecond = true
       isRound ||= isShifted(time, second, from, to)
       isPresent ||= time >= from && time <= to
     } else if (grain !== undefined) changesAt = Math.min(changesAt, after(grain.changesEach))
@@ -116,9 +116,9 @@ export const judge = <A, E, R>(
   }
   if (hasGrain) {
     const firstSent = new Map(times.map((time) => [time, earlier?.times.get(time) ?? to]))
-    memory.set(call.slot, { times: firstSent, isShifted: isRound })
+    earlierLoads.set(call.slot, { times: firstSent, isShifted: isRound })
   }
   const isCertain = isPresent || (isRound && earlier?.isShifted === true)
-  if (isFine) return { changesAt, readsClock: isCertain ? "certain" : "perhaps" }
+  if (changesEachMillisecond) return { changesAt, readsClock: isCertain ? "certain" : "perhaps" }
   return changesAt < Infinity ? { changesAt, readsClock: "no" } : undefined
 }

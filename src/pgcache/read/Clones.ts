@@ -10,13 +10,13 @@ import { detached } from "../../near/DecodedSize.ts"
 type Copy = (part: unknown) => unknown
 
 /** The rows of postgres.js are an array with these further members. */
-const ofResult = ["count", "state", "command", "columns", "statement"]
+const resultMembers = ["count", "state", "command", "columns", "statement"]
 
 const ofPostgresJs = (list: ReadonlyArray<unknown>, copy: Copy): object | undefined => {
-  if (!ofResult.every((name) => name in list)) return undefined
+  if (!resultMembers.every((name) => name in list)) return undefined
   const made: Array<unknown> = Reflect.construct(list.constructor, [])
   for (const item of list) made.push(copy(item))
-  for (const name of ofResult) Reflect.set(made, name, Reflect.get(list, name))
+  for (const name of resultMembers) Reflect.set(made, name, Reflect.get(list, name))
   return made
 }
 
@@ -78,19 +78,19 @@ const hidesMembers = (value: object): boolean =>
 
 /** A copy of a load's result, or else a description of the part that cannot be copied. */
 export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
-  let [unfit, depth] = [undefined as string | undefined, 0]
+  let [uncopyable, depth] = [undefined as string | undefined, 0]
   const copy: Copy = (value) => {
     if (typeof value === "string") return detached(value)
-    if (typeof value === "function") unfit ??= "a function"
-    if (!isObject(value) || unfit !== undefined) return value
-    if (++depth > maxDepth) unfit = "a cycle"
+    if (typeof value === "function") uncopyable ??= "a function"
+    if (!isObject(value) || uncopyable !== undefined) return value
+    if (++depth > maxDepth) uncopyable = "a cycle"
     const made = hidesMembers(value) ? undefined : withParts(value, copy)
     depth--
-    if (made === undefined) unfit ??= `an instance of ${value.constructor?.name || "a class"}`
+    if (made === undefined) uncopyable ??= `an instance of ${value.constructor?.name || "a class"}`
     return made
   }
   const made = Result.try({ try: () => copy(whole), catch: () => "a getter that throws" })
-  return unfit === undefined ? made : Result.fail(unfit)
+  return uncopyable === undefined ? made : Result.fail(uncopyable)
 }
 
 /** A copy of the data in an argument. What is frozen, has methods or is an instance stays itself, and so do cycles. */

@@ -27,7 +27,7 @@ export const begin = <A, E, R>({ clock }: Call<A, E, R>, load: Load, recording: 
 /** An SQL parameter that is due to change within so many milliseconds counts as computed from the clock. */
 const minute = 60_000
 
-const moving = Refusal.make("time", "the clock for a parameter")
+const clockParameterRefusal = Refusal.make("time", "the clock for a parameter")
 
 /**
  * Limits the lifetime of a finished load's result, and of the cached queries that have called it, by the times in its
@@ -35,19 +35,19 @@ const moving = Refusal.make("time", "the clock for a parameter")
  */
 export const apply = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, exit: Exit.Exit<A, E>): void => {
   const { hasUnseenWait, statements, timesSince } = recording
-  const endBy = (times: ReadonlyArray<number> | undefined) => {
+  const expireBy = (times: ReadonlyArray<number> | undefined) => {
     if (times === undefined || times.length === 0) return
     // An enclosing load began earlier, so it judges for itself which times had passed.
     for (const one of [load, ...call.outer]) one.onTimes(times)
   }
-  for (const { times } of statements) endBy(times)
+  for (const { times } of statements) expireBy(times)
   // The load may have got rows from a driver that is not observed, so look for times in its result too.
-  if (hasUnseenWait && Exit.isSuccess(exit)) endBy(RowTimes.of(exit.value, timesSince))
+  if (hasUnseenWait && Exit.isSuccess(exit)) expireBy(RowTimes.of(exit.value, timesSince))
 
   const found = load.began && ClockParameters.judge(call, load, statements, load.began.real)
   if (found === undefined) return
   // A `ttl` says for how long a result may lag behind a parameter, as it does for `now()`.
   if (call.query.hasTtl) load.isTimed ||= found.readsClock !== "no" || found.changesAt <= Date.now() + minute
   else if (found.readsClock === "no") load.endAt({ real: found.changesAt, ofClock: Infinity })
-  else load.keepPrivate({ ...moving, isGuess: found.readsClock === "perhaps" })
+  else load.keepPrivate({ ...clockParameterRefusal, isGuess: found.readsClock === "perhaps" })
 }

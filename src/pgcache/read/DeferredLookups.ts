@@ -24,8 +24,15 @@ import type { Memo, Packed } from "../../tables/derive/KeyLookup.ts"
 import { limits } from "../../tables/derive/Planner.ts"
 import { type Log, tagsOf } from "../log/Log.ts"
 import { type DeferredJoins, type Entry, type Memory, tagsOfJoins } from "../memory/Memory.ts"
-import type { Call } from "./QueryCall.ts"
+import type { Cache } from "./QueryCall.ts"
 import type { Tally } from "./Tally.ts"
+
+/** What a key lookup needs of a call: its layer, its key in memory, and its query's statistics. */
+interface CallParts {
+  readonly cache: Cache
+  readonly slot: string
+  readonly tally: Tally
+}
 
 const running = new WeakMap<DeferredJoins, Fiber.Fiber<boolean>>()
 
@@ -88,10 +95,7 @@ const lookUp = Effect.fnUntraced(function* (
  * Adds the joined rows to the `tags` of an entry. It gives false instead if the entry has ended, or may have. An entry
  * has one lookup for all callers, which outlasts those that leave.
  */
-export const narrow = (
-  { cache, slot, tally }: Pick<Call<unknown, unknown, unknown>, "cache" | "slot" | "tally">,
-  entry: Entry
-): Effect.Effect<boolean> => {
+export const narrow = ({ cache, slot, tally }: CallParts, entry: Entry): Effect.Effect<boolean> => {
   const [{ log, memory }, { deferred }] = [cache, entry]
   if (log === undefined || deferred === undefined) return Effect.succeed(true)
   return Fiber.join(

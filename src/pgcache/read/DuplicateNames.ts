@@ -10,11 +10,11 @@ import * as Readers from "../../tables/observe/Readers.ts"
 export interface Definitions {
   count: number
   /** The file and the line of the first, for messages. */
-  place?: string | undefined
+  location?: string | undefined
 }
 
 /** A forgotten name's next definition would pass for its only one. So none is evicted, and only so many are kept. */
-const mostNames = 10_000
+const maxNames = 10_000
 
 export const registry = perProcess("PgCache/definitions", () => ({
   byName: new Map<string, Definitions>(),
@@ -26,9 +26,9 @@ export const registry = perProcess("PgCache/definitions", () => ({
 export const add = (name: string): Definitions => {
   const { byName, others } = registry
   const sameName: Definitions =
-    byName.size < mostNames ? byName.getOrInsert(name, { count: 0 }) : (byName.get(name) ?? others)
-  if (++sameName.count === 1) sameName.place = Readers.place()
+    byName.size < maxNames ? byName.getOrInsert(name, { count: 0 }) : (byName.get(name) ?? others)
+  if (++sameName.count === 1) sameName.location = Readers.place()
   return sameName
 }
 
-export const placeOf = (name: string): string | undefined => registry.byName.get(name)?.place
+export const locationOf = (name: string): string | undefined => registry.byName.get(name)?.location

@@ -74,19 +74,20 @@ export const of = (whole: unknown, identify: Identify): string => {
   return print(whole)
 }
 
-const numbers = new WeakMap<WeakKey, string>()
+const identities = new WeakMap<WeakKey, string>()
 let count = 0
 
 /** No other text has this character outside a string. */
 const identityPrefix = "\u0001"
 
-const byNumber = (value: WeakKey): string => numbers.getOrInsertComputed(value, () => `${identityPrefix}${++count}`)
+const byIdentity = (value: WeakKey): string =>
+  identities.getOrInsertComputed(value, () => `${identityPrefix}${++count}`)
 
 /** Whether a text stands for anything but data. JSON escapes that character in strings. */
 export const isOfIdentity = (text: string): boolean => text.includes(identityPrefix)
 
 /** The fingerprints of the services that have no data, which never change, and so are computed once. */
-const fixed = new WeakMap<WeakKey, string>()
+const constantTexts = new WeakMap<WeakKey, string>()
 
 const hasOnlyMethods = (value: object): boolean =>
   Reflect.ownKeys(value).length > 0 &&
@@ -94,19 +95,19 @@ const hasOnlyMethods = (value: object): boolean =>
 
 export const ofService = (value: unknown): string => {
   if (!hasIdentity(value)) return ofPrimitive(value)
-  const known = fixed.get(value)
+  const known = constantTexts.get(value)
   if (known !== undefined) return known
-  const text = of(value, byNumber)
-  if (text.startsWith(identityPrefix) ? text === numbers.get(value) : hasOnlyMethods(Object(value)))
-    fixed.set(value, text)
+  const text = of(value, byIdentity)
+  if (text.startsWith(identityPrefix) ? text === identities.get(value) : hasOnlyMethods(Object(value)))
+    constantTexts.set(value, text)
   return text
 }
 
 /** An argument with more instances is too expensive to compare on each hit. */
-const mostInstances = 500
+const maxInstances = 500
 
 /** Methods that identify the clients of pg, PGlite, Drizzle, Kysely and Prisma. Other clients are functions. */
-const ofClients = [
+const clientMethods = [
   ["query", "connect"],
   ["query", "transaction"],
   ["select", "transaction"],
@@ -116,12 +117,12 @@ const ofClients = [
 
 /** Whether it is a client of a database. Its statements are observed, so its inner state has no part in a result. */
 export const isClient = (value: object): boolean =>
-  ofClients.some((names) => names.every((name) => typeof Reflect.get(value, name) === "function"))
+  clientMethods.some((names) => names.every((name) => typeof Reflect.get(value, name) === "function"))
 
 const ofClient = (client: object): string =>
   of(
     Object.entries(client).filter(([name]) => !name.startsWith("_")),
-    byNumber
+    byIdentity
   )
 
 /**
@@ -139,14 +140,14 @@ export const ofArgument = (whole: unknown, onHidden?: (part: string) => void): s
     return hidden === undefined ? ofMembers(value, (part) => of(part, identify)) : ""
   }
   const identify: Identify = (value) => {
-    if (typeof value !== "object" || seen?.has(value) === true) return byNumber(value)
+    if (typeof value !== "object" || seen?.has(value) === true) return byIdentity(value)
     seen ??= new Set()
-    if (seen.add(value).size > mostInstances) hidden ??= `more than ${mostInstances} instances`
+    if (seen.add(value).size > maxInstances) hidden ??= `more than ${maxInstances} instances`
     try {
-      return byNumber(value) + contentOf(value)
+      return byIdentity(value) + contentOf(value)
     } catch {
       hidden ??= "a getter that throws"
-      return byNumber(value)
+      return byIdentity(value)
     }
   }
   const text = of(whole, identify)

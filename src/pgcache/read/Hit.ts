@@ -57,7 +57,7 @@ export const read = <A, E, R>(
   const warnings: Array<Effect.Effect<void>> = []
   for (const load of EnclosingLoads.servedBy(fiber)) {
     if (isOfQuery(load) && load.log === cache.log) outer.push(load)
-    else warnings.push(...leave(load, query.name))
+    else warnings.push(...refuseForeignLoad(load, query.name))
   }
   const namespace = Namespaces.ofReader(fiber)
   const { owner } = namespace
@@ -65,9 +65,9 @@ export const read = <A, E, R>(
   let id = given
   let bypass: MissReason | undefined
   try {
-    const fixed = query.fix(given)
-    key = Owners.keyOf(owner, fixed.key)
-    id = fixed.id
+    const encoded = query.encodeKey(given)
+    key = Owners.keyOf(owner, encoded.key)
+    id = encoded.id
   } catch (refusal) {
     bypass = "key"
     warnings.push(Warnings.unfitKey(cache.context, query.name, String(refusal)))
@@ -82,12 +82,12 @@ export const read = <A, E, R>(
   const call = new Call(cache, query, key, id, effect, fiber, outer)
   const traced = call.traced(
     cache.log === undefined
-      ? Miss.alone(call, "off")
+      ? Miss.loadUncached(call, "off")
       : isInTransaction(fiber)
-        ? Miss.alone(call, "transaction")
+        ? Miss.loadUncached(call, "transaction")
         : confirm(call, cache.log, bypass)
   )
-  const result = outer.length === 0 ? traced : inside(outer, explainingPromise(fiber, traced))
+  const result = outer.length === 0 ? traced : asInnerRead(outer, observingPromise(fiber, traced))
   return warnings.length === 0 ? result : Effect.andThen(Effect.all(warnings), result)
 }
 
@@ -108,16 +108,17 @@ const confirm = <A, E, R>(
   // Inside an audit's rerun of a load, each query runs its function too.
   if (first?.rerun !== undefined) {
     first.rerun.isInconclusive ||= !query.isAudited
-    return Miss.alone(call, "absent")
+    return Miss.loadUncached(call, "absent")
   }
   // Only a load's own fiber shares its confirmation. Any other, such as a batch's, may also work for later callers.
-  const own = first?.fiber === fiber && first.isRunning && outer.length === 1 ? first : undefined
-  const group = own === undefined ? ReadGroups.groupOf(fiber) : own.group
-  call.since = own?.sinceOfInner(fiber) ?? (group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(group, fiber))
+  const ownLoad = first?.fiber === fiber && first.isRunning && outer.length === 1 ? first : undefined
+  const group = ownLoad === undefined ? ReadGroups.groupOf(fiber) : ownLoad.group
+  call.since =
+    ownLoad?.sinceOfInner(fiber) ?? (group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(group, fiber))
   // A read in that fiber relies on the load's confirmation if that is new enough, or shares the load's lack of one.
-  if (own !== undefined && (call.since < own.asOf || own.position === undefined))
-    return answer(call, own.position !== undefined, bypass)
-  if (cache.auditor?.mayDeadlock() === true) return Miss.alone(call, "transaction")
+  if (ownLoad !== undefined && (call.since < ownLoad.asOf || ownLoad.position === undefined))
+    return answer(call, ownLoad.position !== undefined, bypass)
+  if (cache.auditor?.confirmationMayDeadlock() === true) return Miss.loadUncached(call, "transaction")
   const mustWait = bypass === undefined && call.since > (follower.position?.sequenceNumber ?? Infinity)
   const reason = mustWait ? knownMissOf(call) : undefined
   if (reason !== undefined) {
@@ -135,7 +136,7 @@ const confirm = <A, E, R>(
 
 const answer = <A, E, R>(call: Call<A, E, R>, isConfirmed: boolean, bypass: MissReason | undefined) => {
   call.isConfirmed = isConfirmed
-  return bypass === undefined ? find(call, miss) : Miss.alone(call, bypass)
+  return bypass === undefined ? find(call, miss) : Miss.loadUncached(call, bypass)
 }
 
 /**
@@ -149,22 +150,22 @@ const find = <A, E, R>(
 ): Effect.Effect<A, E, R> => {
   const entry = call.isConfirmed ? call.cache.memory.find(call.slot) : undefined
   if (entry === undefined) return onMiss(call, call.isConfirmed ? "absent" : "outage")
-  let flaw = flawOf(call, entry)
-  if (flaw === undefined && DriverTransactions.open.size > 0 && mayHideWrite(call, entry))
-    return Miss.alone(call, "transaction")
-  if (flaw === undefined && isInDoubt(entry)) {
+  let reason = missReasonOf(call, entry)
+  if (reason === undefined && DriverTransactions.open.size > 0 && mayHideWrite(call, entry))
+    return Miss.loadUncached(call, "transaction")
+  if (reason === undefined && isInDoubt(entry)) {
     if (mayLookUpKeys) return Effect.flatMap(DeferredLookups.narrow(call, entry), () => find(call, onMiss, false))
-    flaw = "invalidated"
+    reason = "invalidated"
   }
-  if (flaw === "invalidated") timingOf(call).onChange()
-  if (flaw !== undefined) return onMiss(call, flaw)
-  return Effect.flatMapEager(Values.open(call, entry.content), (found) =>
+  if (reason === "invalidated") timingOf(call).onChange()
+  if (reason !== undefined) return onMiss(call, reason)
+  return Effect.flatMapEager(Values.copyForCaller(call, entry.content), (found) =>
     found._tag === "Some" ? hit(call, entry, found.value) : onMiss(call, "undecodable")
   )
 }
 
 /** Why an entry cannot answer a call, if it cannot. */
-const flawOf = <A, E, R>(call: Call<A, E, R>, { content, tags }: Entry): MissReason | undefined => {
+const missReasonOf = <A, E, R>(call: Call<A, E, R>, { content, tags }: Entry): MissReason | undefined => {
   if (tags.changed !== undefined) return "invalidated"
   return hasExpired(content, call.clock) ? "expired" : undefined
 }
@@ -179,7 +180,7 @@ const hit = <A, E, R>(call: Call<A, E, R>, entry: Entry, value: A): Effect.Effec
   const { content, tags, deferred } = entry
   for (const load of call.outer) load.inherit({ tags: tags.keys, joins: deferred?.joins }, content)
   call.hit()
-  if (content.stake?.isRead === false) admissionOf(call).onRead(content.stake)
+  if (content.loadCost?.isRead === false) admissionOf(call).onRead(content.loadCost)
   return auditor === undefined ? Effect.succeed(value) : Effect.as(auditor.onHit(call, entry), value)
 }
 
@@ -187,9 +188,9 @@ const hit = <A, E, R>(call: Call<A, E, R>, entry: Entry, value: A): Effect.Effec
 
 /** Whether a miss is worth caching. If not, its invalid entry is removed, so that later calls know that they miss. */
 const isAdmitted = <A, E, R>(call: Call<A, E, R>): boolean => {
-  call.stake ??= admissionOf(call).admit(call, Sharing.isAwaited(call))
-  if (call.stake === undefined) call.cache.memory.remove(call.slot)
-  return call.stake !== undefined
+  call.loadCost ??= admissionOf(call).admit(call, Sharing.isAwaited(call))
+  if (call.loadCost === undefined) call.cache.memory.remove(call.slot)
+  return call.loadCost !== undefined
 }
 
 /** An outage bypasses admission: it says nothing of the query, and the entry that it hides may be valid. */
@@ -199,7 +200,7 @@ const miss = <A, E, R>(call: Call<A, E, R>, reason: MissReason) =>
 /** Why a call will miss in memory whatever a confirmation brings, if that is so. */
 const knownMissOf = <A, E, R>(call: Call<A, E, R>): MissReason | undefined => {
   const entry = call.cache.memory.find(call.slot)
-  return entry === undefined ? "absent" : flawOf(call, entry)
+  return entry === undefined ? "absent" : missReasonOf(call, entry)
 }
 
 /**
@@ -210,7 +211,7 @@ const knownMissOf = <A, E, R>(call: Call<A, E, R>): MissReason | undefined => {
  */
 const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): boolean =>
   reason !== "invalidated" &&
-  call.stake?.account?.isOpen !== false &&
+  call.loadCost?.account?.isOpen !== false &&
   call.cache.auditor === undefined &&
   !Sharing.isAwaited(call) &&
   SharedVersion.of(call) === undefined &&
@@ -222,13 +223,13 @@ const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): 
 const isOfQuery = (load: EnclosingLoads.Load): load is Load => QueryLoads.is(load)
 
 /** Lets the loads around a read wait for it and still be stored, unless they abandon it, and so lack its tags. */
-const inside = <A, E, R>(outer: ReadonlyArray<Load>, read: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+const asInnerRead = <A, E, R>(outer: ReadonlyArray<Load>, read: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.onInterrupt(Waits.excused(read), () =>
     Effect.sync(() => outer.forEach(({ recording }) => recording?.onUnseen("unseen/abandoned")))
   )
 
 /** If a load has started this fiber by `runPromise`, its wait for that promise does not keep it from being stored. */
-const explainingPromise = <A, E, R>(fiber: Fiber.Fiber<unknown, unknown>, read: Effect.Effect<A, E, R>) => {
+const observingPromise = <A, E, R>(fiber: Fiber.Fiber<unknown, unknown>, read: Effect.Effect<A, E, R>) => {
   const load = EnclosingLoads.carried(fiber)
   if (load === undefined) return read
   const begin = Effect.sync(() => Waits.onDriver(Callers.recordingsOf([load])))
@@ -236,7 +237,7 @@ const explainingPromise = <A, E, R>(fiber: Fiber.Fiber<unknown, unknown>, read: 
 }
 
 /** Keeps the load of a store or of another layer from being stored, since this log does not invalidate it. */
-const leave = (load: EnclosingLoads.Load, name: string): ReadonlyArray<Effect.Effect<void>> => {
+const refuseForeignLoad = (load: EnclosingLoads.Load, name: string): ReadonlyArray<Effect.Effect<void>> => {
   if (isOfQuery(load)) load.refuse(Refusal.make("other_layer", shown(name)))
   if (QueryLoads.is(load) || !load.isRunning) return []
   load.isUnguarded = true

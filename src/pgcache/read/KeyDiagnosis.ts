@@ -32,37 +32,38 @@ export const limits = {
 }
 
 /** So many loads must have repeated an earlier one, before a part counts as making no difference. */
-const leastDuplicates = 8
+const minDuplicates = 8
 
 const [firstArgument, secondArgument] = ["its argument 1", "its argument 2"]
 
 /** An argument or a service, with its fingerprint as `text`. */
 interface Part {
   /** Its name in a message, such as "its argument 2". */
-  readonly words: string
+  readonly label: string
   /** What the user should do if the function does not need it. */
-  readonly omit: string
+  readonly adviceToOmit: string
   /** What the user should do if the function may need some of it. */
-  readonly narrow: string
+  readonly adviceToNarrow: string
   readonly text: string
 }
 
 const onlyData = "give the function only the data that it needs"
 
 const ofService = (query: object, name: string): Omit<Part, "text"> => {
-  const place = StoreReads.placeOf(query, name)
-  const words = StoreReads.wordsOf(query, name)
-  if (place?.includes("node_modules") !== true) return { words, omit: "read that outside the query", narrow: onlyData }
-  const omit = "call that package outside the query, or switch off its instrumentation of the driver"
-  return { words, omit, narrow: omit }
+  const location = StoreReads.locationOf(query, name)
+  const label = StoreReads.describe(query, name)
+  if (location?.includes("node_modules") !== true)
+    return { label, adviceToOmit: "read that outside the query", adviceToNarrow: onlyData }
+  const adviceToOmit = "call that package outside the query, or switch off its instrumentation of the driver"
+  return { label, adviceToOmit, adviceToNarrow: adviceToOmit }
 }
 
-const partsOf = <A, E, R>({ context, id, query }: Call<A, E, R>): ReadonlyArray<Part> => [
+const partsOf = <A, E, R>({ context, args, query }: Call<A, E, R>): ReadonlyArray<Part> => [
   // A query with `args` and `reads` has chosen its arguments.
-  ...(query.hasArgs && query.hasReads ? [] : query.listOf(id)).map((arg, at) => ({
-    words: `its argument ${at + 1}`,
-    omit: "leave that argument out",
-    narrow: onlyData,
+  ...(query.hasArgs && query.hasReads ? [] : query.argumentsOf(args)).map((arg, at) => ({
+    label: `its argument ${at + 1}`,
+    adviceToOmit: "leave that argument out",
+    adviceToNarrow: onlyData,
     text: Fingerprints.ofArgument(arg)
   })),
   ...query.services.known.map(({ key }) => ({
@@ -78,7 +79,7 @@ const hasPresentTime = (text: string, now: number): boolean =>
   )
 
 /** What one part has been in the compared keys. */
-interface Values extends Pick<Part, "omit" | "narrow"> {
+interface Values extends Pick<Part, "adviceToOmit" | "adviceToNarrow"> {
   readonly hashes: Set<number>
   areObjects: boolean
   areTimes: boolean
@@ -102,10 +103,10 @@ class Comparison {
   addKey<A, E, R>(call: Call<A, E, R>): ReadonlyArray<Part> {
     const [parts, now] = [partsOf(call), call.clock.currentTimeMillisUnsafe()]
     this.size++
-    for (const { narrow, omit, text, words } of parts) {
-      const values = this.values.getOrInsert(words, {
-        narrow,
-        omit,
+    for (const { adviceToNarrow, adviceToOmit, text, label } of parts) {
+      const values = this.values.getOrInsert(label, {
+        adviceToNarrow,
+        adviceToOmit,
         hashes: new Set(),
         areObjects: true,
         areTimes: true
@@ -127,38 +128,38 @@ class Comparison {
     const result = Hash.string(text || Fingerprints.of(shared?.value, () => ""))
     original.result ??= result
     this.#resultsDiffer ||= result !== original.result
-    for (const [at, { words }] of parts.entries())
-      if (own.parts[at] !== original.parts[at]) this.#duplicates.set(words, (this.#duplicates.get(words) ?? 0) + 1)
+    for (const [at, { label }] of parts.entries())
+      if (own.parts[at] !== original.parts[at]) this.#duplicates.set(label, (this.#duplicates.get(label) ?? 0) + 1)
   }
 
-  makesNoDifference(words: string, least = leastDuplicates): boolean {
-    return !this.#resultsDiffer && (this.#duplicates.get(words) ?? 0) >= least
+  makesNoDifference(label: string, least = minDuplicates): boolean {
+    return !this.#resultsDiffer && (this.#duplicates.get(label) ?? 0) >= least
   }
 
   /** The parts that were new in nearly each key. The slack is for equal hashes, and for the first load of a service. */
-  get alwaysNew(): ReadonlyArray<readonly [words: string, Values]> {
+  get alwaysNew(): ReadonlyArray<readonly [label: string, Values]> {
     return [...this.values].filter(([, { hashes }]) => hashes.size >= 0.95 * this.size)
   }
 
   /** The cause and its remedy, if a part will hardly come again. */
   get cause(): string | undefined {
     // Several calls may have one millisecond.
-    for (const [words, { areTimes, hashes }] of this.values)
+    for (const [label, { areTimes, hashes }] of this.values)
       if (areTimes && hashes.size >= this.size / 4)
-        return `${words} has the present time; round that, or compare times after the read`
-    for (const [words, { areObjects, narrow, omit }] of this.alwaysNew) {
-      if (areObjects) return `${words} is another object in each call; ${narrow}`
+        return `${label} has the present time; round that, or compare times after the read`
+    for (const [label, { areObjects, adviceToNarrow, adviceToOmit }] of this.alwaysNew) {
+      if (areObjects) return `${label} is another object in each call; ${adviceToNarrow}`
       // A sole argument may rightly give one result for all its values, as for a setting that no user has changed.
-      const isOnlyArgument = words === firstArgument && !this.values.has(secondArgument)
-      if (!isOnlyArgument && this.makesNoDifference(words, Math.max(leastDuplicates, this.size / 10)))
-        return `${words} differs from call to call, although the statements and the result stay the same; ${omit}`
+      const isOnlyArgument = label === firstArgument && !this.values.has(secondArgument)
+      if (!isOnlyArgument && this.makesNoDifference(label, Math.max(minDuplicates, this.size / 10)))
+        return `${label} differs from call to call, although the statements and the result stay the same; ${adviceToOmit}`
     }
     return undefined
   }
 
   /** Whether a part has been both 0 and 1. */
-  countsFromZero(words: string): boolean {
-    return ["0", "1"].every((text) => this.values.get(words)?.hashes.has(Hash.string(text)))
+  countsFromZero(label: string): boolean {
+    return ["0", "1"].every((text) => this.values.get(label)?.hashes.has(Hash.string(text)))
   }
 }
 
@@ -171,7 +172,7 @@ export class KeyDiagnosis {
   #skipped = 0
   #comparison: Comparison | undefined
   /** How often the query had saved a load when the comparison, or the series of skipped calls, began. */
-  #savings = 0
+  #savedLoads = 0
   #refusal: Refusal.Refusal | undefined
   #hasIndex = false
 
@@ -200,15 +201,15 @@ export class KeyDiagnosis {
     const mayBeIndex = !this.#hasIndex && call.query.arity < 2 && comparison.countsFromZero(secondArgument)
     this.#hasIndex ||= mayBeIndex && comparison.makesNoDifference(secondArgument)
     if (comparison.size % limits.compared !== 0) return
-    const goesOn = mayBeIndex || this.#savings === this.#savingsOf(call)
+    const goesOn = mayBeIndex || this.#savedLoads === this.#savedLoadsOf(call)
     if (!goesOn || comparison.size >= limits.mostCompared) this.#comparison = undefined
     if (!this.#hasIndex) this.#conclude(call, comparison.cause)
   }
 
   /** Takes a skipped call, and says what keeps the keys from repeating, if that is known. */
   onSkipped<A, E, R>(call: Call<A, E, R>): Refusal.Refusal | undefined {
-    if (this.#savings !== this.#savingsOf(call)) {
-      this.#savings = this.#savingsOf(call)
+    if (this.#savedLoads !== this.#savedLoadsOf(call)) {
+      this.#savedLoads = this.#savedLoadsOf(call)
       this.#refusal = undefined
       this.#skipped = 0
     }
@@ -217,26 +218,26 @@ export class KeyDiagnosis {
     const comparison = this.#comparison
     comparison?.addKey(call)
     if (comparison?.size !== limits.compared) return undefined
-    const names = comparison.alwaysNew.map(([words]) => words)
+    const names = comparison.alwaysNew.map(([label]) => label)
     const differ = `${names.join(" and ")} ${names.length > 1 ? "differ" : "differs"} from call to call`
-    const cause = `${differ}; ${comparison.alwaysNew[0]?.[1].narrow}, or call the function without PgCache.query`
+    const cause = `${differ}; ${comparison.alwaysNew[0]?.[1].adviceToNarrow}, or call the function without PgCache.query`
     this.#conclude(call, comparison.cause ?? (names.length > 0 ? cause : undefined))
     this.#comparison = undefined
     return this.#refusal
   }
 
-  #savingsOf<A, E, R>(call: Call<A, E, R>): number {
+  #savedLoadsOf<A, E, R>(call: Call<A, E, R>): number {
     return call.tally.hits + this.#account.hits
   }
 
   #begin<A, E, R>(call: Call<A, E, R>): void {
     this.#comparison = new Comparison()
-    this.#savings = this.#savingsOf(call)
+    this.#savedLoads = this.#savedLoadsOf(call)
     this.#refusal = undefined
   }
 
   #conclude<A, E, R>(call: Call<A, E, R>, cause: string | undefined): void {
-    if (cause === undefined || this.#savings !== this.#savingsOf(call)) return
+    if (cause === undefined || this.#savedLoads !== this.#savedLoadsOf(call)) return
     this.#refusal = Refusal.make("unrepeated", cause)
     this.#account.close()
     this.#comparison = undefined

@@ -4,7 +4,7 @@
  * gives the same value for as long as those statements' rows are unchanged.** So the services that it has read join its
  * key, the rows of its statements join its tags, and anything else is a **refusal**: a reason not to store it.
  *
- * Suppose that a load reads the service `Tenant`, and sends `select * from todos where org = 7`. {@link checkCacheable}
+ * Suppose that a load reads the service `Tenant`, and sends `select * from todos where org = 7`. {@link checkResult}
  * finds no refusal, the statement's plan gives the tag `todos/org=7`, and {@link addDerivedRows} adds that to the load.
  * Had it also waited for a `fetch`, it would be refused as `unseen`.
  *
@@ -43,10 +43,10 @@ import * as Values from "./Values.ts"
 /** A load begins in a tick of its own, since Prisma merges the calls of one tick into one statement, across callers. */
 const ownTick = Effect.callback<void>((resume) => EventLoop.afterInput(() => resume(Effect.void)))
 
-const unwrapped =
+const unwrappedPoolWarning =
   "GhostDB PgCache: a query has shown no statement, so only its reads say when it ends; if it asks pg, postgres.js or PGlite, wrap the pool in PgCache.driver, which protects you from a wrong reads, a load from a replica, and a transaction's uncommitted rows"
 
-const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording: Recording): void => {
+const passRecordingOut = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording: Recording): void => {
   load.isPartial = recording.statements.length > 0 || recording.readsClock
   for (const other of outer) {
     if (other.recording?.isOpen !== true) continue
@@ -59,7 +59,7 @@ const handOn = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording:
 }
 
 /** The refusal for an unobserved wait. It quotes a statement only up to its first literal, which may be personal. */
-const ofUnseen = ({ after, kind }: Unseen, hasShownStatement: boolean): Refusal.Refusal => {
+const refusalOfWait = ({ after, kind }: Unseen, hasShownStatement: boolean): Refusal.Refusal => {
   if (kind === "unseen/promise" && !hasShownStatement) return Refusal.make("unseen/pool")
   const start =
     after &&
@@ -71,7 +71,7 @@ const ofUnseen = ({ after, kind }: Unseen, hasShownStatement: boolean): Refusal.
   return Refusal.make(kind, start === undefined ? "before its first statement" : `after its statement "${start} …"`)
 }
 
-const ofTime = ({ ignored, time }: Derived): Refusal.Refusal | undefined => {
+const refusalOfTime = ({ ignored, time }: Derived): Refusal.Refusal | undefined => {
   if (time !== undefined) return Refusal.make(time === TimeCasts.stored ? "time/stored" : "time", time)
   return ignored === undefined ? undefined : Refusal.make("time/ignored", ignored)
 }
@@ -90,7 +90,7 @@ const returnsAtOnce = <A, E, R>(
   (Callers.hasDrivers() || tally.hasShownStatement)
 
 /** A refusal that concerns this load alone, since the `ttl` or `reads` of an outer query may excuse it. */
-const doubtOf = <A, E, R>(
+const ownRefusalOf = <A, E, R>(
   call: Call<A, E, R>,
   { spy, tags }: Load,
   recording: Recording
@@ -99,12 +99,12 @@ const doubtOf = <A, E, R>(
   if (tags.size === 0 && returnsAtOnce(call, recording)) return Refusal.make("no_statement")
   if (recording.readsClock && !query.hasTtl) return Refusal.make("time", "Effect's clock")
   if (recording.unseen !== undefined && !query.hasReads)
-    return ofUnseen(recording.unseen, tally.hasShownStatement || recording.statements.length > 0)
+    return refusalOfWait(recording.unseen, tally.hasShownStatement || recording.statements.length > 0)
   return spy?.readsRandom ? Refusal.make("random") : undefined
 }
 
 /** Adds the rows that the statements have read to the load's tags, or refuses the load. It may give a warning. */
-const adopt = <A, E, R>(
+const addDerivedRows = <A, E, R>(
   call: Call<A, E, R>,
   load: Load,
   recording: Recording,
@@ -112,8 +112,8 @@ const adopt = <A, E, R>(
 ): Effect.Effect<void> | undefined => {
   const { cache, query } = call
   const { definitions, lookups, readsSettings, refusal } = derived
-  const time = ofTime(derived)
-  cache.auditor?.onDerived(load, derived)
+  const time = refusalOfTime(derived)
+  cache.auditor?.onRowsDerived(load, derived)
   if (refusal === undefined) call.tally.narrowed.add(derived)
   // The rows of the option `reads` are expired by any change, so a tag that is limited to some columns or filters would
   // only repeat theirs.
@@ -138,7 +138,7 @@ const adopt = <A, E, R>(
   load.isTimed ||= time !== undefined
   if (time !== undefined && !query.hasTtl) {
     load.keepPrivate(time)
-    handOn(call, load, recording)
+    passRecordingOut(call, load, recording)
   } else if (load.tags.size === 0) load.keepPrivate(Refusal.make("no_statement"))
   if (!load.isPrivate) for (const { source } of recording.statements) cache.sources?.use(source, readsSettings)
   return isExcused
@@ -146,14 +146,19 @@ const adopt = <A, E, R>(
     : undefined
 }
 
-/** Looks for the refusals that show when the function has ended, and says whether to derive its rows. */
-const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, exit: Exit.Exit<A, E>): boolean => {
+/** Applies the refusals that show when the function has ended, and says whether its rows are worth deriving. */
+const checkResult = <A, E, R>(
+  call: Call<A, E, R>,
+  load: Load,
+  recording: Recording,
+  exit: Exit.Exit<A, E>
+): boolean => {
   const hasFailed = Exit.isFailure(exit)
   const { query } = call
   const { refusal, statements } = recording
   const changed = load.spy?.end()
-  call.refresh()
-  if (changed !== undefined) load.refuse(Refusal.make("mutated", StoreReads.wordsOf(query, changed)))
+  call.refreshKey()
+  if (changed !== undefined) load.refuse(Refusal.make("mutated", StoreReads.describe(query, changed)))
   if (!query.hasArgs && !call.hasSameArguments()) load.refuse(Refusal.make("mutated", "an argument"))
   // Callers may share a failure, which would otherwise reach a database in trouble once for each of them.
   if (hasFailed && refusal?.reason === "failed_statement") load.isUnguarded = true
@@ -166,8 +171,8 @@ const judge = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, e
     load.refuse(Refusal.make("unseen/loader"))
   const isDerived = !hasFailed && load.position !== undefined
   if (!isDerived && statements.some(({ text }) => Parsed.of(text).mayWrite)) load.refuse(Refusal.make("writes"))
-  const doubt = doubtOf(call, load, recording)
-  if (doubt !== undefined) load.keepPrivate(doubt)
+  const ownRefusal = ownRefusalOf(call, load, recording)
+  if (ownRefusal !== undefined) load.keepPrivate(ownRefusal)
   Deadlines.apply(call, load, recording, exit)
   if (recording.isInOuterTransaction || (load.position === undefined && !query.hasReads)) load.keepPrivate(undefined)
   load.isTimed ||= recording.readsClock
@@ -217,30 +222,30 @@ const observed = <A, E, R>(
   const own = EnclosingLoads.aroundFork([load], forked, storing ? [storing.flight] : [])
   const begun = Callers.hasDrivers() && !query.hasReads ? Effect.andThen(ownTick, own) : own
   return Effect.flatMap(Effect.exit(begun), (exit) => {
-    if (!judge(call, load, recording, exit) || storing === undefined || Exit.isFailure(exit)) {
-      handOn(call, load, recording)
+    if (!checkResult(call, load, recording, exit) || storing === undefined || Exit.isFailure(exit)) {
+      passRecordingOut(call, load, recording)
       return exit
     }
     const afterWarning = (warning: Effect.Effect<void> | undefined) => (warning ? Effect.andThen(warning, exit) : exit)
     if (recording.statements.length > 0) {
       const derivation = derive(recording.statements)
       const derived = Exit.isExit(derivation) ? derivation : storing.whilePlanning(exit.value, derivation)
-      return Effect.flatMapEager(derived, (rows) => afterWarning(adopt(call, load, recording, rows)))
+      return Effect.flatMapEager(derived, (rows) => afterWarning(addDerivedRows(call, load, recording, rows)))
     }
     if (load.tags.size === 0) {
       load.keepPrivate(Refusal.make("no_statement"))
-      handOn(call, load, recording)
+      passRecordingOut(call, load, recording)
     }
     const isUnwrapped = recording.hasUnseenPromise && !load.hasInner && !call.tally.hasShownStatement
-    return afterWarning(isUnwrapped ? warnOnce(cache.context, unwrapped, query.name) : undefined)
+    return afterWarning(isUnwrapped ? warnOnce(cache.context, unwrappedPoolWarning, query.name) : undefined)
   })
 }
 
 /** Runs a call's function as this load. It is observed only if it may be stored, or somebody needs its rows. */
 export const run = <A, E, R>(call: Call<A, E, R>, load: Load, storing?: Storing<A, R>): Effect.Effect<A, E, R> => {
-  const { cache, effect, id, outer, query } = call
+  const { cache, effect, args, outer, query } = call
   const declared = Effect.withFiber((fiber) => {
-    load.begin(fiber, query.rowsOf(id))
+    load.begin(fiber, query.rowsOf(args))
     return effect
   })
   const running = Effect.suspend(() => {

@@ -17,7 +17,7 @@ import * as Redaction from "../../core/telemetry/Redaction.ts"
 import type { Derived } from "../../tables/derive/Derive.ts"
 import type { Refusal } from "../../tables/Refusal.ts"
 import type { Log } from "../log/Log.ts"
-import type { Stake } from "../memory/Account.ts"
+import type { LoadCost } from "../memory/Account.ts"
 import type { Content, Entry, Memory } from "../memory/Memory.ts"
 import type { Definition } from "./Definition.ts"
 import type { Load } from "./QueryLoad.ts"
@@ -28,7 +28,7 @@ import * as Tally from "./Tally.ts"
 /** What an audit does with a call. `audit/Audit.ts` provides it. */
 export interface Auditor {
   /** Whether a confirmation might wait for a connection that a transaction around the caller holds unnoticed. */
-  readonly mayDeadlock: () => boolean
+  readonly confirmationMayDeadlock: () => boolean
   /** Runs a load's effect, and then checks what it has read. */
   readonly aroundLoad: <A, E, R>(
     call: Call<A, E, R>,
@@ -36,7 +36,7 @@ export interface Auditor {
     effect: Effect.Effect<A, E, R>
   ) => Effect.Effect<A, E, R>
   /** Gets what the plans of a load's statements have shown, before the load takes that on. */
-  readonly onDerived: (load: Load, derived: Derived) => void
+  readonly onRowsDerived: (load: Load, derived: Derived) => void
   readonly onStored: <A, E, R>(call: Call<A, E, R>, content: Content) => void
   readonly onHit: <A, E, R>(call: Call<A, E, R>, entry: Entry) => Effect.Effect<void, never, R>
 }
@@ -78,7 +78,7 @@ export class Call<A, E, R> {
   /** The key on the servers and in messages. */
   readonly key: string
   /** The only argument, or the list of several. */
-  readonly id: unknown
+  readonly args: unknown
   /** The user's function, applied to them. */
   readonly effect: Effect.Effect<A, E, R>
   readonly fiber: Fiber.Fiber<unknown, unknown>
@@ -92,12 +92,12 @@ export class Call<A, E, R> {
   /** Whether it is known to miss, and so loads without waiting for that confirmation. */
   skipsConfirmation = false
   /** It is set once `Admission.ts` has found the miss worth caching. */
-  stake: Stake | undefined
+  loadCost: LoadCost | undefined
   readonly clock: Clock.Clock
   readonly #recorder: StoreStats.Recorder
   #slot = ""
   /** How many services were part of the query's keys when the key in memory was computed. */
-  #services = -1
+  #serviceCount = -1
   #outcome: "Hit" | "Miss" | "Shared" = "Miss"
   #missReason: MissReason | undefined
   #notStored: NotStoredReason | undefined
@@ -106,7 +106,7 @@ export class Call<A, E, R> {
     cache: Cache,
     query: Definition<A, R>,
     key: string,
-    id: unknown,
+    args: unknown,
     effect: Effect.Effect<A, E, R>,
     fiber: Fiber.Fiber<unknown, unknown>,
     outer: ReadonlyArray<Load>
@@ -114,7 +114,7 @@ export class Call<A, E, R> {
     this.cache = cache
     this.query = query
     this.key = key
-    this.id = id
+    this.args = args
     this.effect = effect
     this.fiber = fiber
     this.context = fiber.context
@@ -125,7 +125,7 @@ export class Call<A, E, R> {
 
   /** The key in memory: `key`, after a prefix for the caller's services. It changes when a load reads a new service. */
   get slot(): string {
-    if (this.#services !== this.query.services.known.length) this.refresh()
+    if (this.#serviceCount !== this.query.services.known.length) this.refreshKey()
     return this.#slot
   }
 
@@ -134,18 +134,18 @@ export class Call<A, E, R> {
   }
 
   /** Recomputes its key in memory from the services as they are now. */
-  refresh(): void {
+  refreshKey(): void {
     const { slotPrefix, sameName, services } = this.query
     // A unique name's entries may come from the servers. Once it has a duplicate, they may be the other function's.
     const own = slotPrefix === "" && this.cache.servers !== undefined && sameName.count > 1 ? "%#1:" : slotPrefix
     this.#slot = services.prefixOf(this.context) + own + this.key
-    this.#services = services.known.length
+    this.#serviceCount = services.known.length
   }
 
   /** Whether its key still stands for its arguments. An instance among them is the caller's own, which may change. */
   hasSameArguments(): boolean {
     try {
-      return this.key.endsWith(this.query.fix(this.id).key)
+      return this.key.endsWith(this.query.encodeKey(this.args).key)
     } catch {
       // A call whose arguments were no key from the start has none.
       return this.key === ""
@@ -153,7 +153,7 @@ export class Call<A, E, R> {
   }
 
   /** Whether its load relies on the last confirmation, so that its result can be stored. */
-  get hasPosition(): boolean {
+  get reliesOnConfirmation(): boolean {
     return this.isConfirmed || this.skipsConfirmation
   }
 
@@ -168,7 +168,7 @@ export class Call<A, E, R> {
   }
 
   hit(): void {
-    this.#looked("Hit")
+    this.#countLookup("Hit")
   }
 
   /** Counts a call that has run a load, or has `"Shared"` another caller's. */
@@ -176,7 +176,7 @@ export class Call<A, E, R> {
     if (this.isOfAudit) return
     this.#missReason = reason
     this.#recorder.reads.missReasons.add(reason)
-    this.#looked(outcome)
+    this.#countLookup(outcome)
   }
 
   loaded(millis: number, hasFailed: boolean): void {
@@ -206,7 +206,7 @@ export class Call<A, E, R> {
     return Redaction.spanned((guard) => Effect.withSpan(guard(Effect.ensuring(read, annotate)), spanName, spanOptions))
   }
 
-  #looked(outcome: "Hit" | "Miss" | "Shared"): void {
+  #countLookup(outcome: "Hit" | "Miss" | "Shared"): void {
     this.#outcome = outcome
     this.#recorder.looked(outcome === "Hit")
     StoreStats.publish(this.cache.context, this.#recorder, outcome, this.key, this.clock)

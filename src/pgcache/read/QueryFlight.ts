@@ -10,7 +10,7 @@
 import type * as Cause from "effect/Cause"
 import type * as Fiber from "effect/Fiber"
 import type * as Frames from "../../cache/context/Frames.ts"
-import type { Stake } from "../memory/Account.ts"
+import type { LoadCost } from "../memory/Account.ts"
 import { type Content, type Join, tagsOfJoins } from "../memory/Memory.ts"
 import type { CallerResources } from "./CallerResources.ts"
 import { hasExpired } from "./Moments.ts"
@@ -42,7 +42,7 @@ export const knownTags = ({ isUnguarded, joins, result, tags }: Outcome): Tags =
 
 export class Flight implements Frames.Framed {
   readonly frames: Array<Frames.Frame> = []
-  readonly hasPosition: boolean
+  readonly reliesOnConfirmation: boolean
   /** The services and `AsyncLocalStorage` values of its first caller. */
   readonly resources: CallerResources
   /** When it began, and from when on it counts as hung, by the monotonic clock. */
@@ -53,7 +53,7 @@ export class Flight implements Frames.Framed {
   fiber: Fiber.Fiber<unknown, unknown> | undefined
   /** It is undefined while the flight asks the servers of `layerShared`. */
   load: Load | undefined
-  stake: Stake | undefined
+  loadCost: LoadCost | undefined
   outcome: Outcome | undefined
   hasEnded = false
   /** Gives its first caller the load's value before the rows are known. */
@@ -63,13 +63,13 @@ export class Flight implements Frames.Framed {
   onRead: (() => void) | undefined
 
   constructor(
-    hasPosition: boolean,
+    reliesOnConfirmation: boolean,
     resources: CallerResources,
     startedAt: number,
     dueAt: number,
     hasOwner: () => boolean
   ) {
-    this.hasPosition = hasPosition
+    this.reliesOnConfirmation = reliesOnConfirmation
     this.resources = resources
     this.startedAt = startedAt
     this.dueAt = dueAt
@@ -89,7 +89,7 @@ export class Flight implements Frames.Framed {
    */
   join<A, E, R>(call: Call<A, E, R>, expected: Tags | undefined): Tags | undefined {
     const { load } = this
-    if (call.isConfirmed && !this.hasPosition) return undefined
+    if (call.isConfirmed && !this.reliesOnConfirmation) return undefined
     if (load === undefined || load.asOf > call.since) return []
     if (!call.isConfirmed || load.isUnguarded || expected === undefined) return undefined
     const tags = [...load.tags, ...expected]

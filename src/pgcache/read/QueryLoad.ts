@@ -100,13 +100,13 @@ export class Load implements QueryLoads.QueryLoad {
   constructor(
     log: Log | undefined,
     { hasTtl, name }: { readonly name: string; readonly hasTtl: boolean },
-    hasPosition: boolean,
+    reliesOnConfirmation: boolean,
     rerun: Rerun | undefined
   ) {
     this.#hasTtl = hasTtl
     this.log = log
     this.rerun = rerun
-    this.position = hasPosition ? log?.follower.position : undefined
+    this.position = reliesOnConfirmation ? log?.follower.position : undefined
     this.asOf = this.position?.sequenceNumber ?? ReadGroups.tick()
     this.holder = { name, holdsTags: false, inheritsTags: false, lifetime: 0 }
   }

@@ -15,7 +15,7 @@ import * as Fingerprints from "./Fingerprints.ts"
 import * as TracerData from "./TracerData.ts"
 
 /** Stands for the whole context, if a load may have read any service unseen. */
-export const all = "*"
+export const wholeContext = "*"
 
 /** The keys by which Effect and this package log, trace, schedule and keep time. No result depends on them. */
 const plumbing = new RegExp(
@@ -47,14 +47,12 @@ export const nameOfStorage = (storage: Storage): string =>
 
 export const storageOf = (name: string): Storage | undefined => storages.get(name)
 
-/**
- * A service's name in a message. An `AsyncLocalStorage` has none, so the `location` of the code that reads it is used.
- */
-export const wordsOf = (name: string, place: string | undefined): string => {
-  if (name === all) return "its context, which it copies"
+/** A service's name in a message. An `AsyncLocalStorage` has none, so its reader's `location` identifies it. */
+export const describe = (name: string, location: string | undefined): string => {
+  if (name === wholeContext) return "its context, which it copies"
   if (!storages.has(name)) return `the service ${shown(name)}`
   const what = name === ofOpenTelemetry ? name : "the store of an AsyncLocalStorage"
-  return place === undefined ? what : `${what}, which ${place} reads`
+  return location === undefined ? what : `${what}, which ${location} reads`
 }
 
 export const allStorages = (): IteratorObject<Storage> => storages.values()
@@ -75,14 +73,14 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
  */
 export const fingerprintOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
   const value = valueOf(context, key)
-  if (key.key !== all) return Fingerprints.ofService(value)
+  if (key.key !== wholeContext) return Fingerprints.ofService(value)
   const isThere = (name: string) => !isPlumbing(name) && valueOf(context, keyOf(name)) !== undefined
   const names = [...Fibers.mapOf(context).keys()].filter(isThere).sort()
   return names.map((name) => `${JSON.stringify(name)}=${fingerprintOf(context, keyOf(name))}`).join()
 }
 
 /** Beyond so many services, as when a program makes a service key for each request, the whole context counts. */
-const most = 100
+const maxServices = 100
 
 export class Services {
   readonly known: Array<{ readonly key: Context.Key<never, unknown>; readonly usual: string }> = []
@@ -91,7 +89,7 @@ export class Services {
   learn(names: Iterable<string>, context: Context.Context<never>): void {
     for (const given of names) {
       const isKnown = (name: string) => this.known.some(({ key }) => key.key === name)
-      const name = this.known.length < most || isKnown(given) ? given : all
+      const name = this.known.length < maxServices || isKnown(given) ? given : wholeContext
       if (!isKnown(name)) this.known.push({ key: keyOf(name), usual: fingerprintOf(context, keyOf(name)) })
     }
   }

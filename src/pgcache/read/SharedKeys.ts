@@ -35,7 +35,7 @@ const optionsOf = (value: unknown): Readonly<Record<string, unknown>> | undefine
   return has(client, "query", "connect") ? client.connectionParameters : undefined
 }
 
-const deciding = [
+const identifying = [
   "host",
   "user",
   "username",
@@ -52,7 +52,7 @@ const ofClient = (value: unknown): string | undefined => {
   const url = URL.parse(
     String(Redacted.isRedacted(options.url) ? Redacted.value(options.url) : options.connectionString)
   )
-  const parts = [url?.hostname, url?.username, url?.pathname, url?.search, ...deciding.map((name) => options[name])]
+  const parts = [url?.hostname, url?.username, url?.pathname, url?.search, ...identifying.map((name) => options[name])]
   return JSON.stringify(parts, (name, part) => (name === "application_name" ? undefined : part))
 }
 
@@ -77,7 +77,7 @@ export class SharedKeys {
       // Of all instances of `AsyncLocalStorage`, processes can compare only that of OpenTelemetry, and only once a load
       // has found it.
       const isFound = Services.storageOf(name) !== undefined
-      if (name === Services.all || (name === Services.ofOpenTelemetry ? !isFound : isFound)) return name
+      if (name === Services.wholeContext || (name === Services.ofOpenTelemetry ? !isFound : isFound)) return name
       const value = Services.valueOf(context, Services.keyOf(name))
       if (value === undefined) continue
       let [hasClient, isOpaque] = [false, false]

@@ -52,19 +52,19 @@ import { Flight, isLasting, knownTags, type Outcome, type Tags } from "./QueryFl
 import * as Values from "./Values.ts"
 
 /** The state of a key, for as long as a caller waits for it, or a flight of it is still deriving its tags. */
-interface Key {
+interface KeyState {
   /** Its flights, the oldest first. */
   running: ReadonlyArray<Flight>
-  readonly callers: Set<Waiting>
+  readonly callers: Set<Waiter>
   /** The tags of its last result, which a running load will probably have too. Undefined if that was not reusable. */
-  expected: Tags | undefined
+  expectedTags: Tags | undefined
   /** How many of its flights have ended. */
-  ends: number
+  endCount: number
   isWaking: boolean
 }
 
 /** What the others know of a caller. */
-interface Waiting {
+interface Waiter {
   readonly call: { readonly since: number; readonly context: Context.Context<never>; hasOwner(): boolean }
   readonly resources: CallerResources
   /** The flights that it waits for, each with the tags that were unchanged when it joined. */
@@ -75,7 +75,7 @@ interface Waiting {
 }
 
 /** A layer's keys by their texts in memory, which include the services that the query reads. */
-const keysOf = ClientContext.slot(() => new Map<string, Key>())
+const keysOf = ClientContext.slot(() => new Map<string, KeyState>())
 
 /** Whether another caller is waiting for a load of this call's key. */
 export const isAwaited = <A, E, R>({ cache, slot }: Call<A, E, R>): boolean => keysOf(cache.context).has(slot)
@@ -102,14 +102,14 @@ export const share = <A, E, R>(call: Call<A, E, R>, reason: MissReason, find: Fi
  * woken first, as its timeout is furthest away. But callers who have outlasted a newer leader have longer timeouts, and
  * precede all others.
  */
-const wakeAll = (key: Key, since: number): void => {
-  key.ends++
+const wakeAll = (key: KeyState, since: number): void => {
+  key.endCount++
   // A woken caller runs at once, and its load may end at once too. This loop takes the place of a deep recursion.
   if (key.isWaking) return
   key.isWaking = true
-  const hasOutlasted = ({ call }: Waiting) => Number(call.since < since)
-  for (let ends = 0; ends !== key.ends;) {
-    ends = key.ends
+  const hasOutlasted = ({ call }: Waiter) => Number(call.since < since)
+  for (let endCount = 0; endCount !== key.endCount;) {
+    endCount = key.endCount
     const callers = [...key.callers].reverse()
     callers.sort((one, other) => hasOutlasted(other) - hasOutlasted(one) || other.call.since - one.call.since)
     for (const caller of callers) caller.wake()
@@ -118,15 +118,15 @@ const wakeAll = (key: Key, since: number): void => {
 }
 
 /** For each flight whose leader has left, that leader. */
-const departed = new WeakMap<Flight, Waiting>()
+const departedLeaders = new WeakMap<Flight, Waiter>()
 
 /** A call, from its miss to its answer. */
-export class Caller<A, E, R> implements Waiting {
+export class Caller<A, E, R> implements Waiter {
   readonly call: Call<A, E, R>
   readonly resources: CallerResources
   readonly joined = new Map<Flight, Tags>()
   readonly #slot: string
-  readonly #key: Key
+  readonly #key: KeyState
   readonly #find: Find
   readonly #beganAt = RealTime.now()
   #reason: MissReason
@@ -135,14 +135,14 @@ export class Caller<A, E, R> implements Waiting {
   /** True if it could not take a refused result or a second failure. It then waits for no further flight. */
   #hasWaitedInVain = false
   /** The key's `endCount` when this caller last looked at the flights that it has joined. */
-  #seenEnds: number
+  #seenEndCount: number
   #resume: (() => void) | undefined
   /** The flight that it leads, and how that has ended. */
-  #own: Flight | undefined
+  #ownFlight: Flight | undefined
   #exit: Exit.Exit<A, E> | undefined
   #hasLeft = false
-  #isAsking = false
-  #hasDropped = false
+  #isSeekingOwner = false
+  #hasAbandonedFlight = false
 
   constructor(call: Call<A, E, R>, reason: MissReason, find: Find) {
     const { context, memory } = call.cache
@@ -152,17 +152,17 @@ export class Caller<A, E, R> implements Waiting {
     this.#find = find
     this.#slot = call.slot
     this.#key = keysOf(context).getOrInsertComputed(call.slot, () => {
-      const expected = memory.find(call.slot)?.tags.keys ?? []
-      return { running: [], callers: new Set(), expected, ends: 0, isWaking: false }
+      const expectedTags = memory.find(call.slot)?.tags.keys ?? []
+      return { running: [], callers: new Set(), expectedTags, endCount: 0, isWaking: false }
     })
-    this.#seenEnds = this.#key.ends
+    this.#seenEndCount = this.#key.endCount
     this.#key.callers.add(this)
   }
 
   /** Waits for the flights that may serve it, or else leads one as soon as the key may have another. */
   decide(): Effect.Effect<A, E, R> {
     const { call, joined } = this
-    const { expected, running } = this.#key
+    const { expectedTags, running } = this.#key
     if (running.length === 0 || call.skipsConfirmation || this.#hasWaitedInVain || !admissionOf(call).isShareable)
       return this.#lead()
     const [now, frame, deadline] = [
@@ -171,9 +171,9 @@ export class Caller<A, E, R> implements Waiting {
       this.#beganAt + 2 * call.cache.timeout
     ]
     // If all loads hang, the callers would otherwise get their turns one per timeout.
-    if (now >= deadline) return Miss.alone(call, this.#reason)
+    if (now >= deadline) return Miss.loadUncached(call, this.#reason)
     const isOverdue = running.some(({ dueAt }) => dueAt <= now)
-    if (isOverdue && this.resources.lackCommon(running.map(({ resources }) => resources))) return this.#lead()
+    if (isOverdue && this.resources.lackWhatAllHave(running.map(({ resources }) => resources))) return this.#lead()
     const others = running.filter((flight) => !Frames.waitsFor(flight, frame))
     let until = now
     for (const flight of others) {
@@ -181,7 +181,7 @@ export class Caller<A, E, R> implements Waiting {
         until = Math.max(until, flight.dueAt)
         continue
       }
-      const tags = flight.dueAt > now ? (joined.get(flight) ?? flight.join(call, expected)) : undefined
+      const tags = flight.dueAt > now ? (joined.get(flight) ?? flight.join(call, expectedTags)) : undefined
       if (tags === undefined) continue
       joined.set(flight, tags)
       until = Math.max(until, flight.dueAt)
@@ -197,7 +197,7 @@ export class Caller<A, E, R> implements Waiting {
   /** Waits for the end of any flight of the key. Meanwhile the loads around the call count as waiting for `flights`. */
   #wait(flights: ReadonlyArray<Flight>, millis?: number): Effect.Effect<void> {
     return Effect.callback((resume) => {
-      if (this.#seenEnds !== this.#key.ends) return resume(Effect.void)
+      if (this.#seenEndCount !== this.#key.endCount) return resume(Effect.void)
       const frames = flights.length === 0 ? [] : [...Frames.outwards(Frames.innermost.of(this.call.fiber))]
       const stop = () => {
         clearTimeout(timer)
@@ -216,14 +216,14 @@ export class Caller<A, E, R> implements Waiting {
   }
 
   wake(): void {
-    if (this.#seenEnds !== this.#key.ends) this.#resume?.()
+    if (this.#seenEndCount !== this.#key.endCount) this.#resume?.()
   }
 
   #lookAgain(): Effect.Effect<A, E, R> {
     const { call, joined } = this
     // A flight without a load has only asked a cache server. Reads in `together` still share their confirmation then.
-    if (this.#exit !== undefined) return this.#own?.load ? this.#exit : ReadGroups.reading(call.fiber, this.#exit)
-    this.#seenEnds = this.#key.ends
+    if (this.#exit !== undefined) return this.#ownFlight?.load ? this.#exit : ReadGroups.reading(call.fiber, this.#exit)
+    this.#seenEndCount = this.#key.endCount
     for (const [flight, tags] of joined) {
       if (!flight.hasEnded) continue
       joined.delete(flight)
@@ -238,7 +238,7 @@ export class Caller<A, E, R> implements Waiting {
       if (flight.serves(call, tags)) return this.#take(flight, outcome)
       timingOf(call).onChange()
     }
-    if (this.#own !== undefined) return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
+    if (this.#ownFlight !== undefined) return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
     return this.#find(call, (_, reason) => {
       this.#reason = reason
       if (call.slot === this.#slot || this.#hasWaitedInVain) return this.decide()
@@ -246,37 +246,35 @@ export class Caller<A, E, R> implements Waiting {
     })
   }
 
-  /**
-   * Counts the failure of a joined flight. A caller accepts only the second one, and a leader awaits its own flight.
-   */
+  /** Counts a joined flight's failure. A caller accepts only the second one, and a leader awaits its own flight. */
   mayTakeFailure(): boolean {
-    return ++this.#failures > 1 && this.#own === undefined
+    return ++this.#failures > 1 && this.#ownFlight === undefined
   }
 
-  #take({ stake }: Flight, outcome: Outcome): Effect.Effect<A, E, R> {
+  #take({ loadCost }: Flight, outcome: Outcome): Effect.Effect<A, E, R> {
     const [{ call }, { result }] = [this, outcome]
     if (DriverTransactions.mayHide(call.fiber, () => knownTags(outcome))) {
       // A leader has to wait for its own load, which may be using its transaction.
-      if (this.#own === undefined) return Miss.alone(call, "transaction")
+      if (this.#ownFlight === undefined) return Miss.loadUncached(call, "transaction")
       return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
     }
     const taken = (answer: Effect.Effect<A, E>) => {
       for (const load of call.outer) load.inherit(outcome, "failure" in result ? undefined : result)
-      if (this.#own === undefined) call.missed(this.#reason, "Shared")
-      admissionOf(call).onRead(stake)
+      if (this.#ownFlight === undefined) call.missed(this.#reason, "Shared")
+      admissionOf(call).onRead(loadCost)
       return answer
     }
     // The same definition has failed, so the failure has this call's type.
     if ("failure" in result) return taken(Effect.failCause(result.failure as Cause.Cause<E>))
-    return Effect.flatMapEager(Values.open(call, result), (found) =>
-      found._tag === "Some" ? taken(Effect.succeed(found.value)) : Miss.alone(call, "undecodable")
+    return Effect.flatMapEager(Values.copyForCaller(call, result), (found) =>
+      found._tag === "Some" ? taken(Effect.succeed(found.value)) : Miss.loadUncached(call, "undecodable")
     )
   }
 
   #lead(): Effect.Effect<A, E, R> {
     const [{ call }, key, timing, now] = [this, this.#key, timingOf(this.call), RealTime.now()]
     const dueAt = now + Math.min(timing.patience(key.running, now), call.cache.timeout)
-    const flight = new Flight(call.hasPosition, this.resources, now, dueAt, () => this.hasOwner())
+    const flight = new Flight(call.reliesOnConfirmation, this.resources, now, dueAt, () => this.hasOwner())
     flight.answer = shortLived((value) => {
       if (this.#hasLeft || flight.hasEnded) return
       flight.hasAnswered = true
@@ -284,8 +282,8 @@ export class Caller<A, E, R> implements Waiting {
       this.#exit = Exit.succeed(value as A)
       this.#resume?.()
     })
-    flight.stake = call.stake
-    this.#own = flight
+    flight.loadCost = call.loadCost
+    this.#ownFlight = flight
     key.running = [...key.running, flight]
     timing.onStart(call.isConfirmed, now)
     // A `together` begins afresh now if it has waited, since the wait for a server will not count.
@@ -311,7 +309,7 @@ export class Caller<A, E, R> implements Waiting {
     // An overdue flight that a later one has passed hangs by itself, and must not hold up the key's further loads.
     const isHung = ({ dueAt, startedAt }: Flight) => hasValue && dueAt <= now && startedAt < flight.startedAt
     key.running = key.running.filter((other) => other !== flight && !isHung(other))
-    if (hasValue) key.expected = isLasting(this.call, outcome) ? outcome.tags : undefined
+    if (hasValue) key.expectedTags = isLasting(this.call, outcome) ? outcome.tags : undefined
     if (hasValue && load !== undefined) timingOf(this.call).onLoaded(now - flight.startedAt)
     if (!hasValue && this.#hasLeft) flight.outcome = undefined
     this.#forgetKey()
@@ -326,28 +324,28 @@ export class Caller<A, E, R> implements Waiting {
 
   /** Whether a waiting caller still holds every service that its load has read. Otherwise the result is not used. */
   hasOwner(): boolean {
-    const own = this.#own
-    if (own === undefined || own.hasEnded) return !this.#hasDropped
+    const own = this.#ownFlight
+    if (own === undefined || own.hasEnded) return !this.#hasAbandonedFlight
     // The leader may go on to change a service, which the entry's key would then misstate.
     if (own.hasAnswered) return own.load?.spy?.differenceTo(this.call.context) === undefined
     if (!this.#hasLeft) return this.call.hasOwner()
     // Two flights whose leaders have left may have joined each other, which gives neither an owner.
-    if (own.fiber === undefined || this.#isAsking) return false
-    this.#isAsking = true
-    const owns = ({ call, joined, resources }: Waiting) =>
+    if (own.fiber === undefined || this.#isSeekingOwner) return false
+    this.#isSeekingOwner = true
+    const owns = ({ call, joined, resources }: Waiter) =>
       joined.has(own) &&
       this.resources.storesAreHeldBy(resources, own.load?.spy?.storages ?? []) &&
       own.load?.spy?.differenceTo(call.context) === undefined &&
       call.hasOwner()
     const hasOwner = this.#key.callers.values().some(owns)
-    this.#isAsking = false
+    this.#isSeekingOwner = false
     return hasOwner
   }
 
   checkOwner(): void {
-    const own = this.#own
+    const own = this.#ownFlight
     if (own === undefined || own.hasEnded || this.hasOwner()) return
-    this.#hasDropped = true
+    this.#hasAbandonedFlight = true
     // A load that cannot be interrupted runs on, but nobody waits for it, and its result is not used.
     own.fiber?.interruptUnsafe(this.call.fiber.id)
     this.#end(own)
@@ -355,17 +353,17 @@ export class Caller<A, E, R> implements Waiting {
 
   /** Ends the flights that have run only for this caller. It awaits the end of its own, before its services close. */
   leave(): Effect.Effect<void> {
-    const [{ call, joined }, key, own] = [this, this.#key, this.#own]
+    const [{ call, joined }, key, own] = [this, this.#key, this.#ownFlight]
     if (!key.callers.delete(this)) return Effect.void
     this.#forgetKey()
-    for (const flight of joined.keys()) departed.get(flight)?.checkOwner()
+    for (const flight of joined.keys()) departedLeaders.get(flight)?.checkOwner()
     if (own === undefined || own.hasEnded) return Effect.void
     // The loads around the call may make a value of its timeout.
     if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load)
     this.#hasLeft = true
-    departed.set(own, this)
+    departedLeaders.set(own, this)
     own.onRead = shortLived(() => EventLoop.inMicrotask(() => this.checkOwner()))
     this.checkOwner()
-    return this.#hasDropped && own.fiber !== undefined ? Effect.asVoid(Fiber.await(own.fiber)) : Effect.void
+    return this.#hasAbandonedFlight && own.fiber !== undefined ? Effect.asVoid(Fiber.await(own.fiber)) : Effect.void
   }
 }

@@ -15,10 +15,10 @@ import type { Memory } from "../memory/Memory.ts"
 /** How often the sources are checked while the layer is read, in milliseconds. Tests change this. */
 export const limits = { interval: 1000 }
 
-interface Use {
+interface SourceUse {
   readonly source: WeakRef<Source>
   readsSettings: boolean
-  isAsking: boolean
+  isChecking: boolean
 }
 
 export class Sources implements Watcher {
@@ -27,8 +27,8 @@ export class Sources implements Watcher {
   readonly #log: Log
   readonly #memory: Memory
   /** A program may make a pool for each tenant, and give it up. */
-  #bySource = new WeakMap<Source, Use>()
-  readonly #uses = new Set<Use>()
+  #bySource = new WeakMap<Source, SourceUse>()
+  readonly #uses = new Set<SourceUse>()
   #confirmations = 0
 
   constructor(log: Log, memory: Memory) {
@@ -58,7 +58,7 @@ export class Sources implements Watcher {
     const use = this.#bySource.getOrInsertComputed(source, () => ({
       source: new WeakRef(source),
       readsSettings,
-      isAsking: false
+      isChecking: false
     }))
     use.readsSettings ||= readsSettings
     this.#uses.add(use)
@@ -72,10 +72,10 @@ export class Sources implements Watcher {
     for (const use of this.#uses) {
       const source = use.source.deref()
       if (source === undefined) this.#uses.delete(use)
-      if (source === undefined || use.isAsking) continue
-      use.isAsking = true
+      if (source === undefined || use.isChecking) continue
+      use.isChecking = true
       Effect.runFork(deriver.isOnServer(source)).addObserver((exit) => {
-        use.isAsking = false
+        use.isChecking = false
         if (exit._tag === "Success" && exit.value === false && this.#uses.has(use)) this.#dropAll()
       })
     }

@@ -71,7 +71,7 @@ const keyUnlessPlumbing = (name: string) => {
 }
 
 /** Stands in for the services of a context. Its size keeps Effect from copying it for speed. */
-class Window extends Map<string, unknown> implements Fibers.Lister {
+class RecordingMap extends Map<string, unknown> implements Fibers.Lister {
   readonly spy: Spy
   readonly behind: Context.Context<never>
   /** The last name that it has not found. Effect asks `has` after each such `get`. */
@@ -138,8 +138,8 @@ class Window extends Map<string, unknown> implements Fibers.Lister {
 
 /** The spy that is told of the reads from a context. */
 const spyOf = (context: Context.Context<never>): Spy | undefined => {
-  const window = Context.getOrUndefined(context, Fibers.Lister)
-  return window instanceof Window ? window.spy : undefined
+  const map = Context.getOrUndefined(context, Fibers.Lister)
+  return map instanceof RecordingMap ? map.spy : undefined
 }
 
 export class Spy implements Waits.Reader {
@@ -154,9 +154,9 @@ export class Spy implements Waits.Reader {
   readonly #caller: Context.Context<never>
   readonly #waits: Waits.Waits
   /** The fiber and the step in which the services were last copied, until a fiber gets that copy as its context. */
-  #copy: { readonly fiber: AnyFiber | undefined; readonly step: number | undefined } | undefined
+  #pendingCopy: { readonly fiber: AnyFiber | undefined; readonly step: number | undefined } | undefined
   /** The names of the services that a batch of this load may have read, whether or not they are in `read`. */
-  #shared: Set<string> | undefined
+  #batchReads: Set<string> | undefined
   /** True if the services were copied after the load's end, so that its batch may read any of them unseen. */
   #hasLateCopy = false
 
@@ -168,7 +168,7 @@ export class Spy implements Waits.Reader {
 
   /** The same services, whose reads are recorded. */
   around<R>(context: Context.Context<R>): Context.Context<R> {
-    return Context.makeUnsafe(new Window(this, context), { maxDepth: 1000 })
+    return Context.makeUnsafe(new RecordingMap(this, context), { maxDepth: 1000 })
   }
 
   /** `from` is the caller's context, or a copy in which the load may have replaced that service. */
@@ -180,7 +180,7 @@ export class Spy implements Waits.Reader {
     if (name === Random.Random.key) this.readsRandom ||= Waits.recordingOf(Fiber.getCurrent()) === recording
     if (key === null) return
     this.serviceReads++
-    this.#share(name)
+    this.#recordForBatches(name)
     if (this.read.has(name)) return
     const callers = from === this.#caller ? value : this.#ofCallerQuietly(key)
     if (callers === undefined || Object.is(callers, value)) this.#record(key)
@@ -205,7 +205,7 @@ export class Spy implements Waits.Reader {
       for (const outer of recording.outer) if (outer.isOpen) outer.onStore?.(storage)
       this.storeReads++
       const name = Services.nameOfStorage(storage)
-      this.#share(name)
+      this.#recordForBatches(name)
       if (!this.read.has(name)) record(name)
       StoreReads.record(query, name, this.read.get(name) ?? "")
     })
@@ -215,9 +215,9 @@ export class Spy implements Waits.Reader {
     this.#hasLateCopy ||= !this.#waits.recording.isOpen
     if (!this.#waits.recording.isOpen) return
     this.serviceReads++
-    if (this.#copy !== undefined && !this.#isCopying()) this.readAll()
+    if (this.#pendingCopy !== undefined && !this.#isCopying()) this.readAll()
     const fiber = Fiber.getCurrent()
-    this.#copy = { fiber, step: fiber?.currentOpCount }
+    this.#pendingCopy = { fiber, step: fiber?.currentOpCount }
     if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.sees(fiber.context))) this.#followOutsider(fiber)
     if (this.#waits.onFiber !== undefined) return
     for (const one of this.#waits.fibers) this.#follow(one)
@@ -228,12 +228,12 @@ export class Spy implements Waits.Reader {
   }
 
   readAll(): void {
-    if (!this.read.has(Services.all)) this.#record(Services.keyOf(Services.all))
+    if (!this.read.has(Services.wholeContext)) this.#record(Services.keyOf(Services.wholeContext))
   }
 
   /** Says that the load has ended, and gives the name of a service whose data has changed since it was read. */
   end(): string | undefined {
-    if (this.#copy !== undefined) this.readAll()
+    if (this.#pendingCopy !== undefined) this.readAll()
     this.onRead = undefined
     return this.differenceTo(this.#caller)
   }
@@ -292,15 +292,15 @@ export class Spy implements Waits.Reader {
     return true
   }
 
-  #share(name: string): void {
+  #recordForBatches(name: string): void {
     if (Waits.isApartFromBatches(this.#waits)) return
-    this.#shared ??= new Set()
-    this.#shared.add(name)
+    this.#batchReads ??= new Set()
+    this.#batchReads.add(name)
   }
 
   /** The part of `read` that the other callers of its batches depend on. */
   #readByBatches(): ReadonlyArray<readonly [name: string, fingerprint: string]> {
-    return [...this.read].filter(([name]) => name === Services.all || this.#shared?.has(name))
+    return [...this.read].filter(([name]) => name === Services.wholeContext || this.#batchReads?.has(name))
   }
 
   /** The names of the services that the load has put in place of its caller's. */
@@ -317,7 +317,7 @@ export class Spy implements Waits.Reader {
 
   #isCopying(): boolean {
     const fiber = Fiber.getCurrent()
-    return fiber !== undefined && this.#copy?.fiber === fiber && this.#copy.step === fiber.currentOpCount
+    return fiber !== undefined && this.#pendingCopy?.fiber === fiber && this.#pendingCopy.step === fiber.currentOpCount
   }
 
   /** A fiber from outside may run with the load's context, as for a part of a batch. One load at most follows it. */
@@ -334,7 +334,7 @@ export class Spy implements Waits.Reader {
     const { setContext } = fiber
     fiber.setContext = shortLived((context) => {
       const isSeen = !this.#waits.recording.isOpen || this.sees(context)
-      if (!isSeen && this.#isCopying()) this.#copy = undefined
+      if (!isSeen && this.#isCopying()) this.#pendingCopy = undefined
       setContext.call(fiber, isSeen ? context : Observe.instrumented(this.around(context)))
     })
   }

@@ -21,7 +21,7 @@ interface Last {
   /** When a load last read any other store. */
   readonly otherAt: number
   /** The file and the line of the query's first read, for messages. */
-  readonly place: string | undefined
+  readonly location: string | undefined
 }
 
 const byQuery = new WeakMap<object, Map<string, Last>>()
@@ -35,15 +35,15 @@ export const record = (query: object, name: string, fingerprint: string): void =
     fingerprint,
     at: ReadGroups.tick(),
     otherAt,
-    place: last === undefined ? Readers.place() : last.place
+    location: last === undefined ? Readers.place() : last.location
   })
 }
 
-export const placeOf = (query: object, name: string): string | undefined => byQuery.get(query)?.get(name)?.place
+export const locationOf = (query: object, name: string): string | undefined => byQuery.get(query)?.get(name)?.location
 
 /** A service that a query has read, as the subject of a sentence. */
-export const wordsOf = (query: object, name: string): string =>
-  Services.wordsOf(name, placeOf(query, name)).replace(/, which .*/, "$&,")
+export const describe = (query: object, name: string): string =>
+  Services.describe(name, locationOf(query, name)).replace(/, which .*/, "$&,")
 
 /** Whether a store that is not the caller's was read after `since`, from a storage that the load has not `read`. */
 export const hasForeign = (

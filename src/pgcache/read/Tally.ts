@@ -42,7 +42,7 @@ export interface QueryStats {
 const nameOf = (table: string) => table.split(":").map(decodeURIComponent).join(".")
 
 /** A first load may wait for a library to start, and so these causes are reported only from the second time on. */
-const mayPass: ReadonlyArray<Refusal.Reason> = ["unseen", "unplanned", "mutated"]
+const maybeTransient: ReadonlyArray<Refusal.Reason> = ["unseen", "unplanned", "mutated"]
 
 /** These reasons get no warning. They are normal, or are reported for another query. */
 const silent: ReadonlyArray<Refusal.Reason> = ["no_statement", "inner", "changed", "unprofitable"]
@@ -50,8 +50,8 @@ const silent: ReadonlyArray<Refusal.Reason> = ["no_statement", "inner", "changed
 export class Tally {
   readonly #recorder: StoreStats.Recorder
   readonly #notStored: { [Name in NotStoredReason | Refusal.Reason]?: number } = {}
-  readonly #whole = new Set<string>()
-  readonly #ends = new Map<string, number>()
+  readonly #wholeTables = new Set<string>()
+  readonly #invalidations = new Map<string, number>()
   readonly #warned = new Set<Refusal.Reason>()
   /** @internal */
   readonly narrowed = new Narrowed()
@@ -66,15 +66,16 @@ export class Tally {
   }
 
   get stats(): QueryStats {
-    const [{ numbers, store }, [most]] = [this.#recorder, [...this.#ends].sort(([, one], [, other]) => other - one)]
+    const { numbers, store } = this.#recorder
+    const [most] = [...this.#invalidations].sort(([, one], [, other]) => other - one)
     return {
       query: store,
       hits: numbers.hits,
       loads: numbers.loads,
       notStored: { ...this.#notStored },
-      wholeTables: Array.from(this.#whole, nameOf).sort(),
+      wholeTables: Array.from(this.#wholeTables, nameOf).sort(),
       dependsOn: Object.fromEntries(
-        Array.from(this.narrowed.describe(this.#whole), ([table, text]) => [nameOf(table), text]).sort()
+        Array.from(this.narrowed.describe(this.#wholeTables), ([table, text]) => [nameOf(table), text]).sort()
       ),
       endedBy: most && nameOf(most[0])
     }
@@ -87,7 +88,7 @@ export class Tally {
   onLoaded(tags: ReadonlyArray<string>): void {
     for (const tag of tags) {
       const table = isOfAllRows(tag) ? tableOf(tag) : undefined
-      if (table !== undefined) this.#whole.add(table)
+      if (table !== undefined) this.#wholeTables.add(table)
     }
   }
 
@@ -96,14 +97,14 @@ export class Tally {
    * `all` are its entry's tags.
    */
   onLookedUp(joined: ReadonlyArray<string>, all: ReadonlyArray<string>): void {
-    for (const tag of joined) this.#whole.delete(tableOf(tag) ?? "")
+    for (const tag of joined) this.#wholeTables.delete(tableOf(tag) ?? "")
     this.onLoaded(all)
   }
 
   /** Counts a load whose previous entry was invalidated by this tag. */
   onEnded(tag: string | undefined): void {
     const table = tableOf(tag)
-    if (table !== undefined) this.#ends.set(table, (this.#ends.get(table) ?? 0) + 1)
+    if (table !== undefined) this.#invalidations.set(table, (this.#invalidations.get(table) ?? 0) + 1)
   }
 
   /** The warning for a counted refusal (a reason not to cache), unless this query has had one for that reason. */
@@ -113,11 +114,11 @@ export class Tally {
     { isGuess = false, message, reason }: Refusal.Refusal
   ): Effect.Effect<void> | undefined {
     if (isGuess || silent.includes(reason) || this.#warned.has(reason)) return undefined
-    if (mayPass.includes(reason) && (this.#notStored[reason] ?? 0) < 2) return undefined
+    if (maybeTransient.includes(reason) && (this.#notStored[reason] ?? 0) < 2) return undefined
     this.#warned.add(reason)
-    const place = DuplicateNames.placeOf(query)
+    const location = DuplicateNames.locationOf(query)
     const text = `GhostDB PgCache: a result of the query ${shown(query)} is not cached, because ${message}`
-    return warnOnce(context, place === undefined ? text : `${text}. The query is defined at ${place}`)
+    return warnOnce(context, location === undefined ? text : `${text}. The query is defined at ${location}`)
   }
 }
 

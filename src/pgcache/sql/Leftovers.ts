@@ -40,7 +40,7 @@ const mayBeDeclared = `case
  * A query for each pair of a trigger function (`noter`) and a table (`member`), for the triggers that pass a test. It
  * needs a relation `listed` with the arrays `roots` and `queues`. Only its owner may drop a table's triggers.
  */
-const placesOf = (
+const triggerTablesOf = (
   { schema }: Names,
   test: string
 ) => `select noter, member, is_on_listed or queue = any (queues) as is_listed,
@@ -81,14 +81,14 @@ const drop = `
  */
 export const steps = (names: Names, tables: ReadonlyArray<Rule>, patience: string): string => {
   const ofFunction = `with listed (roots, queues) as (select '{}'::oid[], %L::text[])
-      select noter, member, true as is_exclusive from (${placesOf(names, "tgfoid = %s")}) as places
+      select noter, member, true as is_exclusive from (${triggerTablesOf(names, "tgfoid = %s")}) as places
       where is_left order by (select relispartition from pg_class where oid = member)`
   return `
   -- These steps drop the triggers that a renamed table or a detached partition has kept.
   for wanted in with listed (roots, queues) as materialized (select
       array(select to_regclass(name)::oid from unnest(${array(tables.map(RuleNames.table), "text")}) as name),
       ${array(tables.map(queueOf), "text")})
-    select noter, (select queues from listed) as queues from (${placesOf(names, "tgname ^@ 'ghostdb_'")}) as places
+    select noter, (select queues from listed) as queues from (${triggerTablesOf(names, "tgname ^@ 'ghostdb_'")}) as places
     group by noter having bool_or(is_left) and bool_or(is_listed)
   loop
     declare

@@ -33,10 +33,7 @@ const withoutLocks = (code: string): LockRetries.Step => ({
   work: dollarQuoted(`do ${dollarQuoted(`declare\n  source text;\nbegin${code}\nend`)}`)
 })
 
-/**
- * The condition that a function has this source and runs as its owner, or is a later release's. The arguments are
- * expressions for texts.
- */
+/** The condition that a function has this source and runs as its owner, or is a later release's. It takes SQL. */
 const hasSource = (signature: string, source: string) =>
   `exists (select from pg_proc where oid = to_regprocedure(${signature})
     and (prosecdef and prosrc = ${source} or ${Format.isLater("prosrc")}))`

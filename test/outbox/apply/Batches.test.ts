@@ -182,7 +182,7 @@ describe("a later rule's record is applied again", () => {
       })
       const settings = {
         checkReplicas: () => Effect.succeed(({ rule }) => (rule === "lagging" ? "0" : "1")),
-        records: { keep: (updates) => Effect.sync(() => kept.push(...updates.map(({ rule }) => rule))) },
+        records: { update: (updates) => Effect.sync(() => kept.push(...updates.map(({ rule }) => rule))) },
         remove: () => Effect.succeed(false),
         health: { ...health, warn: () => Effect.void },
         stuck: { add: () => {} }

@@ -2,12 +2,12 @@
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { catchUp, type Run } from "../../../src/outbox/apply/CatchUp.ts"
-import type { Window } from "../../../src/outbox/apply/Search.ts"
+import type { WantedRecords } from "../../../src/outbox/apply/Search.ts"
 import * as WriterWaits from "../../../src/outbox/apply/WriterWaits.ts"
 import { setLimits } from "../timeLimits.ts"
 
 const idle = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
-const nothing = { found: [], next: 20, exactVersion: "first", needsWork: false }
+const nothing = { found: [], next: 20, exactVersion: "first", needsPerLane: false }
 
 /** A lane with a record that another process has leased. */
 const leased = (position = 10, age = 0) => ({ found: [{ lane: { rule: "a", isPostponed: false }, position, age }] })
@@ -20,7 +20,7 @@ const eventsOf = (answers: ReadonlyArray<Answer>, skipsUpdates = false) => {
   const [events, left]: [Array<string>, Array<Answer>] = [[], [...answers]]
   const run: Run = { since: 10 }
   let last: Answer = {}
-  const take = ({ before = Infinity, includesEarlier, since }: Window) =>
+  const take = ({ before = Infinity, includesEarlier, since }: WantedRecords) =>
     Effect.sync(() => {
       const isUnknown = events.length > 0 && run.unapplied === undefined
       events.push(`look ${includesEarlier ? "earlier" : since}..${before}${isUnknown ? ", all unapplied" : ""}`)
@@ -40,7 +40,7 @@ const eventsOf = (answers: ReadonlyArray<Answer>, skipsUpdates = false) => {
       ofLaneBefore: (_: unknown, before: number) => event(`lane ..${before}`, { ...idle, hasProgressed: true })
     },
     requestRetry: event("retry", undefined),
-    watch: { current: () => ({ standing: { unowned: [] } }) },
+    watch: { current: () => ({ ownerStatus: { unowned: [] } }) },
     skipsUpdates
   }
   return Effect.map(catchUp(settings as never, run, false), (reason) => (reason ? [...events, reason] : events))
@@ -56,8 +56,8 @@ const cases: Record<string, readonly [ReadonlyArray<Answer>, ReadonlyArray<strin
   ],
   "works through the lanes up to its first look": [
     [
-      { ...leased(), needsWork: true },
-      { ...leased(), needsWork: true, next: 30 }
+      { ...leased(), needsPerLane: true },
+      { ...leased(), needsPerLane: true, next: 30 }
     ],
     [first, "lane ..20", "look 10..20", "lane ..20", "look 10..20"]
   ],
@@ -87,7 +87,10 @@ for (const [name, [answers, events]] of Object.entries(cases))
 it.live("a run for ignored columns leaves out the earlier records once they are many", () =>
   Effect.gen(function* () {
     expect(yield* eventsOf([leased()], true)).toEqual(["look earlier..Infinity", "look earlier..20"])
-    expect(yield* eventsOf([{ ...leased(), needsWork: true }], true)).toEqual(["look earlier..Infinity", "look 10..20"])
+    expect(yield* eventsOf([{ ...leased(), needsPerLane: true }], true)).toEqual([
+      "look earlier..Infinity",
+      "look 10..20"
+    ])
   })
 )
 
@@ -109,7 +112,7 @@ it.live("a writer whose run fails after a failover hides the tables for the reco
       lanes: { take: () => looks.shift() },
       batches: { ofPeek: () => Effect.succeed(idle) },
       requestRetry: Effect.void,
-      watch: { current: () => ({ standing: { unowned: [] } }), check: Effect.void },
+      watch: { current: () => ({ ownerStatus: { unowned: [] } }), check: Effect.void },
       health: { failed: () => Effect.void },
       stuck: { add: (...range: ReadonlyArray<unknown>) => hidden.push(...range) }
     } as never)

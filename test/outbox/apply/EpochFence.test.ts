@@ -5,29 +5,29 @@ import * as EpochFence from "../../../src/outbox/apply/EpochFence.ts"
 
 const holder = (epoch: string, more = {}) => ({ epoch, unowned: [], unannounced: [], ...more })
 
-/** Sends records of two queues, while the layer knows the standing `known`, and the database has `present`. */
-const eventsOf = (write: "remove" | "keep", known: ReturnType<typeof holder>, present: typeof known) => {
+/** Sends records of two queues, while the layer knows the status `known`, and the database has `present`. */
+const eventsOf = (write: "remove" | "update", known: ReturnType<typeof holder>, present: typeof known) => {
   const events: Array<string> = []
-  let standing = known
+  let ownerStatus = known
   const check = (event: string) =>
     Effect.sync(() => {
       events.push(event)
-      standing = present
+      ownerStatus = present
     })
   const send = (records: ReadonlyArray<{ rule: string }>) =>
     Effect.sync(() => {
-      events.push(`${records.map(({ rule }) => rule)} ${standing.epoch === present.epoch ? "written" : "refused"}`)
+      events.push(`${records.map(({ rule }) => rule)} ${ownerStatus.epoch === present.epoch ? "written" : "refused"}`)
       return { count: 0, epoch: present.epoch }
     })
-  const records = EpochFence.around(() => ({ remove: send, keep: send }) as never, {
-    current: () => ({ standing }),
+  const records = EpochFence.around(() => ({ remove: send, update: send }) as never, {
+    current: () => ({ ownerStatus }),
     checkEpoch: () => check("checked"),
-    checkAndTake: (queues: ReadonlyArray<string>) => check(`${queues} recorded`)
+    checkAndAnnounce: (queues: ReadonlyArray<string>) => check(`${queues} recorded`)
   } as never)
   return Effect.as(records()[write]([{ rule: "a" }, { rule: "b" }] as never), events)
 }
 
-describe.each(["remove", "keep"] as const)("%s", (write) => {
+describe.each(["remove", "update"] as const)("%s", (write) => {
   it.effect("is repeated after a change of an owner, without the queues that the layer has lost", () =>
     Effect.gen(function* () {
       const asGuestOf = (unowned: ReadonlyArray<string>) => eventsOf(write, holder("1"), holder("2", { unowned }))

@@ -21,7 +21,7 @@ const setUp = (initial = {}) => {
   const read = () => ({
     coarseVersion: server.version,
     exactVersion: server.version,
-    standing: { epoch: server.epoch, unowned: server.unowned },
+    ownerStatus: { epoch: server.epoch, unowned: server.unowned },
     horizon: server.next,
     broken: []
   })
@@ -193,7 +193,7 @@ it.effect("polls after a failed sweep take their records lane by lane, from the 
     server.meanwhile = take(50)
     yield* Effect.flip(looks.sweep)
     expect(positionsOf(yield* looks.poll)).toEqual([100])
-    expect(yield* looks.poll).toMatchObject({ isPartial: true, needsWork: true })
+    expect(yield* looks.poll).toMatchObject({ isPartial: true, needsPerLane: true })
   })
 )
 
@@ -202,8 +202,8 @@ it.effect("a sweep leaves a record to a peek only if that would see it", () =>
     const { looks, server } = setUp()
     yield* looks.poll
     server.records = [100]
-    expect((yield* looks.sweep).needsWork).toBe(false)
+    expect((yield* looks.sweep).needsPerLane).toBe(false)
     server.records = [5]
-    expect((yield* looks.sweep).needsWork).toBe(true)
+    expect((yield* looks.sweep).needsPerLane).toBe(true)
   })
 )

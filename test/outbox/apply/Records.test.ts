@@ -10,7 +10,7 @@ it.effect("a peek does not pass for complete once the ids of records have wrappe
   Effect.gen(function* () {
     const seenAt = (next) => {
       const answer = () => Effect.succeed([{ snapshot: `${next}:${next}:`, seen: "[]" }])
-      const records = Records.make({}, { schema: "ghostdb", standing: {} }, "", answer)
+      const records = Records.make({}, { schema: "ghostdb", ownerStatus: {} }, "", answer)
       return Effect.map(records.peek(["users"], { from: xidSpan - 2, open: [] }, undefined, 200), ({ seen }) => seen)
     }
     expect([yield* seenAt(xidSpan - 1), yield* seenAt(xidSpan)]).toEqual([[], undefined])

@@ -14,6 +14,6 @@ it.effect("a search of no lanes leaves a cursor from which a peek can start", ()
       cursors: Search.start,
       window: undefined
     }
-    expect((yield* Search.searchPerLane(settings)).cursors.ofAll).toEqual({ from: 700, open: [] })
+    expect((yield* Search.searchPerLane(settings)).cursors.forPeek).toEqual({ from: 700, open: [] })
   })
 )

@@ -139,7 +139,10 @@ it.effect("a batch that the cache refuses reports each transaction of each of it
     const takenOf = (rule: string) => ["10", "20"].map((xid) => ({ ...record, rule, id: xid, xid }))
     const batches = rules.map((rule) => ({ target: { backend, rule }, taken: takenOf(rule.name) }))
     // Refused records need no other query.
-    const records = { keep: () => Effect.succeed({ count: 0, epoch: undefined }) } as Pick<Records, "keep"> as Records
+    const records = { update: () => Effect.succeed({ count: 0, epoch: undefined }) } as Pick<
+      Records,
+      "update"
+    > as Records
     const health = yield* Health.make([], 200)
     yield* refuse("put")
     yield* settle(

@@ -14,8 +14,8 @@ const [names, pages] = [[], ["names"]].map((earlier, at) => ({
   age: 0
 }))
 
-const [none, few] = [[], [names]].map((found) => ({ found, next: 9, needsWork: false }))
-const many = (...found) => ({ found, next: 9, needsWork: true })
+const [none, few] = [[], [names]].map((found) => ({ found, next: 9, needsPerLane: false }))
+const many = (...found) => ({ found, next: 9, needsPerLane: true })
 
 /** A loop that has sent its first poll. It sends further ones only for a reason, unless `pollInterval` is short. */
 const setUp = (pollInterval = 3_600_000) =>

@@ -25,11 +25,11 @@ const setUp = Effect.gen(function* () {
     query: () => Effect.sync(() => [{ ...database }]),
     read: () => Effect.sync(found),
     negotiator: {
-      update: () => Effect.sync(() => ({ standing: { epoch: database.epoch }, exit: database.negotiation }))
+      update: () => Effect.sync(() => ({ ownerStatus: { epoch: database.epoch }, exit: database.negotiation }))
     },
     health: { checked: () => Effect.void, failed: () => Effect.void },
     onChecked: ({ exactVersion }: ReturnType<typeof found>) => Effect.sync(() => checked.push(exactVersion)),
-    installation: { ...found(), standing: { epoch: "1" } }
+    installation: { ...found(), ownerStatus: { epoch: "1" } }
   } as never)
   return { checked, database, watch }
 })

@@ -44,9 +44,9 @@ const listen = <A>(listeners: Set<A> | undefined, listener: A) =>
 /** Reports each change of these fingerprints until the scope closes. A client's first list of nodes moves no key. */
 export const onChange = (
   { ringChanges, snapshotRestarts }: ClientContext,
-  tell: (haveKeysMoved: boolean) => void
+  notify: (haveKeysMoved: boolean) => void
 ): Effect.Effect<unknown, never, Scope.Scope> =>
   Effect.andThen(
-    listen(snapshotRestarts?.listeners, () => tell(false)),
-    listen(ringChanges?.listeners, (change) => tell(change !== "first"))
+    listen(snapshotRestarts?.listeners, () => notify(false)),
+    listen(ringChanges?.listeners, (change) => notify(change !== "first"))
   )

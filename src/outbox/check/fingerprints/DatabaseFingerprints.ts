@@ -19,8 +19,8 @@ import type * as Reconciler from "./Reconciler.ts"
 export const isReliable = ({ name }: Rule, { broken, shared }: Installation): boolean =>
   !broken.includes(name) && !shared.has(name)
 
-export const isNonOwner = ({ name }: Rule, { standing }: Installation): boolean =>
-  standing.unowned.includes(Names.queue(name))
+export const isNonOwner = ({ name }: Rule, { ownerStatus }: Installation): boolean =>
+  ownerStatus.unowned.includes(Names.queue(name))
 
 export const hash = (parts: unknown): string => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
 
@@ -64,7 +64,7 @@ export const tableStatesOf = (
   return rules.map((rule) => {
     const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
     const kinds = rule.columns.map((column) => rule.kinds?.get(column))
-    const ownership = installation.standing.held.get(queue)?.mark
+    const ownership = installation.ownerStatus.held.get(queue)?.mark
     return {
       tags: TableTags.keysOfAllReaders(rule),
       fingerprints: [

@@ -92,10 +92,7 @@ export interface Reconciler {
   readonly update: (tableStates: ReadonlyArray<TableState>, change?: Change) => Effect.Effect<void>
 }
 
-/**
- * A declared table. While its entries may be old, its tags are listed in `PendingRemovals`, so this process's reads of
- * these entries miss.
- */
+/** A declared table. While its entries may be old, its tags are in `PendingRemovals`, so reads of them miss here. */
 interface Table extends PendingRemovals.Sender {
   tableState: TableState
   isNonOwner: boolean
@@ -133,7 +130,7 @@ export const make = Effect.fnUntraced(function* ({
   tableStates,
   health
 }: Settings): Effect.fn.Return<Reconciler, never, Scope.Scope> {
-  const unsent = PendingRemovals.of(backend.context)
+  const pendingRemovals = PendingRemovals.of(backend.context)
   const tables = tableStates.map(
     (tableState): Table => ({
       tableState,
@@ -145,17 +142,18 @@ export const make = Effect.fnUntraced(function* ({
   let phase: "starting" | "running" | "closed" = "starting"
   const isCompared = yield* Latch.make(false)
   /** Makes this process's reads of the tables that may be stale miss, and lets those of the others hit. */
-  const publish = () => {
+  const updateMisses = () => {
     if (tables.every(isSettled)) Later.open(isCompared)
     for (const table of tables) {
       const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable || table.isNonOwner
-      for (const key of table.tableState.tags) unsent[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
+      for (const key of table.tableState.tags)
+        pendingRemovals[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
     }
   }
-  yield* Effect.acquireRelease(Effect.sync(publish), () =>
+  yield* Effect.acquireRelease(Effect.sync(updateMisses), () =>
     Effect.sync(() => {
       phase = "closed"
-      publish()
+      updateMisses()
     })
   )
 
@@ -191,7 +189,7 @@ export const make = Effect.fnUntraced(function* ({
       table.tableState = { ...table.tableState }
       table.step = haveKeysMoved || table.step === "invalidate" ? "invalidate" : "compare"
     }
-    publish()
+    updateMisses()
     Later.open(isUnfinished)
   })
 
@@ -208,7 +206,7 @@ export const make = Effect.fnUntraced(function* ({
     if (due.length === 0) return
     const result = yield* work(due.map(([, tableState]) => tableState))
     for (const [table, tableState] of due) if (table.tableState === tableState) table.step = next(tableState, result)
-    publish()
+    updateMisses()
   })
 
   const compare = runStep(
@@ -257,7 +255,7 @@ export const make = Effect.fnUntraced(function* ({
       "the cache cannot be compared with the database, so values that read a table may miss",
       Cause.pretty(cause)
     )
-  const settle = mutex.withPermits(1)(
+  const runDueSteps = mutex.withPermits(1)(
     Effect.catchCause(Effect.asVoid(Effect.all([compare, invalidate, store])), (cause) =>
       Effect.andThen(warn(cause), isUnfinished.open)
     )
@@ -275,7 +273,7 @@ export const make = Effect.fnUntraced(function* ({
   })
 
   const loops: ReadonlyArray<Effect.Effect<unknown>> = [
-    Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
+    Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, runDueSteps]),
     // A renewal that fails costs a miss at most.
     Effect.all([Effect.sleep(renewalPause), Effect.exit(mutex.withPermits(1)(renew))])
   ]
@@ -285,9 +283,9 @@ export const make = Effect.fnUntraced(function* ({
 
   return {
     start: Effect.fnUntraced(function* (backlog) {
-      yield* Effect.all([settle, isCompared.await, backlog])
+      yield* Effect.all([runDueSteps, isCompared.await, backlog])
       if (phase === "starting") phase = "running"
-      publish()
+      updateMisses()
     }),
     update: (later, change = "moved") =>
       Effect.suspend(() => {
@@ -307,8 +305,8 @@ export const make = Effect.fnUntraced(function* ({
           const mayBeDone = change === "in place" && tableState.isReliable && table.step !== "invalidate"
           Object.assign(table, { tableState, step: mayBeDone ? "compare" : "invalidate" })
         }
-        publish()
-        return changed.length === 0 ? Effect.void : settle
+        updateMisses()
+        return changed.length === 0 ? Effect.void : runDueSteps
       })
   }
 })

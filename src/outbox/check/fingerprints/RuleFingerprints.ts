@@ -40,10 +40,7 @@ const interval = 60_000
 const message =
   "the rules may have missed changes, so all values that were loaded before are loaded again. With declared tables, only their own values are"
 
-/**
- * A fingerprint's JSON, which is a stored format. `recovery` identifies PostgreSQL's last recovery, and `era` is the
- * fault epoch.
- */
+/** A fingerprint's stored JSON. `recovery` identifies PostgreSQL's last recovery, and `era` is the fault epoch. */
 interface Stored {
   readonly state: string
   readonly recovery?: string | undefined
@@ -89,21 +86,21 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
    * The pending work: `"compare"` the fingerprints and accept missing ones, `"expect"` them to show a change that this
    * process has seen, or `"begin"` a fault epoch in any case. Until it is done, this process's loaded entries miss.
    */
-  let due: { readonly step: "compare" | "expect" | "begin" } | undefined
-  let unhiders: ReadonlyArray<() => void> = []
-  const owe = (step: "compare" | "expect" | "begin") => {
-    if (due === undefined) unhiders = clients.map((faultEpochs) => faultEpochs.hideLocally(Ledger.everything))
-    due = { step: due?.step === "begin" ? "begin" : step }
+  let pending: { readonly step: "compare" | "expect" | "begin" } | undefined
+  let resumeHits: ReadonlyArray<() => void> = []
+  const schedule = (step: "compare" | "expect" | "begin") => {
+    if (pending === undefined) resumeHits = clients.map((faultEpochs) => faultEpochs.hideLocally(Ledger.everything))
+    pending = { step: pending?.step === "begin" ? "begin" : step }
   }
-  const unhide = () => {
-    due = undefined
-    for (const end of unhiders) end()
+  const finish = () => {
+    pending = undefined
+    for (const end of resumeHits) end()
   }
-  yield* Effect.addFinalizer(() => Effect.sync(unhide))
+  yield* Effect.addFinalizer(() => Effect.sync(finish))
 
   let isStarting = true
   const reconcile = Effect.gen(function* () {
-    const [task, found] = [due, latest]
+    const [task, found] = [pending, latest]
     const reads = yield* Effect.fromResult(Result.all(yield* backend.getMany(keys, { fresh: true })))
     const stored = reads.map((read) => (read._tag === "Hit" && isStored(read.value) ? read.value : undefined))
     const [recovery] = recoveryOf(found, trustsRestarts)
@@ -132,7 +129,7 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
     const entries = [...Batch.zip(keys, states)].flatMap(([key, state], at) =>
       isMissed || stored[at] === undefined ? { key, value: { state, recovery, era }, ttl: Ttl.forever } : []
     )
-    if (due === task) unhide()
+    if (pending === task) finish()
     // A fingerprint that is not stored costs the next process another fault epoch.
     if (entries.length > 0) yield* backend.put(entries)
   })
@@ -140,7 +137,7 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
   const [isUnfinished, hasRejected] = [yield* Latch.make(), yield* Latch.make()]
   const settle = Semaphore.makeUnsafe(1).withPermits(1)(
     Effect.catchCause(reconcile, (cause) =>
-      due === undefined || Cause.hasInterruptsOnly(cause)
+      pending === undefined || Cause.hasInterruptsOnly(cause)
         ? Effect.void
         : Effect.andThen(
             health.warn("the rules' fingerprints cannot be compared", Cause.pretty(cause)),
@@ -152,11 +149,11 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
   const pause = Effect.sleep(interval)
   const loops: ReadonlyArray<Effect.Effect<unknown>> = [
     Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
-    Effect.all([hasRejected.await, hasRejected.close, Effect.sync(() => owe("begin")), settle, pause]),
+    Effect.all([hasRejected.await, hasRejected.close, Effect.sync(() => schedule("begin")), settle, pause]),
     Effect.andThen(pause, settle)
   ]
   for (const loop of loops) yield* Fibers.forkScoped(Effect.withTracerEnabled(Effect.forever(loop), false))
-  owe("compare")
+  schedule("compare")
 
   return {
     start: settle,
@@ -169,7 +166,7 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
           statesOf(found).join() === statesOf(before).join() &&
           (recovery === undefined || recovery === recoveryOf(before, trustsRestarts)[0])
         if (isSame && change !== "rewound") return Effect.void
-        owe(change === "in place" ? "expect" : "begin")
+        schedule(change === "in place" ? "expect" : "begin")
         return Effect.asVoid(settle)
       })
   }

@@ -39,7 +39,7 @@ export interface Ownership {
 }
 
 /** What the database says of a queue. */
-export interface Found {
+export interface QueueRow {
   readonly claim: Ownership | undefined
   /** The id of the cache to which an administrator hands the queue, by an `update` of this column. */
   readonly heir: string | null
@@ -48,7 +48,7 @@ export interface Found {
 }
 
 /** What a layer knows beyond one queue's row. */
-export interface Knowledge {
+export interface LayerHistory {
   /** Another cache that is running, and owns another of the layer's queues. */
   readonly otherOwner?: Owner | undefined
   /** The queue's ownership as of the layer's last check. */
@@ -112,7 +112,7 @@ const restored = (stored: Ownership | undefined, remembered: Ownership | undefin
  * The ownership after a layer's check, which is the same object if nothing changes. The cache stays or becomes the
  * owner if it is the `heir`, is listed and has not left, replaces an emptied cache, or finds no owner running.
  */
-export const next = (found: Found, ownCache: LayerCache, now: number, known: Knowledge): Ownership => {
+export const next = (found: QueueRow, ownCache: LayerCache, now: number, known: LayerHistory): Ownership => {
   const { address, id, memory, owns } = ownCache
   const { heir, running } = found
   const newcomer = { cache: id, address, memory, since: now, seen: now }
@@ -139,7 +139,7 @@ export const next = (found: Found, ownCache: LayerCache, now: number, known: Kno
   if (holders.some(({ cache }) => owns(cache) === undefined)) return ownership
 
   const hasRunSince = ({ cache }: Owner, time: number) => running.some((one) => one.cache === cache && one.seen > time)
-  const isFree = !holders.slice(-1).some((owner) => hasRunSince(owner, -Infinity))
+  const hasNoRunningOwner = !holders.slice(-1).some((owner) => hasRunSince(owner, -Infinity))
   if (id === inProcess) {
     // Another GhostDBMemory keeps the queue only while it reports as running, since its successor has another id. It is
     // dropped from the list, so that a series of such caches pushes out no cache on a server.
@@ -147,21 +147,21 @@ export const next = (found: Found, ownCache: LayerCache, now: number, known: Kno
       ({ cache, seen }) => cache === holders.at(-1)?.memory && seen > now - timeLimits.ownership
     )
     const onServers = holders.filter(({ cache }) => cache !== inProcess)
-    return isFree && !isKept ? ownedBy(self, onServers) : ownership
+    return hasNoRunningOwner && !isKept ? ownedBy(self, onServers) : ownership
   }
 
   // A cache that was emptied while none of its layers ran has lost its id. It succeeds the owner at its address,
   // and does not wait for the long `pollInterval` of a layer that may have been killed before this one began.
   const others = holders.filter((owner) => owner !== own && (hasRunSince(owner, -Infinity) || !hasLeft(owner, now)))
-  const place = others.findLastIndex((owner) => address !== undefined && owner.address === address)
-  const former = others[place]
+  const formerIndex = others.findLastIndex((owner) => address !== undefined && owner.address === address)
+  const former = others[formerIndex]
   if (former !== undefined && !hasRunSince(former, Math.min(now - timeLimits.ownership, known.began)))
-    return ownedBy({ ...self, since: former.since }, others.slice(0, place + 1))
-  return isFree ? ownedBy({ ...self, since: now }, others) : ownership
+    return ownedBy({ ...self, since: former.since }, others.slice(0, formerIndex + 1))
+  return hasNoRunningOwner ? ownedBy({ ...self, since: now }, others) : ownership
 }
 
 /** The first of these queues' owners that runs, and is known to be another cache. */
-export const otherOwnerIn = (all: Iterable<Found>, { owns }: LayerCache): Owner | undefined =>
+export const otherOwnerIn = (all: Iterable<QueueRow>, { owns }: LayerCache): Owner | undefined =>
   [...all].flatMap(({ claim: ownership, running }) =>
     (ownership?.holders.slice(-1) ?? []).filter(
       ({ cache }) => owns(cache) === false && running.some((one) => one.cache === cache)
@@ -169,7 +169,7 @@ export const otherOwnerIn = (all: Iterable<Found>, { owns }: LayerCache): Owner 
   )[0]
 
 /** Announces that the owner is about to delete records, by giving all earlier owners new fingerprints. */
-export const taking = (ownership: Ownership): Ownership => {
+export const announceDeletes = (ownership: Ownership): Ownership => {
   if (ownership.isTaking) return ownership
   return {
     ...ownership,

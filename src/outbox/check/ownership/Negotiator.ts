@@ -46,7 +46,7 @@ export interface Settings {
 
 export interface Updated {
   /** Which queues this cache owns. It is valid after a failure too. */
-  readonly standing: OwnershipState.Standing
+  readonly ownerStatus: OwnershipState.OwnerStatus
   readonly exit: Exit.Exit<void, QueryError>
   /** For how many milliseconds the update has waited for the cache. */
   readonly waited: number
@@ -54,7 +54,7 @@ export interface Updated {
 
 export interface Negotiator {
   /** Reads and renews the ownerships, and announces that the layer deletes records of the queues in `toAnnounce`. */
-  readonly update: (installation: Installation, taken: ReadonlyArray<string>) => Effect.Effect<Updated>
+  readonly update: (installation: Installation, toAnnounce: ReadonlyArray<string>) => Effect.Effect<Updated>
   /** Waits until the cache has said whether it is the owner. */
   readonly decided: Effect.Effect<void>
   /**
@@ -65,7 +65,7 @@ export interface Negotiator {
 }
 
 /** Waits `millis` for some work, which then goes on alone. A hanging server must not block a start or a stop. */
-const briefly = <E>(work: Effect.Effect<unknown, E>, millis: number) =>
+const waitBriefly = <E>(work: Effect.Effect<unknown, E>, millis: number) =>
   Effect.flatMap(Effect.forkDetach(Effect.exit(Effect.interruptible(work))), (fiber) =>
     RealTime.joinWithin(fiber, Math.max(Math.ceil(millis), 0))
   )
@@ -104,28 +104,28 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   /** Reads the ownerships and proposes changes, until the database has all that the layer wants. */
   const negotiate = Effect.fnUntraced(function* (
     installation: Installation,
-    taken: ReadonlyArray<string>,
+    toAnnounce: ReadonlyArray<string>,
     askCache: (work: Effect.Effect<void>) => Effect.Effect<void>
   ) {
-    if (!installation.hasOwnership) return OwnershipState.absent(state)
+    if (!installation.hasOwnership) return OwnershipState.onNoTable(state)
     const foreign = SharedQueues.foreign(installation)
     const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
-    state = OwnershipState.installed(state, queues)
-    let proposal: { held: object; epoch?: string; changes?: object } = { held: OwnershipState.heldIds(state) }
+    state = OwnershipState.onTableFound(state, queues)
+    let proposal: { held: object; epoch?: string; changes?: object } = { held: OwnershipState.runningIds(state) }
     while (true) {
       const answer = yield* send(installation.schema, { ...proposal, queues })
-      if (answer === null) return OwnershipState.absent(state)
-      state = OwnershipState.read(state, answer, queues)
-      const holdsAll = state.standing.unowned.length === 0
-      if (!holdsAll) yield* askCache(ids.exchange(OwnershipState.idsIn(state)))
-      state = OwnershipState.asked(state)
+      if (answer === null) return OwnershipState.onNoTable(state)
+      state = OwnershipState.onDatabaseAnswer(state, answer, queues)
+      const ownsAll = state.ownerStatus.unowned.length === 0
+      if (!ownsAll) yield* askCache(ids.exchange(OwnershipState.idsIn(state)))
+      state = OwnershipState.onCacheAnswer(state)
 
-      const wanted = OwnershipState.wanted(state, answer, taken)
-      const [held, changes] = [OwnershipState.heldIds(wanted), OwnershipState.changesOf(wanted)]
+      const proposed = OwnershipState.withProposal(state, answer, toAnnounce)
+      const [held, changes] = [OwnershipState.runningIds(proposed), OwnershipState.changesOf(proposed)]
       // The id that the warning names is stored too, so that the cache's other processes know it.
-      const named = [...new Set([...Object.values(held), ...(wanted.standing.unowned.length > 0 ? [ids.id] : [])])]
-      if (!holdsAll) yield* askCache(ids.store(named))
-      if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) return wanted
+      const named = [...new Set([...Object.values(held), ...(proposed.ownerStatus.unowned.length > 0 ? [ids.id] : [])])]
+      if (!ownsAll) yield* askCache(ids.store(named))
+      if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) return proposed
       proposal = { held, epoch: answer.epoch, changes: Object.fromEntries(changes) }
     }
   })
@@ -135,7 +135,7 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     const unowned = OwnershipState.certainlyUnowned(state)
     // The outcome is undecided while the cache has not said whether an owner's id is its own.
     isUndecided.closeUnsafe()
-    const latch = unowned.length < state.standing.unowned.length ? isUndecided : isDecided
+    const latch = unowned.length < state.ownerStatus.unowned.length ? isUndecided : isDecided
     Later.open(latch)
     if (unowned.length === 0) return Effect.void
     const subjects = describe(...tables.filter(({ name }) => unowned.includes(Names.queue(name))))
@@ -146,18 +146,18 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   }
 
   const mutex = Semaphore.makeUnsafe(1)
-  const update: Negotiator["update"] = Effect.fnUntraced(function* (installation, taken) {
+  const update: Negotiator["update"] = Effect.fnUntraced(function* (installation, toAnnounce) {
     let waited = 0
     // An update waits for the cache only as long as a start may.
     const askCache = Effect.fnUntraced(function* (work: Effect.Effect<void>) {
       const askedAt = RealTime.now()
-      yield* briefly(work, timeLimits.startup - waited)
+      yield* waitBriefly(work, timeLimits.startup - waited)
       waited += RealTime.now() - askedAt
     })
     const exit = yield* Effect.exit(
-      Effect.flatMap(negotiate(installation, taken, askCache), (agreed) => conclude(installation.schema, agreed))
+      Effect.flatMap(negotiate(installation, toAnnounce, askCache), (agreed) => conclude(installation.schema, agreed))
     )
-    return { standing: state.standing, exit, waited }
+    return { ownerStatus: state.ownerStatus, exit, waited }
   }, mutex.withPermits(1))
 
   // A database that the layer has not used for a while may be asleep, so the ownerships are then left to lapse.
@@ -165,7 +165,7 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     if (reported === undefined) return Effect.void
     const isAwake = Fibers.now(clock) - reported.at < timeLimits.check
     const steps = [ids.store(OwnershipState.idsIn(state)), isAwake ? send(reported.schema, { held: {} }) : Effect.void]
-    return briefly(Effect.all(steps, { concurrency: "unbounded" }), timeLimits.startup)
+    return waitBriefly(Effect.all(steps, { concurrency: "unbounded" }), timeLimits.startup)
   })
 
   const pause = Effect.race(Effect.sleep(checkInterval), Effect.andThen(isUndecided.await, RealTime.sleep(retryDelay)))
@@ -173,7 +173,7 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     Effect.gen(function* () {
       yield* pause
       const named = OwnershipState.idsIn(state)
-      yield* ids.exchange(state.standing.unowned.length > 0 ? named : named.filter(ids.owns))
+      yield* ids.exchange(state.ownerStatus.unowned.length > 0 ? named : named.filter(ids.owns))
       if (OwnershipState.isOutdated(state)) yield* check
     }).pipe(
       Effect.catchCause((cause) => health.failed("the ownership of its tables cannot be checked", cause)),

@@ -11,7 +11,7 @@
 import * as Election from "./Election.ts"
 
 /** Which queues a layer's cache owns, and which it does not. */
-export interface Standing {
+export interface OwnerStatus {
   /** The ownership epoch, which grows with each change of an owner. Without one, any layer takes records. */
   readonly epoch: string | undefined
   /** The queues whose records the layer leaves alone, because they may be another cache's. */
@@ -23,15 +23,15 @@ export interface Standing {
 }
 
 export interface OwnershipState {
-  readonly own: Election.LayerCache
-  readonly standing: Standing
+  readonly ownCache: Election.LayerCache
+  readonly ownerStatus: OwnerStatus
   /** The database's last answer for each queue. */
-  readonly found: ReadonlyMap<string, Election.Found>
+  readonly rows: ReadonlyMap<string, Election.QueueRow>
   /** The ownerships with which the layer has last agreed. It puts them back after a crash of the database. */
   readonly agreed: ReadonlyMap<string, Election.Ownership>
   /** The database's time at its first answer. */
   readonly began: number
-  /** Which of the ids in `found` were this cache's at the last call of {@link onCacheAnswer}, joined for comparison. */
+  /** Which of the ids in `rows` were this cache's at the last call of {@link onCacheAnswer}, joined for comparison. */
   readonly cacheAnswers: string
 }
 
@@ -39,25 +39,25 @@ export interface OwnershipState {
 export interface Answer {
   readonly epoch: string
   readonly now: number
-  readonly queues: Readonly<Record<string, Election.Found>> | null
+  readonly queues: Readonly<Record<string, Election.QueueRow>> | null
 }
 
 /** COMPAT(0.9.0, data): The migration of that release makes no ownership table. */
-export const withoutOwnership: Standing = { epoch: undefined, unowned: [], unannounced: [], held: new Map() }
+export const withoutOwnership: OwnerStatus = { epoch: undefined, unowned: [], unannounced: [], held: new Map() }
 
 /** No database has this epoch, so no record is deleted under it. */
 const unknownEpoch = ""
 
-const withoutOwner: Election.Found = { claim: undefined, heir: null, running: [] }
+const emptyRow: Election.QueueRow = { claim: undefined, heir: null, running: [] }
 
-const standingOf = (
-  { own }: OwnershipState,
+const ownerStatusOf = (
+  { ownCache }: OwnershipState,
   epoch: string,
   ownerships: ReadonlyMap<string, Election.Ownership | undefined>
 ) => {
   const held = new Map<string, Election.Owner>()
   for (const [queue, ownership] of ownerships) {
-    const owner = Election.asOwner(own, ownership)
+    const owner = Election.asOwner(ownCache, ownership)
     if (owner !== undefined) held.set(queue, owner)
   }
   const unowned = [...ownerships.keys()].filter((queue) => !held.has(queue))
@@ -65,70 +65,84 @@ const standingOf = (
 }
 
 /** The ids of the caches on servers that the ownerships name. */
-export const idsIn = ({ found }: OwnershipState): ReadonlyArray<string> => {
-  const all = [...found.values()].flatMap(({ claim, heir }) => [...(claim?.holders.map(({ cache }) => cache) ?? []), heir])
+export const idsIn = ({ rows }: OwnershipState): ReadonlyArray<string> => {
+  const all = [...rows.values()].flatMap(({ claim, heir }) => [
+    ...(claim?.holders.map(({ cache }) => cache) ?? []),
+    heir
+  ])
   return [...new Set(all)].filter((id): id is string => id !== null && id !== Election.inProcess)
 }
 
-const cacheAnswersOf = (self: OwnershipState) => idsIn(self).map(self.own.owns).join()
+const cacheAnswersOf = (self: OwnershipState) => idsIn(self).map(self.ownCache.owns).join()
 
-export const initial = (own: Election.LayerCache): OwnershipState => ({
-  own,
-  standing: withoutOwnership,
-  found: new Map(),
+export const initial = (ownCache: Election.LayerCache): OwnershipState => ({
+  ownCache,
+  ownerStatus: withoutOwnership,
+  rows: new Map(),
   agreed: new Map(),
   began: Infinity,
   cacheAnswers: ""
 })
 
 /** The outbox has no ownership table, or the layer's role may not use it. */
-export const absent = (self: OwnershipState): OwnershipState => ({ ...self, standing: withoutOwnership })
+export const onNoTable = (self: OwnershipState): OwnershipState => ({ ...self, ownerStatus: withoutOwnership })
 
 /** The outbox has an ownership table. Until it has read that table, the layer owns nothing. */
-export const installed = (self: OwnershipState, queues: ReadonlyArray<string>): OwnershipState =>
-  self.standing.epoch === undefined ? { ...self, standing: { ...withoutOwnership, epoch: unknownEpoch, unowned: queues } } : self
+export const onTableFound = (self: OwnershipState, queues: ReadonlyArray<string>): OwnershipState =>
+  self.ownerStatus.epoch === undefined
+    ? { ...self, ownerStatus: { ...withoutOwnership, epoch: unknownEpoch, unowned: queues } }
+    : self
 
 /** The database has answered. The layer owns a queue only once its cache has said that it is the owner. */
-export const read = (self: OwnershipState, answer: Answer, queues: ReadonlyArray<string>): OwnershipState => {
-  const found = new Map(queues.map((queue) => [queue, answer.queues?.[queue] ?? withoutOwner]))
-  const standing = standingOf(self, answer.epoch, new Map([...found].map(([queue, { claim }]) => [queue, claim])))
-  return { ...self, standing, found, began: Math.min(self.began, answer.now) }
+export const onDatabaseAnswer = (
+  self: OwnershipState,
+  answer: Answer,
+  queues: ReadonlyArray<string>
+): OwnershipState => {
+  const rows = new Map(queues.map((queue) => [queue, answer.queues?.[queue] ?? emptyRow]))
+  const ownerStatus = ownerStatusOf(self, answer.epoch, new Map([...rows].map(([queue, { claim }]) => [queue, claim])))
+  return { ...self, ownerStatus, rows, began: Math.min(self.began, answer.now) }
 }
 
 /** The cache has answered, or the layer no longer waits for it. */
-export const asked = (self: OwnershipState): OwnershipState => ({ ...self, cacheAnswers: cacheAnswersOf(self) })
+export const onCacheAnswer = (self: OwnershipState): OwnershipState => ({ ...self, cacheAnswers: cacheAnswersOf(self) })
 
 /** The state if the database accepts what the layer proposes, which announces deletes in the queues `toAnnounce`. */
-export const wanted = (self: OwnershipState, { epoch, now }: Answer, taken: ReadonlyArray<string>): OwnershipState => {
-  const { began, own } = self
-  const [otherOwner, agreed] = [Election.otherOwnerIn(self.found.values(), own), new Map<string, Election.Ownership>()]
-  for (const [queue, found] of self.found) {
-    const ownership = Election.next(found, own, now, { remembered: self.agreed.get(queue), began, otherOwner })
-    const announces = taken.includes(queue) && Election.asOwner(own, ownership)
-    agreed.set(queue, announces ? Election.taking(ownership) : ownership)
+export const withProposal = (
+  self: OwnershipState,
+  { epoch, now }: Answer,
+  toAnnounce: ReadonlyArray<string>
+): OwnershipState => {
+  const { began, ownCache } = self
+  const otherOwner = Election.otherOwnerIn(self.rows.values(), ownCache)
+  const agreed = new Map<string, Election.Ownership>()
+  for (const [queue, row] of self.rows) {
+    const ownership = Election.next(row, ownCache, now, { remembered: self.agreed.get(queue), began, otherOwner })
+    const announces = toAnnounce.includes(queue) && Election.asOwner(ownCache, ownership)
+    agreed.set(queue, announces ? Election.announceDeletes(ownership) : ownership)
   }
-  return { ...self, agreed, standing: standingOf(self, epoch, agreed) }
+  return { ...self, agreed, ownerStatus: ownerStatusOf(self, epoch, agreed) }
 }
 
 /** The ownerships that differ from the database's. */
-export const changesOf = ({ agreed, found }: OwnershipState): ReadonlyArray<readonly [string, Election.Ownership]> =>
-  [...agreed].filter(([queue, ownership]) => ownership !== found.get(queue)?.claim)
+export const changesOf = ({ agreed, rows }: OwnershipState): ReadonlyArray<readonly [string, Election.Ownership]> =>
+  [...agreed].filter(([queue, ownership]) => ownership !== rows.get(queue)?.claim)
 
 /**
  * For each owned queue, the id under which the layer reports that it runs. Caches inside a process all have the id
  * `inProcess`, which is never reported, but a `GhostDBMemory` has an id of its own, `memory`.
  */
-export const heldIds = ({ own, standing }: OwnershipState): Readonly<Record<string, string>> => {
-  const ids = [...standing.held].map(([queue, { cache }]) => [queue, own.memory ?? cache])
+export const runningIds = ({ ownCache, ownerStatus }: OwnershipState): Readonly<Record<string, string>> => {
+  const ids = [...ownerStatus.held].map(([queue, { cache }]) => [queue, ownCache.memory ?? cache])
   return Object.fromEntries(ids.filter(([, id]) => id !== Election.inProcess))
 }
 
 /** The queues that the layer certainly does not own, since the cache has answered for all their owners. */
-export const certainlyUnowned = ({ found, own, standing }: OwnershipState): ReadonlyArray<string> =>
-  standing.unowned.filter((queue) =>
-    found.get(queue)?.claim?.holders.every(({ cache }) => own.owns(cache) !== undefined)
+export const certainlyUnowned = ({ rows, ownCache, ownerStatus }: OwnershipState): ReadonlyArray<string> =>
+  ownerStatus.unowned.filter((queue) =>
+    rows.get(queue)?.claim?.holders.every(({ cache }) => ownCache.owns(cache) !== undefined)
   )
 
 /** Whether the layer lacks a queue, and its cache has since answered for an id, so that it should negotiate again. */
 export const isOutdated = (self: OwnershipState): boolean =>
-  self.standing.unowned.length > 0 && cacheAnswersOf(self) !== self.cacheAnswers
+  self.ownerStatus.unowned.length > 0 && cacheAnswersOf(self) !== self.cacheAnswers

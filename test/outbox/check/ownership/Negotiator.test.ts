@@ -52,8 +52,8 @@ const layerOf = ({ query }: ReturnType<typeof makeDatabase>, { backend } = makeC
       Negotiator.make({ rules: [rule], backend, query, health, pollInterval: 200 } as never),
       scope
     )
-    const role = Effect.map(claims.update(installation, []), ({ standing }) =>
-      standing.held.has(queue) ? "holder" : standing.unowned.includes(queue) ? "guest" : "no claims"
+    const role = Effect.map(claims.update(installation, []), ({ ownerStatus }) =>
+      ownerStatus.held.has(queue) ? "holder" : ownerStatus.unowned.includes(queue) ? "guest" : "no claims"
     )
     return { ...claims, role, warnings, stop: Scope.close(scope, Exit.void) }
   })

@@ -145,13 +145,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       const query = Session.make(Pool.ofClient(yield* SqlClient.SqlClient))
       const found = yield* Installation.reader(undefined, [members])(query)
       const under = (epoch: string) =>
-        Records.make(query, { ...found, standing: { ...found.standing, epoch } }, "''", (_, __, ___, sendText) =>
+        Records.make(query, { ...found, ownerStatus: { ...found.ownerStatus, epoch } }, "''", (_, __, ___, sendText) =>
           sendText()
         )
       const [former, present] = [under("1"), under(yield* value(Names.epoch("ghostdb")))]
       const record = JSON.parse(yield* value(`select json_build_object('id', id::text, 'noted', noted) from ${notes}`))
       const results = yield* Effect.all(
-        [former, present].flatMap(({ keep, remove }) => [keep([record]), remove([record])])
+        [former, present].flatMap(({ update, remove }) => [update([record]), remove([record])])
       )
       expect(results.map(({ count }) => count)).toEqual([0, 0, 1, 1])
     })
