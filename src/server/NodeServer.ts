@@ -113,8 +113,9 @@ const stopListening = (current: SynchronizedRef.SynchronizedRef<Option.Option<Li
 
 /**
  * Starts a server; the scope stops it. If other machines can reach the host, it needs `tls.ca` or `open`, because a
- * node has no other access control, like GhostDB itself. Requests of web pages are rejected: any method but POST with status 405, except
- * for `GET /health`, `GET /metrics` and the `GET /ping` of the Python SDK, and a request from another origin with 403.
+ * node has no other access control, like GhostDB itself. Requests of web pages are rejected: any method but POST with
+ * status 405, except for `GET /health`, `GET /metrics` and the `GET /ping` of the Python SDK, and a request from
+ * another origin with 403.
  *
  * @example
  * import { Effect } from "effect"
@@ -131,16 +132,16 @@ const stopListening = (current: SynchronizedRef.SynchronizedRef<Option.Option<Li
  */
 export const make = (options: NodeServerOptions = {}): Effect.Effect<NodeServer, ServeError, Scope.Scope> =>
   Effect.tap(serve(options), ({ address }) =>
-    isGuarded(options) ? Effect.void : warnOfExposure(options.host, [address])
+    requiresClientCertificate(options) ? Effect.void : warnOfExposure(options.host, [address])
   )
 
-const isGuarded = ({ tls }: NodeServerOptions) => tls?.ca !== undefined
+const requiresClientCertificate = ({ tls }: NodeServerOptions) => tls?.ca !== undefined
 
 const serve = Effect.fnUntraced(function* (
   options: NodeServerOptions
 ): Effect.fn.Return<NodeServer, ServeError, Scope.Scope> {
   const { host = defaultHost, port: wantedPort = 0, tls } = options
-  if (!isGuarded(options)) yield* refuseExposure(options, "ask for client certificates by tls.ca")
+  if (!requiresClientCertificate(options)) yield* refuseExposure(options, "ask for client certificates by tls.ca")
   let address = format(host, wantedPort)
   const drops = yield* DroppedEntries.make(() => address)
   const node = yield* Effect.acquireRelease(
@@ -252,7 +253,7 @@ export const cluster = Effect.fnUntraced(function* (
     Array.from({ length: nodes }, (_, index) => (port === 0 ? 0 : port + index)),
     (port) => serve({ ...rest, raftGroup, port })
   )
-  if (!isGuarded(rest))
+  if (!requiresClientCertificate(rest))
     yield* warnOfExposure(
       rest.host,
       servers.map(({ address }) => address)

@@ -136,7 +136,7 @@ export const make = (options: RaftGroupOptions = {}): Effect.Effect<RaftGroup> =
     })
     const change = (transition: (state: GroupState.GroupState) => GroupState.GroupState): Effect.Effect<void> =>
       Effect.map(Clock.currentTimeMillis, (now) => group.change(transition, now))
-    const known = (address: string): Effect.Effect<string> =>
+    const requireMember = (address: string): Effect.Effect<string> =>
       Effect.suspend(() =>
         GroupState.find(group.state, address) === undefined
           ? Effect.die(illegal(`${JSON.stringify(address)} is not a member of the raft group`))
@@ -152,20 +152,20 @@ export const make = (options: RaftGroupOptions = {}): Effect.Effect<RaftGroup> =
       stepDown: change(GroupState.stepDown),
       cut: (from, to) =>
         Effect.andThen(
-          Effect.zip(known(from), known(to)),
+          Effect.zip(requireMember(from), requireMember(to)),
           change((state) => GroupState.cut(state, from, to))
         ),
       partition: (members) =>
         Effect.andThen(
-          Effect.forEach(members, known),
+          Effect.forEach(members, requireMember),
           change((state) => GroupState.partition(state, members))
         ),
       bootstrap: (member, duration) =>
-        Effect.map(Effect.zip(known(member), Clock.currentTimeMillis), ([address, now]) =>
+        Effect.map(Effect.zip(requireMember(member), Clock.currentTimeMillis), ([address, now]) =>
           group.bootstrap(address, now, durationMillis("duration", duration))
         ),
       lag: (member, delay) =>
-        Effect.map(known(member), () => void group.lags.set(member, durationMillis("delay", delay))),
+        Effect.map(requireMember(member), () => void group.lags.set(member, durationMillis("delay", delay))),
       heal: (member) =>
         Effect.suspend(() => {
           if (member === undefined) group.lags.clear()
@@ -231,7 +231,7 @@ class Group {
 
   bootstrap(address: string, now: number, duration: number): void {
     this.change((state) => GroupState.bootstrap(state, address, now + duration), now)
-    if (GroupState.leads(this.state, address)) this.replicas.get(address)?.empty()
+    if (GroupState.leads(this.state, address)) this.replicas.get(address)?.clear()
   }
 
   private stop(
@@ -273,7 +273,7 @@ class Group {
     }
     for (const { from, to } of transfers) {
       const source = this.replicas.get(from)
-      if (source !== undefined) this.replicas.get(to)?.takeOver(source, now, this.dueAt(to, now))
+      if (source !== undefined) this.replicas.get(to)?.copyFrom(source, now, this.dueAt(to, now))
     }
     this.state = next
   }

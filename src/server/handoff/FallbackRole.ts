@@ -11,17 +11,19 @@ import type { Keyspace } from "../node/Keyspace.ts"
 import type { KeyVersions } from "../node/KeyVersionRemoval.ts"
 import type { RecentWrites } from "../node/RecentWrites.ts"
 import { isTagVersion } from "../node/StoredTagVersions.ts"
-import { fallbackPrefix, type Place, Terms } from "./FallbackTerms.ts"
+import { type FallbackKey, fallbackPrefix, Terms } from "./FallbackTerms.ts"
 import { HintStore } from "./HintStore.ts"
 import type { Past } from "./StartState.ts"
 import type { Link } from "./Witnesses.ts"
 
-/**
- * The most nodes in the list that tells near caches which nodes have not yet learned of the writes made here in their
- * place. The list is kept short, because it is sent repeatedly.
- */
+/** The limit of `ownersWithHints`. That list is kept short, because it is sent to near caches repeatedly. */
 const maxAnnounced = 50
 
+/**
+ * The node's entries, and three things that must learn of each change of them: the `fences`, which stop a load from
+ * storing a value after its key was written; the `versions` of keys, whose removal ends the values that were made from
+ * those keys; and the list of `writes` that near caches poll.
+ */
 interface Parts {
   readonly entries: Keyspace
   readonly fences: Fences
@@ -46,43 +48,42 @@ export class Fallback {
     return { hints: this.#hints.saved, hintsSince: this.#hintsSince }
   }
 
-  /** Whether the node may hold entries for others. */
-  get isInUse(): boolean {
-    return this.#terms.isInUse
+  get mayHoldEntries(): boolean {
+    return this.#terms.mayHoldEntries
   }
 
   /** The nodes that have not yet learned of all writes made here in their place; at most `maxAnnounced` of them. */
-  get owed(): ReadonlyArray<string> {
+  get ownersWithHints(): ReadonlyArray<string> {
     return this.#hints.owners(maxAnnounced)
   }
 
   /**
-   * Finds the prefixed key under which this node stores a key of an unreachable owner. `absent` and `seen` are the
-   * request's members `Absent` and `Seen`. Returns a redirect if the client has not noticed that the owner has
-   * returned.
+   * Finds the prefixed key under which this node stores a key of an unreachable owner. `absent` is the request's
+   * encoded list of the owners that its client cannot reach, and `seen` says when the client last heard from each.
+   * Returns a redirect if the client has not noticed that the owner has returned.
    */
-  placeOf(
+  fallbackKeyOf(
     key: string,
     absent: string,
     seen: string | undefined,
     now: number,
     link: Link | undefined
-  ): Place | Redirect {
-    return this.#terms.placeOf(key, decodeAbsent(absent), decodeSeen(seen), now, link)
+  ): FallbackKey | Redirect {
+    return this.#terms.fallbackKeyOf(key, decodeAbsent(absent), decodeSeen(seen), now, link)
   }
 
   /**
    * Turns the key under which this node stores an entry into the key that clients use. Returns undefined if the entry
    * was held for another node and is out of use.
    */
-  keyOf(place: string): string | undefined {
-    return this.#terms.keyOf(place)
+  keyOf(storedKey: string): string | undefined {
+    return this.#terms.keyOf(storedKey)
   }
 
   /**
    * Records a hint that a key of the `absent` owners was written here. Without a key, all their keys count as written.
-   * A removal that `isSparing` must end only loaded values, and none that was put, so its hint counts as earlier than
-   * any write.
+   * An owner keeps a value that was put after the hint's time. A removal that `isSparing` must end only loaded values,
+   * and none that was put, so its hint counts as earlier than any write.
    */
   written(absent: string, key: string | undefined, now: number, isSparing = false): void {
     const owners = decodeAbsent(absent).map(({ owner }) => owner)
@@ -93,17 +94,20 @@ export class Fallback {
    * Handles a write by another SDK, which names no absent owner. Any copy of the key that this node holds for an absent
    * owner is old now, so it is deleted, and the owner gets a hint to drop its own copy.
    */
-  writtenPlainly(key: string, now: number): void {
-    if (!this.isInUse) return
-    for (const [place, owners] of this.#terms.placesOf(key))
-      if (this.#drop(key, place, now)) this.#addHint(owners, key, now, this.node.monotonic())
+  writtenByOtherSdk(key: string, now: number): void {
+    if (!this.mayHoldEntries) return
+    for (const [storedKey, owners] of this.#terms.storedKeysOf(key))
+      if (this.#drop(key, storedKey, now)) this.#addHint(owners, key, now, this.node.monotonic())
   }
 
-  /** Handles a write that began on the key's owner at the time `at`. A value that was written here since then stays. */
-  overtaken(key: string, at: number, now: number): void {
+  /**
+   * Drops this node's copies of a key that another client began to write on the key's owner at the time `at`. A copy
+   * that was written here since then stays.
+   */
+  writtenOnOwner(key: string, at: number, now: number): void {
     const { fences, writes } = this.node
-    for (const [place] of this.#terms.placesOf(key)) {
-      if (fences.holds(place, fences.at(at)) && this.#drop(key, place, now)) writes.written(key, now)
+    for (const [storedKey] of this.#terms.storedKeysOf(key)) {
+      if (fences.holds(storedKey, fences.at(at)) && this.#drop(key, storedKey, now)) writes.written(key, now)
     }
   }
 
@@ -138,7 +142,7 @@ export class Fallback {
    * Returns, from time to time, a redirect that asks a client to pass hints on to their owner. The client that wrote
    * the keys may have ended, or be cut off from the owner.
    */
-  errand(now: number): Redirect | undefined {
+  takeReminder(now: number): Redirect | undefined {
     const owner = this.#hints.takeReminder(now)
     return owner === undefined ? undefined : { _tag: "HasHints", owner }
   }
@@ -149,14 +153,14 @@ export class Fallback {
     this.#endedServing()
   }
 
-  /** Deletes a key that is held for others at `place`, and says whether it had an entry. */
-  #drop(key: string, place: string, now: number): boolean {
+  /** Deletes the copy of `key` that is held for another node, and says whether there was one. */
+  #drop(key: string, storedKey: string, now: number): boolean {
     const { entries, fences, versions } = this.node
     const remove = (key: string) => entries.apply({ _tag: "Delete", key }, now)
-    fences.written(place)
-    versions.end(key, place, now, remove)
-    const isDropped = remove(place)
-    if (isDropped && isTagVersion(key)) fences.tagLosses.lost(place, now)
+    fences.written(storedKey)
+    versions.removeVersionOf(key, storedKey, now, remove)
+    const isDropped = remove(storedKey)
+    if (isDropped && isTagVersion(key)) fences.tagLosses.lost(storedKey, now)
     return isDropped
   }
 

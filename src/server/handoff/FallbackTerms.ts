@@ -6,10 +6,10 @@
  * the node refuses requests for the old term, and redirects the clients that send them. So no key is served in two
  * places.
  *
- * The entries of a term lie in a namespace, which is part of their keys. To discard them, the node switches to another
- * namespace, and leaves the old entries to eviction. It also switches within a term, if the owner may have served in
- * between. That can happen because a term outlasts its outage if all clients that saw the outage exit before the owner
- * is back.
+ * The entries of a term lie in a namespace, a number that is part of their keys: `user:7` of the owner `10.0.0.1:7991`
+ * is stored as `\u0001absent:10.0.0.1:7991 NAMESPACE|user:7`. To discard them, the node switches to another namespace,
+ * and leaves the old entries to eviction. It also switches within a term, if the owner may have served in between. That
+ * can happen because a term outlasts its outage if all clients that saw the outage exit before the owner is back.
  */
 import {
   type Absent,
@@ -28,7 +28,6 @@ import { type Link, Witnesses } from "./Witnesses.ts"
  */
 export const fallbackPrefix = "\u0001absent:"
 
-/** The most owners that a node remembers. */
 export const maxOwners = 10_000
 
 /**
@@ -51,18 +50,17 @@ interface Owner {
   since: number | undefined
   /** When the latest request came. */
   usedAt: number
-  /**
-   * Whether the owner may still have been running at the first request: it had not refused that client's connection.
-   */
-  mayRun: boolean
+  /** Whether the owner was only silent at the first request, as opposed to refusing connections. */
+  wasSilent: boolean
   /** Whether a client has reached the owner since the first request. */
   wasReached: boolean
+  /** The connections of the clients that still cannot reach the owner. */
   readonly witnesses: Witnesses
 }
 
 /** Where this node stores an entry that it holds for unreachable owners. */
-export interface Place {
-  readonly _tag: "Place"
+export interface FallbackKey {
+  readonly _tag: "FallbackKey"
   /** The entry's key on this node. */
   readonly key: string
   /** Since when the node has stood in for all of the key's unreachable owners, in milliseconds since the epoch. */
@@ -76,20 +74,22 @@ export interface Place {
 /**
  * Whether an absent owner may have taken writes since this node stored entries in its place, which would make them
  * outdated. `seen` is what the requesting client has seen of the owner. A new client has seen next to nothing, so the
- * node goes by the earlier clients that still miss the owner. Without one, the entries are trusted only if the owner
- * refused connections both at the first request and at this one, or the outage that this client reports overlaps with
- * that of the client before.
+ * node also goes by the `witnesses`. The answer is yes in three cases, in the order of the code:
+ *
+ * - The client has heard from the owner since this node's first request for that owner.
+ * - The owner refuses connections now, but was only silent at first, and a client has reached it or no witness remains.
+ * - The owner is silent, no witness remains, and this client lost it only after this node's latest request.
  */
 const mayHaveServed = (owner: Owner, seen: Sighting, now: number): boolean => {
-  const { mayRun, since, usedAt, wasReached, witnesses } = owner
+  const { wasSilent, since, usedAt, wasReached, witnesses } = owner
   if (since === undefined) return false
   if (now - seen.sinceHeard > since) return true
-  if (seen.isDown) return mayRun && (wasReached || !witnesses.remain(now))
+  if (seen.isDown) return wasSilent && (wasReached || !witnesses.remain(now))
   return now - seen.sinceLost > usedAt && !witnesses.remain(now)
 }
 
 export class Terms {
-  private readonly onGiveUp: () => void
+  private readonly onDiscard: () => void
   readonly #owners = new Lru<string, Owner>(maxOwners)
   /** The prefixes of the keys that are in use: `fallbackPrefix`, each owner with its namespace, and a bar. */
   readonly #prefixes = new Set<string>()
@@ -98,23 +98,22 @@ export class Terms {
   #firstTerm = 0
   #lastTerm = 0
 
-  /** `onGiveUp` is called when the entries held for an owner are discarded although no return has ended its term. */
-  constructor(onGiveUp: () => void) {
-    this.onGiveUp = onGiveUp
+  /** `onDiscard` is called when the entries held for an owner are discarded although no return has ended its term. */
+  constructor(onDiscard: () => void) {
+    this.onDiscard = onDiscard
   }
 
-  /** Whether the node may hold entries for others. */
-  get isInUse(): boolean {
+  get mayHoldEntries(): boolean {
     return this.#prefixes.size > 0
   }
 
-  placeOf(
+  fallbackKeyOf(
     key: string,
     absent: ReadonlyArray<Absent>,
     seen: ReadonlyArray<Sighting>,
     now: number,
     link: Link | undefined
-  ): Place | Redirect {
+  ): FallbackKey | Redirect {
     const owners: Array<readonly [address: string, owner: Owner]> = []
     for (const { owner: address, term } of absent) {
       const owner = this.#owner(address)
@@ -122,7 +121,7 @@ export class Terms {
       owners.push([address, owner])
     }
     if (this.#prefixCharacters > maxPrefixCharacters) {
-      this.#giveUp(
+      this.#discardEntries(
         Array.from(this.#owners, ([, owner]) => owner),
         now
       )
@@ -131,8 +130,8 @@ export class Terms {
     let name = ""
     for (const [at, [, owner]] of owners.entries()) {
       const sighting = seen[at]
-      if (sighting !== undefined && mayHaveServed(owner, sighting, now)) this.#giveUp([owner], now)
-      if (owner.since === undefined) owner.mayRun = sighting?.isDown === false
+      if (sighting !== undefined && mayHaveServed(owner, sighting, now)) this.#discardEntries([owner], now)
+      if (owner.since === undefined) owner.wasSilent = sighting?.isDown === false
       owner.since ??= now
       owner.usedAt = now
       if (link !== undefined) owner.witnesses.add(link, now)
@@ -144,11 +143,11 @@ export class Terms {
       this.#prefixes.add(prefix)
       this.#prefixCharacters += sizeOf(prefix)
     }
-    return { _tag: "Place", key: prefix + key, since, name }
+    return { _tag: "FallbackKey", key: prefix + key, since, name }
   }
 
   /** Lists each prefixed key under which this node may hold `key` for absent owners, together with those owners. */
-  placesOf(key: string): ReadonlyArray<readonly [place: string, owners: ReadonlyArray<string>]> {
+  storedKeysOf(key: string): ReadonlyArray<readonly [place: string, owners: ReadonlyArray<string>]> {
     return Array.from(this.#prefixes, (prefix) => [prefix + key, ownersIn(prefix).map(({ owner }) => owner)])
   }
 
@@ -156,10 +155,10 @@ export class Terms {
    * Turns the key under which this node stores an entry into the key that clients use. Returns undefined if the entry
    * was held for another node under a prefix that is out of use.
    */
-  keyOf(place: string): string | undefined {
-    if (!place.startsWith(fallbackPrefix)) return place
-    const prefix = place.slice(0, place.indexOf("|") + 1)
-    return this.#isCurrent(prefix) ? place.slice(prefix.length) : undefined
+  keyOf(storedKey: string): string | undefined {
+    if (!storedKey.startsWith(fallbackPrefix)) return storedKey
+    const prefix = storedKey.slice(0, storedKey.indexOf("|") + 1)
+    return this.#isCurrent(prefix) ? storedKey.slice(prefix.length) : undefined
   }
 
   /** Records that a client reaches an owner for which this node may still stand in. */
@@ -174,7 +173,7 @@ export class Terms {
     // The term ends even if it had no request: its first request may yet come from a client that has not noticed the
     // return.
     owner.term = this.#nextTerm(now)
-    this.#move([owner], owner.term)
+    this.#switchNamespace([owner], owner.term)
     return owner.term
   }
 
@@ -183,15 +182,15 @@ export class Terms {
     this.#firstTerm = this.#nextTerm(now)
     const owners = Array.from(this.#owners, ([, owner]) => owner)
     for (const owner of owners) owner.term = this.#firstTerm
-    this.#move(owners, this.#firstTerm)
+    this.#switchNamespace(owners, this.#firstTerm)
   }
 
-  #giveUp(owners: ReadonlyArray<Owner>, now: number): void {
-    this.#move(owners, this.#nextTerm(now))
-    this.onGiveUp()
+  #discardEntries(owners: ReadonlyArray<Owner>, now: number): void {
+    this.#switchNamespace(owners, this.#nextTerm(now))
+    this.onDiscard()
   }
 
-  #move(owners: ReadonlyArray<Owner>, namespace: number): void {
+  #switchNamespace(owners: ReadonlyArray<Owner>, namespace: number): void {
     for (const owner of owners)
       Object.assign(owner, { namespace, since: undefined, wasReached: false, witnesses: new Witnesses() })
     for (const prefix of this.#prefixes) {
@@ -208,8 +207,8 @@ export class Terms {
     return this.#lastTerm
   }
 
-  #owner(named: string): Owner {
-    const address = named.slice(0, maxAddressLength)
+  #owner(rawAddress: string): Owner {
+    const address = rawAddress.slice(0, maxAddressLength)
     let owner = this.#owners.use(address)
     if (owner === undefined) {
       const term = this.#firstTerm
@@ -218,7 +217,7 @@ export class Terms {
         namespace: term,
         since: undefined,
         usedAt: 0,
-        mayRun: false,
+        wasSilent: false,
         wasReached: false,
         witnesses: new Witnesses()
       }

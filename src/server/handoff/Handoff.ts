@@ -4,8 +4,10 @@
  * brought it the hints, and drops the hinted keys. If a peer cannot be reached, the node hides its older entries until
  * that peer's hints arrive: a **quarantine**.
  *
- * This file is the returning node's role. It answers the messages of `/handover`, and carries out what `HandoffState`
- * decides. `FallbackRole` is a peer's role, and README.md has the whole protocol.
+ * Nodes never call each other. A client asks the returning node for its `Status`, sends `Collect` to each peer, passes
+ * the hints on by `Invalidate`, lets the peers forget them by `Confirm`, and ends with `Settle`, which says which peers
+ * have answered. A `Report` tells of a peer that answers later. This file answers those messages of `/handover`, and
+ * carries out what `HandoffState` decides. `FallbackRole` is a peer's role, and README.md has the whole protocol.
  *
  * A **tag version** is a small entry that is replaced when its tag expires, which ends the entries that have recorded
  * the old one. So a hinted tag version is replaced, not dropped.
@@ -24,7 +26,7 @@ import type { KeyVersions } from "../node/KeyVersionRemoval.ts"
 import type { RecentWrites } from "../node/RecentWrites.ts"
 import { isGeneration, isOfTag, isTagVersion, nextVersion } from "../node/StoredTagVersions.ts"
 import { Fallback } from "./FallbackRole.ts"
-import { fallbackPrefix, type Place } from "./FallbackTerms.ts"
+import { type FallbackKey, fallbackPrefix } from "./FallbackTerms.ts"
 import * as HandoffState from "./HandoffState.ts"
 import { KeyFilter } from "./KeyFilter.ts"
 import { Quarantine } from "./Quarantine.ts"
@@ -35,8 +37,10 @@ import { fitsFilter } from "./WrittenKeys.ts"
 export interface HandoffNode {
   readonly dialect: Dialect
   readonly entries: Keyspace
+  /** Must learn of each write, so that a load that began before the write cannot store its value. */
   readonly fences: Fences
   readonly versions: KeyVersions
+  /** The list of written keys that near caches poll. */
   readonly writes: RecentWrites
   readonly onDrop: OnDrop
   /** Reads the monotonic clock, in milliseconds. It dates writes, since nobody can set it. */
@@ -60,7 +64,7 @@ const maxRescuedBytes = 32 * 1024 * 1024
  * elsewhere. A hint does not say how long that version was to live, so this is the longest lifetime that expiring a tag
  * gives.
  */
-const versionLife = 30 * 86_400_000 + serverSlack
+const versionLifetime = 30 * 86_400_000 + serverSlack
 
 const reportsOf = (peers: ReadonlyArray<Messages.Peer>, now: number): ReadonlyArray<HandoffState.PeerReport> =>
   peers
@@ -80,7 +84,7 @@ export class Handoff {
    * nothing: a suspended machine stops that clock, and a request may have waited in its socket during a pause.
    */
   #servingSince = -Infinity
-  #filters = 0
+  #filtersInUse = 0
 
   /** `past` is the state saved by the node's last run. With it, the node begins as `Returning` and needs a handoff. */
   constructor(node: HandoffNode, past: StartState.Past | undefined, now: number) {
@@ -119,6 +123,7 @@ export class Handoff {
 
   /** Handles a message of `/handover`, and returns the document of the reply. */
   receive(message: Messages.Message, now: number): object {
+    // `away` is for how many milliseconds the sending client has been unable to reach this node.
     const lostAt = "away" in message && message.away !== undefined ? now - message.away : undefined
     switch (message._tag) {
       case "Collect": {
@@ -127,8 +132,8 @@ export class Handoff {
         return Messages.encodeHints({ ...hints, awaits: this.#awaits, incarnation: this.#incarnation })
       }
       case "Overtake":
-        for (const [key, age] of message.writes) this.fallback.overtaken(key, now - age, now)
-        return Messages.encodeStandsIn(this.fallback.isInUse)
+        for (const [key, age] of message.writes) this.fallback.writtenOnOwner(key, now - age, now)
+        return Messages.encodeStandsIn(this.fallback.mayHoldEntries)
       case "Confirm":
         this.fallback.confirm(message.owner, message.id)
         break
@@ -169,8 +174,7 @@ export class Handoff {
 
   /**
    * Decides whether a command of this package's clients may run. Returns undefined if it may run on the node's own key,
-   * a `Place` with the prefixed key if it is for the unreachable owners in `absent`, or a redirect if it may not run
-   * yet.
+   * a `FallbackKey` if it is for the unreachable owners in `absent`, or a redirect if it may not run yet.
    */
   admit(
     key: string,
@@ -178,17 +182,14 @@ export class Handoff {
     seen: string | undefined,
     now: number,
     link: Link | undefined
-  ): Place | Redirect | undefined {
+  ): FallbackKey | Redirect | undefined {
     if (this.#state._tag === "Returning") return { _tag: "Returning" }
-    return absent === undefined ? undefined : this.fallback.placeOf(key, absent, seen, now, link)
+    return absent === undefined ? undefined : this.fallback.fallbackKeyOf(key, absent, seen, now, link)
   }
 
-  /**
-   * Returns, from time to time, a redirect that asks a reading client to fetch the hints that this node awaits, or to
-   * deliver the hints that it holds. Clients do that because nodes never call each other.
-   */
-  errand(now: number): Redirect | undefined {
-    return this.fallback.errand(now) ?? (this.quarantine?.takeReminder(now) ? { _tag: "Quarantined" } : undefined)
+  /** From time to time, a redirect that asks a client to fetch the awaited hints, or to deliver those held here. */
+  takeReminder(now: number): Redirect | undefined {
+    return this.fallback.takeReminder(now) ?? (this.quarantine?.takeReminder(now) ? { _tag: "Quarantined" } : undefined)
   }
 
   hides(key: string): boolean {
@@ -250,17 +251,18 @@ export class Handoff {
     }
   }
 
-  /** Whether the key holds a value that was put or added after a hint's time. A version is no such value. */
+  /** Whether the key holds a value that was put or added after a hint's `time`. Versions of tags and keys never do. */
   #isWrittenAfter(key: string, time: number | undefined, now: number): boolean {
     if (time === undefined || this.#state._tag === "Returning" || isTagVersion(key) || isOfTag(key)) return false
-    const writtenAt = this.node.entries.use(key, now, true)?.writtenAt
+    const writtenAt = this.node.entries.use(key, now, /* isPeek */ true)?.writtenAt
     return writtenAt !== undefined && writtenAt > time && writtenAt >= this.#servingSince
   }
 
   /**
    * Applies the hint that `key` was written on a fallback node: drops its entry or, for a tag version, replaces it with
    * a new version. A value that was written here after the hint's `time` stays. `renewsVersions` says that the client
-   * renews tag versions, so the new version may expire. Returns whether an entry was dropped.
+   * extends the lifetime of tag versions, so the new version may expire, unless it is an adapter's generation, whose
+   * lifetime nobody extends. Returns whether an entry was dropped.
    */
   #invalidate(key: string, time: number | undefined, renewsVersions: boolean, now: number): boolean {
     const { dialect, entries, fences, versions, writes } = this.node
@@ -270,35 +272,35 @@ export class Handoff {
     }
     fences.written(key)
     fences.tagLosses.written(key)
-    const ends = renewsVersions && isTagVersion(key) && !isGeneration(key)
+    const expires = renewsVersions && isTagVersion(key) && !isGeneration(key)
     // COMPAT(0.2.0, data): Entries of that release would be valid again once the new version expires, unless it counts
     // as lost.
-    if (ends) fences.tagLosses.lost(key, now)
+    if (expires) fences.tagLosses.lost(key, now)
     const write: Write = isTagVersion(key)
-      ? nextVersion(dialect, entries, key, now, ends ? now + versionLife : Infinity)
+      ? nextVersion(dialect, entries, key, now, expires ? now + versionLifetime : Infinity)
       : { _tag: "Delete", key }
     const isSpared = this.#isWrittenAfter(key, time, now)
     const isDone = !isSpared && entries.apply(write, now)
     if (!isSpared) this.quarantine?.verify(key)
     writes.written(key, now)
-    versions.end(key, key, now, (key) => entries.apply({ _tag: "Delete", key }, now))
+    versions.removeVersionOf(key, key, now, (key) => entries.apply({ _tag: "Delete", key }, now))
     return isDone && write._tag === "Delete"
   }
 
   /** Drops the entries whose keys are in a fallback node's filter, or all entries if the filter cannot be used. */
   #invalidateMatching(filter: KeyFilter | undefined, now: number): void {
     const { entries, fences, onDrop, writes } = this.node
-    if (filter === undefined || this.#filters === maxFilters) {
+    if (filter === undefined || this.#filtersInUse === maxFilters) {
       this.#invalidateAll(now)
       return
     }
     fences.unlistedWritten()
     writes.allWritten()
-    this.#filters++
+    this.#filtersInUse++
     entries.removeWhere(
       (key) => fitsFilter(key) && (filter.mayHave(key) || filter.mayHave(KeyVersion.ownerOf(key))),
       (removed) => {
-        this.#filters--
+        this.#filtersInUse--
         onDrop("written_while_away", removed)
       }
     )
@@ -314,7 +316,7 @@ export class Handoff {
     const copies: Array<Write> = []
     let bytes = 0
     for (const key of this.quarantine?.verified ?? []) {
-      const entry = this.node.entries.use(key, now, true)
+      const entry = this.node.entries.use(key, now, /* isPeek */ true)
       if (entry === undefined) continue
       bytes += entry.value.length
       if (bytes > maxRescuedBytes) break

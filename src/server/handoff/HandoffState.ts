@@ -67,12 +67,12 @@ export const maxPeers = 10_000
  */
 const isAfter = (time: number, other: number): boolean => time > other + 0.001
 
-const nobody: Awaited = new Map()
+const noPeers: Awaited = new Map()
 
 /** The state of a node on its first run. No client can have written its keys elsewhere, so it needs no handoff. */
 export const initial: HandoffState = { _tag: "Serving", settledAt: -Infinity }
 
-export const awaitedOf = (self: HandoffState): Awaited => (self._tag === "Serving" ? nobody : self.awaited)
+export const awaitedOf = (self: HandoffState): Awaited => (self._tag === "Serving" ? noPeers : self.awaited)
 
 const leftAtOf = (self: HandoffState): number | undefined => (self._tag === "Returning" ? self.leftAt : undefined)
 
@@ -117,7 +117,7 @@ const awaiting = (self: HandoffState, awaited: Awaited): HandoffState => {
 }
 
 /** The state after the node has dropped every entry that may be outdated. It then waits for no peer's hints. */
-export const dropped = (self: HandoffState): HandoffState => awaiting(self, nobody)
+export const dropped = (self: HandoffState): HandoffState => awaiting(self, noPeers)
 
 /**
  * The transition when a client reports on peers whose hints the node awaits. The wait ends for those that have
@@ -127,6 +127,7 @@ export const dropped = (self: HandoffState): HandoffState => awaiting(self, nobo
 export const reported = (self: HandoffState, peers: ReadonlyArray<PeerReport>): Transition => {
   const awaited = new Map(awaitedOf(self))
   if (awaited.size === 0) return { state: self, actions: [] }
+  // A peer that is not awaited matches neither of these two tests.
   if (peers.some(({ at, isReached, node }) => isReached && isAfter(at, awaited.get(node) ?? Infinity))) {
     return { state: dropped(self), actions: ["DropHiddenEntries"] }
   }
@@ -155,11 +156,12 @@ export const settled = (
   const leftAt = leftAtOf(self)
   const since = Math.min(lostAt ?? now, leftAt ?? now)
   // If a peer's hints begin after this node left, the peer may have served its keys and forgotten what was written.
-  if (reached.some(({ at }) => isAfter(at, since))) return serve(nobody, "DropAllEntries")
+  if (reached.some(({ at }) => isAfter(at, since))) return serve(noPeers, "DropAllEntries")
 
   const awaited = new Map(awaitedOf(earlier.state))
   const missing = peers.filter(({ at, isReached }) => !isReached && isAfter(at, since))
+  // Without a known time of leaving, as after an empty start or a short pause, the node awaits no further peer.
   if (missing.length === 0 || (lostAt ?? leftAt) === undefined) return serve(awaited)
   for (const { node } of missing) awaited.set(node, Math.min(awaited.get(node) ?? since, since))
-  return awaited.size > maxPeers ? serve(nobody, "DropAllEntries") : serve(awaited, "HideEntries")
+  return awaited.size > maxPeers ? serve(noPeers, "DropAllEntries") : serve(awaited, "HideEntries")
 }

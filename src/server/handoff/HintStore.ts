@@ -10,11 +10,11 @@ import { maxOwners } from "./FallbackTerms.ts"
 import { maxCharacters, sizeOf, WrittenKeys } from "./WrittenKeys.ts"
 
 /**
- * The most characters that the hints of all owners may take together. It is checked each time that `checkedAfter`
+ * The most characters that the hints of all owners may take together. It is checked each time that `checkInterval`
  * characters have been added.
  */
-const maxOfAll = 1.5 * maxCharacters
-const checkedAfter = maxCharacters / 8
+const maxTotalCharacters = 1.5 * maxCharacters
+const checkInterval = maxCharacters / 8
 
 /**
  * How many milliseconds a client has to deliver hints of this size to their owner, before another client may lease
@@ -43,28 +43,29 @@ export type SavedHints = ReadonlyArray<readonly [owner: string, keys: ReadonlyAr
 export class HintStore {
   readonly #byOwner = new Lru<string, OwnersHints>(maxOwners)
   /** The owners with unconfirmed hints, in the order in which clients are reminded of them. */
-  readonly #owed = new Set<string>()
+  readonly #unconfirmed = new Set<string>()
   #remindAt = 0
   #lastId = 0
-  #unchecked = 0
+  #addedSinceCheck = 0
 
   /**
    * Records that a key was written for an owner, by `time` of the monotonic clock. Without a key, all keys of the owner
    * count as written.
    */
   add(owner: string, key: string | undefined, now: number, time: number): void {
-    if (this.#owed.size === 0) this.#remindAt = now + reminderInterval
-    if (!this.#owed.has(owner) && this.#owed.size < maxOwners) this.#owed.add(structuredClone(owner))
-    const { pending } = this.#of(owner)
+    if (this.#unconfirmed.size === 0) this.#remindAt = now + reminderInterval
+    if (!this.#unconfirmed.has(owner) && this.#unconfirmed.size < maxOwners)
+      this.#unconfirmed.add(structuredClone(owner))
+    const { pending } = this.#hintsOf(owner)
     if (key === undefined) pending.addEveryKey()
     else pending.add(key, time)
-    this.#unchecked += sizeOf(key ?? "")
-    if (this.#unchecked > checkedAfter) this.#makeRoom()
+    this.#addedSinceCheck += sizeOf(key ?? "")
+    if (this.#addedSinceCheck > checkInterval) this.#makeRoom()
   }
 
   /** Leases an owner's hints to a client. It returns undefined while another client holds the lease. */
   lease(owner: string, now: number): Lease | undefined {
-    const hints = this.#of(owner)
+    const hints = this.#hintsOf(owner)
     const { leased, pending: keys } = hints
     if (leased !== undefined && now < leased.until) return undefined
     // The earlier client may only be slow. If nothing was written since, the id stays, so that its confirmation counts.
@@ -77,30 +78,30 @@ export class HintStore {
 
   /** Forgets the hints of the lease with this id, because the owner has received them. */
   confirm(owner: string, id: number): void {
-    const hints = this.#of(owner)
+    const hints = this.#hintsOf(owner)
     if (hints.leased?.id !== id) return
     hints.leased = undefined
-    if (hints.pending.isEmpty) this.#owed.delete(owner)
+    if (hints.pending.isEmpty) this.#unconfirmed.delete(owner)
   }
 
   /** Returns an owner with unconfirmed hints, if it is time to remind a client. The owners take turns. */
   takeReminder(now: number): string | undefined {
-    if (this.#owed.size === 0 || now < this.#remindAt) return undefined
-    this.#remindAt = now + reminderInterval / Math.min(this.#owed.size, 10)
-    const [owner = ""] = this.#owed
-    this.#owed.delete(owner)
-    this.#owed.add(owner)
+    if (this.#unconfirmed.size === 0 || now < this.#remindAt) return undefined
+    this.#remindAt = now + reminderInterval / Math.min(this.#unconfirmed.size, 10)
+    const [owner = ""] = this.#unconfirmed
+    this.#unconfirmed.delete(owner)
+    this.#unconfirmed.add(owner)
     return owner
   }
 
-  /** Lists up to `most` owners that have unconfirmed hints. */
-  owners(most: number): ReadonlyArray<string> {
-    return this.#owed.size === 0 ? [] : Array.from(Iterable.take(this.#owed, most))
+  /** Lists up to `limit` owners that have unconfirmed hints. */
+  owners(limit: number): ReadonlyArray<string> {
+    return this.#unconfirmed.size === 0 ? [] : Array.from(Iterable.take(this.#unconfirmed, limit))
   }
 
   get saved(): SavedHints {
-    return Array.from(this.#owed, (owner) => {
-      const lists = listsOf(this.#of(owner))
+    return Array.from(this.#unconfirmed, (owner) => {
+      const lists = listsOf(this.#hintsOf(owner))
       const isListed = lists.every(({ filter, listed }) => listed !== null && filter === undefined)
       return [owner, isListed ? lists.flatMap(({ listed }) => [...(listed?.keys() ?? [])]) : null]
     })
@@ -116,9 +117,9 @@ export class HintStore {
    * lists are replaced by "all keys", the oldest first.
    */
   #makeRoom(): void {
-    this.#unchecked = 0
+    this.#addedSinceCheck = 0
     const lists = [...this.#byOwner].flatMap(([, hints]) => listsOf(hints))
-    let excess = lists.reduce((sum, { size }) => sum + size, -maxOfAll)
+    let excess = lists.reduce((sum, { size }) => sum + size, -maxTotalCharacters)
     for (const shrink of ["compact", "addEveryKey"] as const) {
       for (const keys of lists) {
         if (excess <= 0) return
@@ -129,8 +130,8 @@ export class HintStore {
     }
   }
 
-  #of(named: string): OwnersHints {
-    const owner = named.slice(0, maxAddressLength)
+  #hintsOf(rawAddress: string): OwnersHints {
+    const owner = rawAddress.slice(0, maxAddressLength)
     let hints = this.#byOwner.use(owner)
     if (hints === undefined) {
       hints = { pending: new WrittenKeys(), leased: undefined }

@@ -36,7 +36,6 @@ export class KeyFilter {
     this.bytes = bytes
   }
 
-  /** The filter that {@link encode} has written; undefined for anything else. */
   static decode(text: unknown): KeyFilter | undefined {
     const bytes = typeof text === "string" ? fromBase64(text) : undefined
     return bytes?.length === filterBytes ? new KeyFilter(bytes) : undefined

@@ -16,7 +16,7 @@ const maxCharacters = 4 * 1024 * 1024
  * How long a quarantine must have lasted, in milliseconds, before the node ends it and drops the hidden entries because
  * more keys were written than it can remember.
  */
-const longestShortage = 600_000
+const maxTimeWhenFull = 600_000
 
 /**
  * How often the node asks a client to contact the peers whose hints are missing, in milliseconds. The interval grows
@@ -68,10 +68,10 @@ export class Quarantine {
 
   /**
    * Whether the node should drop the hidden entries and end the quarantine: the verified keys have exceeded their
-   * limits, and the quarantine has lasted longer than `longestShortage`.
+   * limits, and the quarantine has lasted longer than `maxTimeWhenFull`.
    */
   isOverdue(now: number): boolean {
-    return this.#isFull && now - this.since > longestShortage
+    return this.#isFull && now - this.since > maxTimeWhenFull
   }
 
   /** Whether it is time to ask a client to try the awaited peers. */

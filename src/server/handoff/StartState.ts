@@ -15,7 +15,7 @@ export interface Past {
   readonly hints?: SavedHints | undefined
   /** The node's hints are complete from this time on. */
   readonly hintsSince: number
-  /** The time since which the node has lost no tag version. */
+  /** The time since which the node has lost no tag version, the small entry that records a tag's expiry. */
   readonly since: number
   /**
    * COMPAT(0.2.0, data): The random name with which the node's tag epochs begin (see `Epochs`). It is undefined if a

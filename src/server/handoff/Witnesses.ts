@@ -13,9 +13,9 @@ export interface Link {
 }
 
 /** For so many milliseconds after its last request in the owner's place, a connection counts. */
-const lease = 30_000
+const maxIdleTime = 30_000
 
-/** One witness is enough, so few are kept. When they leave, the heartbeats of other clients fill their places. */
+/** One witness is enough, so few are kept. When they leave, other clients follow, since idle ones send reads too. */
 const maxLinks = 16
 
 export class Witnesses {
@@ -33,6 +33,7 @@ export class Witnesses {
   }
 
   #prune(now: number): void {
-    for (const [link, usedAt] of this.#usedAt) if (link.destroyed || now - usedAt > lease) this.#usedAt.delete(link)
+    for (const [link, usedAt] of this.#usedAt)
+      if (link.destroyed || now - usedAt > maxIdleTime) this.#usedAt.delete(link)
   }
 }

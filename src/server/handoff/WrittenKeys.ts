@@ -7,7 +7,6 @@ import { isTagVersion } from "../node/StoredTagVersions.ts"
 import { fallbackPrefix } from "./FallbackTerms.ts"
 import { filterBytes, KeyFilter } from "./KeyFilter.ts"
 
-/** The limits of the list. */
 const maxKeys = 100_000
 export const maxCharacters = 4 * 1024 * 1024
 

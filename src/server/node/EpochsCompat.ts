@@ -59,7 +59,6 @@ export class Epochs {
     this.#losses[group] = (this.#losses[group] ?? 0) + 1
   }
 
-  /** Gives a new epoch to all tags. */
   renew(): void {
     this.#name = randomName()
     this.#losses = undefined

@@ -3,7 +3,10 @@
  * with a miss, and that the client sends back with the value that it has loaded. If the key was written in between,
  * that value may be outdated, and the fence is said to be broken.
  *
- * A fence also tells since when the node has lost no **tag version**, the small entry that records a tag's expiry.
+ * The node numbers its writes, and a fence holds the number of the last one: `1700000000000-9f0c11aa-42` is broken by
+ * any write of its key from number 43 on. The middle part names this run of the node, so that a restart breaks all
+ * fences. The first part tells since when the node has lost no **tag version**, the small entry that records a tag's
+ * expiry.
  */
 import { isWatch } from "../../core/model/Fence.ts"
 import { KeyHash, utf8Of } from "./KeyHash.ts"
@@ -25,7 +28,6 @@ export interface WriteLog {
   /** Records that a key was written. The key is the first `length` bytes of `key`. */
   readonly written: (key: Uint8Array, length: number) => void
   readonly allWritten: () => void
-  /** A tag version was written or lost. */
   readonly tagVersionChanged: () => void
   /** Records that the node has taken a write in the place of another node, which has yet to learn of it. */
   readonly hinted: () => void
@@ -34,7 +36,7 @@ export interface WriteLog {
 }
 
 export class Fences {
-  readonly log: (WriteLog | undefined) | undefined
+  readonly log: WriteLog | undefined
   readonly tagLosses: TagLosses
   /** The replies that retried writes get again. The members of a raft cluster share them, as they do their fences. */
   readonly receipts = new Receipts<NodeReply>()
@@ -55,12 +57,9 @@ export class Fences {
     this.tagLosses = new TagLosses(this.#hash, { since, epoch }, () => log?.tagVersionChanged())
   }
 
-  /**
-   * Makes a fence for a load that begins at this moment: `<TagLosses.since>-<run>-<number of the last write>`. `since`
-   * and `place`, the stored key of a tag version, are passed to `TagLosses.since`.
-   */
-  next(since?: number, place?: string): string {
-    return `${this.tagLosses.since(since, place)}-${this.#run}-${this.#history.count}`
+  /** Makes a fence for a load that begins now. `since` and `storedKey` are the arguments of `TagLosses.since`. */
+  next(since?: number, storedKey?: string): string {
+    return `${this.tagLosses.since(since, storedKey)}-${this.#run}-${this.#history.count}`
   }
 
   /** Tells the time before each request, for {@link at}. */
@@ -73,7 +72,6 @@ export class Fences {
     return `0-${this.#run}-${this.#times.countAt(time)}`
   }
 
-  /** Whether any key has been written after a past time. */
   hasWritesSince(time: number): boolean {
     return this.#times.countAt(time) !== this.#history.count
   }
@@ -81,7 +79,8 @@ export class Fences {
   /**
    * Breaks the fences of a key, because it was written or deleted. Storing a loaded value does not count as a write. A
    * **watch** is a fence that only a `put` or an `add` of a value without a fence breaks. Any other write
-   * `sparesWatches`, and is recorded under another hash.
+   * `sparesWatches`, and is recorded under the key's hash with its lowest bit flipped, which `holds` does not look up
+   * for a watch.
    */
   written(key: string, sparesWatches = false): void {
     const { bytes, length } = utf8Of(key)

@@ -1,4 +1,4 @@
-/** The error documents of the real servers: the errors of Go's `encoding/json` for a request that it cannot decode. */
+/** Imitates the error documents that GhostDB's Go servers send if `encoding/json` cannot decode a request. */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
 import { goString } from "./GoJson.ts"

@@ -6,7 +6,6 @@
 
 const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
 
-/** A string as Go writes it. */
 export const goString = (text: string): string =>
   JSON.stringify(text.toWellFormed()).replace(/[<>&\u2028\u2029]/g, escaped)
 

@@ -39,8 +39,8 @@ const replacementCharacter = encoder.encode("\\ufffd")
 /** The deepest nesting of arrays and objects that Go's decoder accepts. */
 const maxDepth = 10_000
 
-/** Members are found on this many levels: the request's own, and those of its `Gobj`. */
-const namedLevels = 2
+/** Members are found on this many levels, which reach the key in a request such as `{"Gobj":{"Key":"a"}}`. */
+const recordedLevels = 2
 
 /** Each member that is found gets a row of four numbers in the table `rows`. These are the indexes of its columns. */
 const parent = 0
@@ -82,7 +82,7 @@ const codeUnitAt = (text: Uint8Array, at: number): number => {
 }
 
 /** Whether the string that begins at that position spells the name, with escapes or without. */
-const spells = (text: Uint8Array, from: number, name: Uint8Array): boolean => {
+const equalsName = (text: Uint8Array, from: number, name: Uint8Array): boolean => {
   let at = from + 1
   for (let i = 0; i < name.length; i++) {
     if (text[at] === name[i]) at++
@@ -95,11 +95,8 @@ const spells = (text: Uint8Array, from: number, name: Uint8Array): boolean => {
 /** Prepares a name of ASCII letters for {@link JsonDocument.member}. */
 export const nameOf = (name: string): Uint8Array => encoder.encode(name)
 
-/**
- * Identifies a member of the document, or a member of such a member, by its row in the table `rows`. 0 is the document
- * itself.
- */
-export type Place = number
+/** Identifies a member of the document, or a member of such a member, by its index in `rows`. 0 is the document. */
+export type Member = number
 
 /**
  * A reusable reader of one JSON document at a time. The bytes that its methods return are valid until the next document
@@ -115,7 +112,7 @@ export class JsonDocument {
   /** The closing bytes of the arrays and objects that have not ended, by their level. */
   private readonly closing = new Uint8Array(maxDepth + 1)
   /** For each of the two outer levels, the row of the member that is being read. Level 0 is the document. */
-  private readonly current = new Int32Array(namedLevels + 1)
+  private readonly current = new Int32Array(recordedLevels + 1)
   private rows = new Int32Array(columns * usualRows)
   private rowCount = 0
 
@@ -134,7 +131,7 @@ export class JsonDocument {
       const byte = text[at]!
       // The fast path `afterPlain` is tried only on the outermost values inside which no members need to be recorded.
       // So no byte is read more than twice, even if it gives up.
-      const isWhole = depth === namedLevels || (depth < namedLevels && byte === quote)
+      const isWhole = depth === recordedLevels || (depth < recordedLevels && byte === quote)
       const end = isWhole ? afterPlain(view, at, this) : givenUp
       if (end !== givenUp) at = end
       else if (byte === openBrace || byte === openBracket) {
@@ -148,7 +145,7 @@ export class JsonDocument {
       } else at = byte === quote ? this.afterString(text, at) : this.afterLiteral(text, at)
       if (at === invalid) return "not JSON"
       for (; ; depth--, at++) {
-        if (this.isNamed(depth)) this.rows[columns * this.current[depth]! + valueEnd] = at
+        if (this.isRecorded(depth)) this.rows[columns * this.current[depth]! + valueEnd] = at
         at = afterBlanks(text, at)
         if (depth === 0) return at === text.length ? undefined : "not JSON"
         if (text[at] !== closing[depth]) break
@@ -159,29 +156,28 @@ export class JsonDocument {
   }
 
   /** Finds the last member with this name in the object `of`. Returns 0 if there is none. */
-  member(of: Place, name: Uint8Array): Place {
+  member(of: Member, name: Uint8Array): Member {
     let row = this.rowCount - 1
-    while (row > 0 && !(this.cell(row, parent) === of && spells(this.text, this.cell(row, nameStart), name))) row--
+    while (row > 0 && !(this.cell(row, parent) === of && equalsName(this.text, this.cell(row, nameStart), name))) row--
     return row
   }
 
-  isObject(place: Place): boolean {
-    return this.text[this.cell(place, valueStart)] === openBrace
+  isObject(member: Member): boolean {
+    return this.text[this.cell(member, valueStart)] === openBrace
   }
 
-  isString(place: Place): boolean {
-    return this.text[this.cell(place, valueStart)] === quote
+  isString(member: Member): boolean {
+    return this.text[this.cell(member, valueStart)] === quote
   }
 
-  /** A value's text. */
-  json(place: Place): Uint8Array {
-    return this.text.subarray(this.cell(place, valueStart), this.cell(place, valueEnd))
+  json(member: Member): Uint8Array {
+    return this.text.subarray(this.cell(member, valueStart), this.cell(member, valueEnd))
   }
 
   /** Parses a string, number, boolean or null. Returns undefined for an array or object. */
-  simple(place: Place): string | number | boolean | null | undefined {
-    const first = this.text[this.cell(place, valueStart)]
-    return first === openBrace || first === openBracket ? undefined : JSON.parse(decoder.decode(this.json(place)))
+  primitive(member: Member): string | number | boolean | null | undefined {
+    const first = this.text[this.cell(member, valueStart)]
+    return first === openBrace || first === openBracket ? undefined : JSON.parse(decoder.decode(this.json(member)))
   }
 
   private load(json: JsonText): Uint8Array {
@@ -196,7 +192,7 @@ export class JsonDocument {
     return this.text
   }
 
-  private cell(row: Place, column: number): number {
+  private cell(row: Member, column: number): number {
     return this.rows[columns * row + column]!
   }
 
@@ -204,9 +200,9 @@ export class JsonDocument {
    * Whether the value being read at this depth is recorded in `rows`. That holds for the document, its members, and
    * their members.
    */
-  private isNamed(depth: number): boolean {
+  private isRecorded(depth: number): boolean {
     const { closing } = this
-    return depth <= namedLevels && (depth === 0 || (closing[1] === closeBrace && closing[depth] === closeBrace))
+    return depth <= recordedLevels && (depth === 0 || (closing[1] === closeBrace && closing[depth] === closeBrace))
   }
 
   private addRow(depth: number, name: number, value: number): void {
@@ -231,7 +227,7 @@ export class JsonDocument {
     at = afterBlanks(text, at)
     if (text[at] !== colon) return invalid
     at = afterBlanks(text, at + 1)
-    if (this.isNamed(depth)) this.addRow(depth, from, at)
+    if (this.isRecorded(depth)) this.addRow(depth, from, at)
     return at
   }
 

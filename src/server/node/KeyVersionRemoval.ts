@@ -21,14 +21,14 @@ export class KeyVersions {
     this.#writes = writes
   }
 
-  asked(key: string): void {
+  noteRead(key: string): void {
     this.#areUsed ||= KeyVersion.is(key)
   }
 
-  /** `place` is the key under which the node stores `key`. `remove` says whether it has found an entry. */
-  end(key: string, place: string, now: number, remove: (place: string) => boolean): void {
+  /** Removes the version of `key`, which the node stores as `storedKey`. `remove` says whether it found an entry. */
+  removeVersionOf(key: string, storedKey: string, now: number, remove: (storedKey: string) => boolean): void {
     if (isTagVersion(key) || KeyVersion.is(key)) return
-    const version = KeyVersion.of(place)
+    const version = KeyVersion.of(storedKey)
     if (!remove(version) && !this.#areUsed) return
     this.#fences.written(version)
     this.#writes.written(KeyVersion.of(key), now)

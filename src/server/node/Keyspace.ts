@@ -7,7 +7,6 @@ import type { NodeMemory } from "../../core/model/NodeMemory.ts"
 import type { JsonText } from "../../core/model/Wire.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 
-/** A value as a node stores it. */
 export interface NodeEntry {
   /** The value's JSON text. A long one is UTF-8 bytes, which lie outside the JavaScript heap. */
   readonly value: JsonText
@@ -31,7 +30,6 @@ export interface Origin {
   readonly isSuccessor?: boolean
 }
 
-/** A change of the entries. */
 export type Write =
   | ({ readonly _tag: "Put" | "Add"; readonly key: string; readonly entry: NodeEntry } & Origin)
   | { readonly _tag: "Delete"; readonly key: string }
@@ -39,13 +37,13 @@ export type Write =
 
 /** The entries of one node; mutable. Every operation takes the current time, in milliseconds since the epoch. */
 export interface Keyspace {
-  /** Is called with each evicted entry whose key begins with U+0001, as this package's own keys do. */
+  /** Is called with each evicted entry whose key begins with U+0001, the mark of this package's internal keys. */
   onEvict?: ((key: string, value: JsonText) => void) | undefined
   /**
-   * The entry of a key, which becomes the most recently used. With `isBeforeWrite`, the lookup need not count as a use.
-   * Without it, the entry may lack its `writtenAt`.
+   * The entry of a key, which becomes the most recently used. With `isPeek`, which is for a lookup before a write, it
+   * need not count as a use. Without `isPeek`, the entry may lack its `writtenAt`.
    */
-  readonly use: (key: string, now: number, isBeforeWrite?: boolean) => NodeEntry | undefined
+  readonly use: (key: string, now: number, isPeek?: boolean) => NodeEntry | undefined
   /**
    * Whether the write took effect. An `Add` of an existing key and a `Delete` of a missing one do not, and neither does
    * a `Put` or `Add` of an entry that is larger than all the memory: the old entry of that key is dropped.
@@ -79,7 +77,7 @@ const stateKey = /^\u0001(?:prefix|lock|RateLimiter|\w+-generation):/
 
 /**
  * Whether a key holds this package's internal state, such as a lock. No loader can recreate such an entry, so it never
- * counts as a loaded value, even if it was stored conditionally, as those are.
+ * counts as a loaded value, even if it was stored conditionally, as loaded values are.
  */
 export const isState = (key: string): boolean => key.charCodeAt(0) === 1 && stateKey.test(key)
 
@@ -90,7 +88,6 @@ const overhead = 128
 export const bytesOf = (key: string, { value }: NodeEntry): number =>
   overhead + 2 * key.length + (typeof value === "string" ? 2 * value.length : value.length)
 
-/** A node without entries. */
 export const make = (limits: Limits): Keyspace => new HeapKeyspace(limits)
 
 class HeapKeyspace implements Keyspace {

@@ -23,7 +23,7 @@ export interface NodeMetricsOptions {
   readonly interval: number
   /** How many of the latest rows of each kind are kept. */
   readonly history: number
-  /** Leaves at 0 what the real servers fail to record. */
+  /** Leaves at 0 what GhostDB's Go servers fail to record. */
   readonly emulateQuirks: boolean
   /** The time of the start, in milliseconds since the epoch. */
   readonly now: number
@@ -31,11 +31,10 @@ export interface NodeMetricsOptions {
 
 /** The counters and rows of one node; mutable. */
 export interface NodeMetrics {
-  /** A copy of the counters. */
   readonly commandCounts: () => CommandCounts
   readonly outcomeCounts: () => OutcomeCounts
   readonly count: (command: NodeCommand | undefined) => void
-  /** Takes the count of a request back. */
+  /** Undoes `count`, for a request that must not show in the metrics. */
   readonly discount: (command: NodeCommand) => void
   readonly record: (outcome: CommandOutcome) => void
   /**
@@ -74,8 +73,6 @@ export interface MemoryUsage {
   readonly rss: number
   readonly heapTotal: number
   readonly heapUsed: number
-  readonly external: number
-  readonly arrayBuffers: number
 }
 
 /**
@@ -144,7 +141,7 @@ const applicationRow =
 /** Go writes a list that nothing was ever added to as `null`. */
 const rowsText = (rows: ReadonlyArray<string>): string => (rows.length === 0 ? "null" : `[${rows.join(",")}]`)
 
-/** Zero counters and no rows; the first row is due one interval from now. */
+/** The first row is due one interval after `now`. */
 export const make = ({ emulateQuirks, history, interval, now }: NodeMetricsOptions): NodeMetrics => {
   let counts = zeroCounts()
   let outcomes = zeroOutcomes()

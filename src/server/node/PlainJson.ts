@@ -27,7 +27,7 @@ const trueWord = 0x65757274
 const falseWord = 0x736c6166
 const nullWord = 0x6c6c756e
 
-const mostLevels = 30
+const maxLevels = 30
 
 /** A number that has no more digits than this, and no positive exponent, fits a float. */
 export const safeDigits = 308
@@ -119,7 +119,7 @@ export const afterPlain = (text: DataView, from: number, count: { parts: number 
     else if (byte === openBrace || byte === openBracket) {
       // In ASCII, each closing bracket comes two after its opening one.
       if (text.getUint8(++at) !== byte + 2) {
-        if (++depth > mostLevels) return givenUp
+        if (++depth > maxLevels) return givenUp
         objects = (objects << 1) | (byte === openBrace ? 1 : 0)
         continue
       }

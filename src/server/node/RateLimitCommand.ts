@@ -1,6 +1,11 @@
 /**
- * The command `count`, by which a node takes tokens from a rate limit in one step. The limit's state is an ordinary
- * entry. It also holds the last reply to each sender, so that a retried request takes no tokens twice.
+ * The command `count`, by which a node takes tokens from a rate limit in one step. The limit's state, its count, is an
+ * ordinary entry, with a `number` that grows at each change. Clients may also count by themselves in that entry. They
+ * write odd numbers and the node writes even ones, so that each can go on from the other's count.
+ *
+ * The entry also holds a **receipt** for each sender: the reply to its last request that changed the count. A retried
+ * request gets that reply again, and takes no more tokens. If there are many senders, the receipts of further ones get
+ * entries of their own, and a marker with the sender's name `elsewhere` says until when there may be such entries.
  */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
@@ -12,21 +17,13 @@ import type { JsonText } from "../../core/model/Wire.ts"
 import type { Write } from "./Keyspace.ts"
 import { type NodeReply, ok } from "./ServerDialect.ts"
 
-/**
- * The stored reply to a sender's last request that changed the count. A repeated request gets this reply again, and
- * takes no more tokens.
- */
 type Receipt = readonly [sender: string, serial: number, keptUntil: number, reply: string]
 
 const isReceipt = (u: unknown): u is Receipt =>
   Array.isArray(u) && u.map((member) => typeof member).join() === "string,number,number,string"
 
-/**
- * The most receipts (saved replies for repeated requests) that a rate-limit counter keeps in its own entry. Each
- * further sender's receipt gets a separate entry, so that the counter stays small. Redis has a lower limit, because its
- * scripts parse receipts more slowly.
- */
-const fewOnNodes = 16
+/** The most receipts in a count's own entry. Redis has a lower limit, since its scripts parse them more slowly. */
+const defaultMaxReceipts = 16
 
 /**
  * The greatest length of a request or a stored count that is parsed. Parsing a large value would take many times its
@@ -68,42 +65,44 @@ export const count = (
   key: string,
   read: (key: string) => JsonText | undefined,
   now: number,
-  fewReceipts = fewOnNodes
+  maxReceipts = defaultMaxReceipts
 ): { readonly reply: string; readonly writes?: ReadonlyArray<Write> } => {
   const document = documentOf(dialect, read(key))
   const stored = RateCount.isVersion(document) ? document : undefined
-  const isOwn = stored !== undefined && stored.number % 2 === 0
-  if (stored !== undefined && !isOwn && inherited === undefined) {
+  const isByNode = stored !== undefined && stored.number % 2 === 0
+  // Clients have written this count. The sender must repeat its request with their latest count, as `inherited`.
+  if (stored !== undefined && !isByNode && inherited === undefined) {
     return { reply: valueOf(dialect, JSON.stringify({ now, isForeign: true })) }
   }
   const receipts =
-    isOwn && "receipts" in stored && Array.isArray(stored.receipts) ? stored.receipts.filter(isReceipt) : []
+    isByNode && "receipts" in stored && Array.isArray(stored.receipts) ? stored.receipts.filter(isReceipt) : []
   const receiptKey = `${key}:${sender}:receipt`
-  const pointer = receipts.find((receipt) => receipt[0] === elsewhere && receipt[2] > now)
-  const apart = pointer && documentOf(dialect, read(receiptKey))
-  const repeated = (isReceipt(apart) ? [...receipts, apart] : receipts).find(
+  const marker = receipts.find((receipt) => receipt[0] === elsewhere && receipt[2] > now)
+  const separateReceipt = marker && documentOf(dialect, read(receiptKey))
+  const repeated = (isReceipt(separateReceipt) ? [...receipts, separateReceipt] : receipts).find(
     (receipt) => receipt[0] === sender && receipt[1] >= serial
   )
   if (repeated !== undefined) return { reply: valueOf(dialect, repeated[3]) }
 
-  const last = !isOwn && inherited !== undefined && inherited.number >= (stored?.number ?? 0) ? inherited : stored
+  const last = !isByNode && inherited !== undefined && inherited.number >= (stored?.number ?? 0) ? inherited : stored
+  // A count from the future was made by a wrong clock, and would refill no token until then.
   const found =
     last !== undefined && last.count.at > now + maxLead
       ? RateCount.shifted(last.count, now - last.count.at)
       : last?.count
   const reply = JSON.stringify({ now, count: found })
   const next = RateCount.after(takes, found, now)
-  if (next === undefined || (isOwn && next === stored.count)) return { reply: valueOf(dialect, reply) }
+  if (next === undefined || (isByNode && next === stored.count)) return { reply: valueOf(dialect, reply) }
 
-  const others = receipts.filter((receipt) => receipt !== pointer && receipt[0] !== sender && receipt[2] > now)
+  const others = receipts.filter((receipt) => receipt !== marker && receipt[0] !== sender && receipt[2] > now)
   const receipt: Receipt = [sender, serial, now + retriedFor, reply]
-  const isCrowded = pointer !== undefined || others.length >= fewReceipts
+  const isCrowded = marker !== undefined || others.length >= maxReceipts
   const version = {
     id: `${sender}-${serial}`,
     first: onServer,
     number: 2 * Math.floor((last?.number ?? 0) / 2) + 2,
     count: next,
-    receipts: [...others, isCrowded ? [elsewhere, 0, Math.max(pointer?.[2] ?? 0, receipt[2]), ""] : receipt]
+    receipts: [...others, isCrowded ? [elsewhere, 0, Math.max(marker?.[2] ?? 0, receipt[2]), ""] : receipt]
   }
   const put = (key: string, document: unknown, expiresAt: number): Write => ({
     _tag: "Put",

@@ -1,10 +1,10 @@
 /**
  * The command `writes`, a long poll by which near caches learn which keys any client has written. `near/NodeWrites.ts`
  * is the client's side. A request names the position up to which its client has read the list of written keys, and
- * waits until the list grows.
+ * waits until the list grows. For example, `{"After":"ID 120"}` gets `{"Next":"ID 130","Keys":["user:7"],…}`.
  *
  * All clients share one list of a fixed size, which exists only while some client polls. A client whose position has
- * already been dropped from the list is told that all keys were written.
+ * already been dropped from the list gets `"Keys":null`, which says that all keys were written.
  */
 import * as Effect from "effect/Effect"
 import { stringOf } from "../../core/model/JsonCodec.ts"
@@ -31,13 +31,13 @@ const replySize = 48 * 1024
  */
 const maxKeyLength = replySize / 3
 
-const question = /^\{"Writes":null(?:,"After":"[^"]*")?\}$/
+const writesPing = /^\{"Writes":null(?:,"After":"[^"]*")?\}$/
 
 /**
  * Whether a ping asks for the list of writes. It is answered like `writes`, but at once. Servers without such a list
  * answer it like any other ping.
  */
-export const isQuestion = (body: JsonText): boolean => body.length < 100 && question.test(stringOf(body))
+export const isWritesPing = (body: JsonText): boolean => body.length < 100 && writesPing.test(stringOf(body))
 
 const after = nameOf("After")
 
@@ -59,12 +59,12 @@ interface List {
 export class RecentWrites {
   #list: List | undefined
   #askedAt = 0
-  readonly #held = new Set<() => void>()
+  readonly #waiting = new Set<() => void>()
 
   written(key: string, now: number): void {
     const list = this.#list
     if (list === undefined) return
-    if (this.#held.size > 0) this.#askedAt = now
+    if (this.#waiting.size > 0) this.#askedAt = now
     if (now - this.#askedAt > keptFor) {
       this.#list = undefined
       return
@@ -84,6 +84,7 @@ export class RecentWrites {
     this.release()
   }
 
+  /** Empties the list and skips a position, so that no client's position is in the list any more. */
   allWritten(): void {
     if (this.#list === undefined) return
     this.#list.start += this.#list.length + 1
@@ -93,9 +94,9 @@ export class RecentWrites {
 
   /** Wakes the held requests, once the current request has been answered. */
   release(): void {
-    if (this.#held.size === 0) return
-    for (const wake of this.#held) queueMicrotask(wake)
-    this.#held.clear()
+    if (this.#waiting.size === 0) return
+    for (const wake of this.#waiting) queueMicrotask(wake)
+    this.#waiting.clear()
   }
 
   /**
@@ -104,11 +105,10 @@ export class RecentWrites {
    */
   hold(body: JsonText, wake: () => void): (() => void) | undefined {
     if (this.#list === undefined || offsetOf(this.#list, body) !== this.#list.length) return undefined
-    this.#held.add(wake)
-    return () => void this.#held.delete(wake)
+    this.#waiting.add(wake)
+    return () => void this.#waiting.delete(wake)
   }
 
-  /** {@link hold} as an effect. */
   news(body: JsonText): Effect.Effect<void> {
     return Effect.callback((resume) => {
       const stopWaiting = this.hold(body, () => resume(Effect.void))
@@ -116,7 +116,7 @@ export class RecentWrites {
     })
   }
 
-  /** Answers a request for `writes`. `owed` are the nodes that do not know yet what was written here in their place. */
+  /** Answers `writes`. `owed` lists the unreachable nodes whose keys were written here, and that do not know it yet. */
   handle(body: JsonText, now: number, owed: ReadonlyArray<string>): NodeReply {
     this.#askedAt = now
     this.#list ??= { id: crypto.randomUUID(), bytes: new Uint8Array(listSize), start: 0, length: 0, quiet: undefined }
@@ -128,7 +128,7 @@ export class RecentWrites {
     const to = hasMore ? bytes.lastIndexOf(newline, from + replySize) + 1 : length
     const keys = from === undefined ? "null" : `[${stringOf(bytes.subarray(from, Math.max(from, to - 2)))}]`
     const reply = ok(`{"Next":"${id} ${start + to}","More":${hasMore},"Owed":${JSON.stringify(owed)},"Keys":${keys}}\n`)
-    if (from === length && owed.length === 0 && typeof body === "string" && isQuestion(body))
+    if (from === length && owed.length === 0 && typeof body === "string" && isWritesPing(body))
       this.#list.quiet = { body, end, reply }
     return reply
   }
@@ -139,7 +139,7 @@ export class RecentWrites {
  * not the start of a line of this list.
  */
 const offsetOf = ({ bytes, id, length, start }: List, body: JsonText): number | undefined => {
-  const [named, place] = (problemOf(body) === undefined ? textOf(0, after) : undefined)?.split(" ", 2) ?? []
-  const offset = Number(place) - start
-  return named === id && (offset === 0 || (offset <= length && bytes[offset - 1] === newline)) ? offset : undefined
+  const [listId, position] = (problemOf(body) === undefined ? textOf(0, after) : undefined)?.split(" ", 2) ?? []
+  const offset = Number(position) - start
+  return listId === id && (offset === 0 || (offset <= length && bytes[offset - 1] === newline)) ? offset : undefined
 }

@@ -28,13 +28,14 @@ export class RingInUse {
 
   /**
    * Records which ring the current request announces, and returns the id of the ring in use. Returns undefined if the
-   * request has no valid `Ring`.
+   * request has no valid `Ring`. The id "" means none: a client that sends it only asks.
    */
   answer(now: number): string | undefined {
     const id = textOf(0, names.ring)
     if (!isIdOrEmpty(id)) return undefined
     if (now - this.#claimedAt >= idleTime) this.forget()
     if (id === "") return this.#id
+    // `Was` is the client's previous ring, so a client that has changed the ring in use replaces it at once.
     if (["", id, textOf(0, names.was)].includes(this.#id) || now - this.#contestedSince >= contestTime) {
       this.#id = id
       this.#claimedAt = now

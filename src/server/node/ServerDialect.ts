@@ -70,11 +70,11 @@ export interface NodeRequest {
   readonly value: JsonText
   /** Whole seconds; -1 is never. */
   readonly ttl: number
-  /** What is wrong with the request, in plain words. */
   readonly problem: string | undefined
   /**
-   * The fence that the client got with a miss, and sends back with the value that it has loaded. It is "" if the client
-   * supports fences but has none to send, and absent if the client does not support them.
+   * The token that the client got with a miss, and sends back with the value that it has loaded, so that the node can
+   * refuse that value if the key was written in between. It is "" if the client supports fences but has none to send,
+   * and absent if the client does not support them.
    */
   readonly fence?: string | undefined
   /** The owners of the key that the client cannot reach, as `model/FallbackFields.ts` writes them. */
@@ -87,9 +87,9 @@ export interface NodeRequest {
   readonly idempotencyKey?: string | undefined
 }
 
-const everywhere = ["get", "put", "add", "delete", "flush", "ping"] as const
+const commonCommands = ["get", "put", "add", "delete", "flush", "ping"] as const
 
-export const nodeCommands = [...everywhere, "nodeSize", "systemMetrics", "applicationMetrics", "getLeader"] as const
+export const nodeCommands = [...commonCommands, "nodeSize", "systemMetrics", "applicationMetrics", "getLeader"] as const
 
 /**
  * The commands of a node, by one name for all dialects.
@@ -103,9 +103,8 @@ export type NodeCommand = (typeof nodeCommands)[number]
  * Makes a dialect's table of commands by their names on the wire: the commands common to all dialects, plus `others`.
  */
 export const commandsWith = (others: { readonly [name: string]: NodeCommand }): ReadonlyMap<string, NodeCommand> =>
-  new Map([...everywhere.map((name) => [name, name] as const), ...Object.entries(others)])
+  new Map([...commonCommands.map((name) => [name, name] as const), ...Object.entries(others)])
 
-/** One dialect, from the node's side. */
 export interface ServerDialect {
   /** The commands of this dialect, by their names on the wire. */
   readonly commands: ReadonlyMap<string, NodeCommand>
@@ -145,7 +144,6 @@ export interface ServerDialect {
 
 export const jsonType = "application/json; charset=UTF-8"
 
-/** The content type of the replies that are not JSON. */
 export const textType = "text/plain; charset=utf-8"
 
 export const ok = (body: string): NodeReply => ({ status: 200, contentType: jsonType, body })
@@ -154,10 +152,12 @@ export const ok = (body: string): NodeReply => ({ status: 200, contentType: json
 export const greetingMembers = (Fence: string | undefined, Ring: string | undefined, Namesake?: true): string =>
   JSON.stringify({ Replaces: true, Ring, Namesake, Fence }).slice(1, -1)
 
-/** A request with an unusable body. */
 export const unreadable = (problem: string): NodeRequest => ({ key: "", value: "null", ttl: 0, problem })
 
-/** The parsed body of the request that is being answered. Its members, and their members, are looked up by name. */
+/**
+ * The parsed body of the request that is being answered. Its members, and their members, are looked up by name, and
+ * identified by numbers. The number 0 is the body itself, and is also the result for a missing member.
+ */
 export const document = new JsonDocument()
 
 export const names: Readonly<
@@ -188,22 +188,22 @@ export const problemOf = (body: JsonText): string | undefined => {
 
 /** Reads a member of the object `of` in {@link document}. Returns undefined unless it is a string. */
 export const textOf = (of: number, name: Uint8Array): string | undefined => {
-  const text = document.simple(document.member(of, name))
+  const text = document.primitive(document.member(of, name))
   return typeof text === "string" ? text : undefined
 }
 
 /**
- * Returns the value at `place` in `document`, as a node stores it: unchanged or, with `emulateQuirks`, re-encoded as
+ * Returns the value of `member` in `document`, as a node stores it: unchanged or, with `emulateQuirks`, re-encoded as
  * GhostDB's Go servers do.
  */
-export const valueAt = (place: number, emulateQuirks: boolean): JsonText =>
-  emulateQuirks ? goJson(stringOf(document.json(place))) : document.json(place)
+export const valueAt = (member: number, emulateQuirks: boolean): JsonText =>
+  emulateQuirks ? goJson(stringOf(document.json(member))) : document.json(member)
 
 /** The text that a node would store of this value. It is valid until the next request is read. */
 export const asStored = (json: string): JsonText => (document.read(json) === undefined ? document.json(0) : json)
 
 /** Reads from `document` the members of the current request that only this package's clients send. */
-export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "left" | "seen" | "idempotencyKey"> => {
+export const extensionMembers = (): Pick<NodeRequest, "absent" | "fence" | "left" | "seen" | "idempotencyKey"> => {
   const absent = textOf(0, names.absent)
   const seen = absent === undefined ? undefined : textOf(0, names.seen)
   return {
@@ -220,7 +220,7 @@ export const decimal = /^-?\d+$/
 
 /** The whole seconds of a TTL field, or undefined if it is invalid: raft takes a string, the others a number. */
 export const ttlOf = (of: number, dialect: Dialect): number | undefined => {
-  const value = document.simple(document.member(of, names.ttl))
+  const value = document.primitive(document.member(of, names.ttl))
   const seconds =
     dialect !== "raft" ? value : typeof value === "string" && decimal.test(value) ? Number(value) : undefined
   return Number.isSafeInteger(seconds) ? Number(seconds) : undefined

@@ -1,6 +1,7 @@
 /**
- * How a node reads requests and writes replies in the protocols (dialects) of GhostDB since 2.0, where both carry a
- * `Gobj` object. The member `Fence` is this package's: a token by which a node refuses an outdated load.
+ * How a node reads requests and writes replies in the protocols (dialects) of GhostDB since 2.0, where both carry an
+ * object such as `"Gobj":{"Key":"a","Value":1,"TTL":-1}`. The member `Fence` is this package's: a token by which a node
+ * refuses an outdated load. In `document`, the parsed request, 0 stands for the root and for a missing member.
  */
 
 import type { JsonText } from "../../core/model/Wire.ts"
@@ -9,13 +10,13 @@ import { goString } from "./GoJson.ts"
 import {
   commandsWith,
   document,
+  extensionMembers,
   FoundReply,
   greetingMembers,
   type NodeReply,
   type NodeRequest,
   names,
   ok,
-  ownMembers,
   problemOf,
   type ServerDialect,
   textOf,
@@ -25,15 +26,15 @@ import {
 } from "./ServerDialect.ts"
 
 /** Matches the usual request without a value, so that it needs no parsing. Its key has nothing that JSON escapes. */
-const usual = /^\{"Gobj":\{"Key":"([^"\\\u0000-\u001f]*)"\}(,"Fence":"")?\}$/
+const keyOnly = /^\{"Gobj":\{"Key":"([^"\\\u0000-\u001f]*)"\}(,"Fence":"")?\}$/
 
 const decodeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean) => {
   const ttlProblem =
     dialect === "v2" ? '"TTL" is not a whole number of seconds' : '"TTL" is not a string of a whole number of seconds'
   return (body: JsonText, needsValue: boolean): NodeRequest => {
-    const [, usualKey, asked] = (needsValue || typeof body !== "string" ? undefined : usual.exec(body)) ?? []
-    if (usualKey !== undefined) {
-      return { key: usualKey, value: "null", ttl: 0, problem: undefined, fence: asked === undefined ? undefined : "" }
+    const [, bareKey, fence] = (needsValue || typeof body !== "string" ? undefined : keyOnly.exec(body)) ?? []
+    if (bareKey !== undefined) {
+      return { key: bareKey, value: "null", ttl: 0, problem: undefined, fence: fence === undefined ? undefined : "" }
     }
     const problem = problemOf(body)
     if (problem !== undefined) return unreadable(problem)
@@ -41,7 +42,7 @@ const decodeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean) => {
     if (gobj === 0 || !document.isObject(gobj)) return unreadable('the request body has no "Gobj" object')
     const key = textOf(gobj, names.key)
     const keyProblem = key === undefined ? '"Key" is not a string' : undefined
-    const request = { key: key ?? "", value: "null", ttl: 0, problem: keyProblem, ...ownMembers() }
+    const request = { key: key ?? "", value: "null", ttl: 0, problem: keyProblem, ...extensionMembers() }
     if (!needsValue) return request
     const value = document.member(gobj, names.value)
     const ttl = ttlOf(gobj, dialect)

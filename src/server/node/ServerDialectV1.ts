@@ -1,6 +1,7 @@
 /**
  * How a node reads requests and writes replies in the protocol of GhostDB 1.0: plain pairs of a key and a string that
- * contains the value's JSON document.
+ * contains the value's JSON document. In `document`, the parsed request, 0 stands for the root and for a missing
+ * member.
  */
 
 import { stringOf } from "../../core/model/JsonCodec.ts"
@@ -10,13 +11,13 @@ import { goString } from "./GoJson.ts"
 import {
   commandsWith,
   document,
+  extensionMembers,
   FoundReply,
   greetingMembers,
   type NodeReply,
   type NodeRequest,
   names,
   ok,
-  ownMembers,
   problemOf,
   type ServerDialect,
   textOf,
@@ -51,7 +52,7 @@ const decodeV1 = (body: JsonText, needsValue: boolean, emulateQuirks: boolean): 
     value: hasValue ? valueAt(value, emulateQuirks) : noValue,
     ttl: ttl ?? 0,
     problem,
-    ...ownMembers()
+    ...extensionMembers()
   }
 }
 

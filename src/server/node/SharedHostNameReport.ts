@@ -21,7 +21,7 @@ export class SharedHostNameReport {
    * or false, and the latest report is recent enough to count.
    */
   answer(now: number): true | undefined {
-    const isReport = document.simple(document.member(0, member))
+    const isReport = document.primitive(document.member(0, member))
     if (isReport === true) this.#reportedAt = now
     return (typeof isReport === "boolean" && now < this.#reportedAt + keptFor) || undefined
   }

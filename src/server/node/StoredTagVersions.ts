@@ -19,7 +19,7 @@ export const isTagVersion = (key: string): boolean => key.charCodeAt(0) === 1 &&
 /** Parsed JSON takes up to fifty times the memory of its text, so a longer value is not parsed. */
 const maxVersionLength = 1024
 
-/** The members of a version, which `cache/tags/TagState.ts` explains. */
+/** The members of a version: `id`, the time `at` which it was made, and the time `until` which it is kept. */
 const membersOf = (json: JsonText | undefined): Readonly<Record<string, unknown>> => {
   if (json === undefined || json.length > maxVersionLength) return {}
   let version: unknown = parse(stringOf(json))
@@ -36,8 +36,8 @@ export const madeAt = (key: string, json: JsonText | undefined): number | undefi
   isTagVersion(key) ? timeIn(membersOf(json)) : undefined
 
 /**
- * The time at which a tag was expired, read from its version. It is undefined for a version that a load has made, which
- * invalidates nothing and so may be lost without harm.
+ * The time at which a tag was expired, read from its version. It is undefined for a version that a load has made, whose
+ * id begins with `?` and has no `~`. Such a version invalidates nothing, and so may be lost without harm.
  */
 export const expiredAt = (key: string, json: JsonText): number | undefined => {
   const version = isTagVersion(key) ? membersOf(json) : {}
@@ -45,8 +45,8 @@ export const expiredAt = (key: string, json: JsonText): number | undefined => {
 }
 
 /**
- * Whether the key holds the version of a user's tag or key, and not the version by which a store or an adapter is cleared. The
- * former can be numerous: there may be a tag for each database row.
+ * Whether the key holds the version of a user's tag or key, and not the version by which a store or an adapter is
+ * cleared. The former can be numerous: there may be a tag for each database row.
  */
 export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:") || KeyVersion.is(key)
 
@@ -74,7 +74,7 @@ export const nextVersion = (
   now: number,
   expiresAt: number
 ): Write => {
-  const at = Math.max(now, (timeIn(membersOf(entries.use(key, now, true)?.value)) ?? 0) + 1)
+  const at = Math.max(now, (timeIn(membersOf(entries.use(key, now, /* isPeek */ true)?.value)) ?? 0) + 1)
   const until = Number.isFinite(expiresAt) ? expiresAt - serverSlack : undefined
   const version = JSON.stringify({ at, id: crypto.randomUUID(), until })
   const value = dialect === "v1" ? JSON.stringify(version) : version

@@ -11,7 +11,7 @@ import { isTagVersion } from "./StoredTagVersions.ts"
 /** Tags are put into this many groups by their hashes, so that a loss leaves the loads of most other tags valid. */
 const groups = 65_536
 
-/** Times are in milliseconds since 1970. A `place` is the key that a tag's version has on this node. */
+/** Times are in milliseconds since 1970. A `storedKey` is the key that a tag's version has on this node. */
 export class TagLosses {
   private readonly hash: KeyHash
   private readonly onChange: () => void
@@ -46,11 +46,12 @@ export class TagLosses {
   }
 
   /**
-   * The time since which the node has lost no version of the tag at `place`, or of any tag if no `place` is given. The
-   * result is `from` or later.
+   * The time since which the node has lost no version of the tag at `storedKey`, or of any tag if that is not given.
+   * The result is `from` or later.
    */
-  since(from = this.#since, place?: string): number {
-    const single = place === undefined ? this.#lostInAny : this.#lostInGroup?.[this.hash.ofText(place) & (groups - 1)]
+  since(from = this.#since, storedKey?: string): number {
+    const single =
+      storedKey === undefined ? this.#lostInAny : this.#lostInGroup?.[this.hash.ofText(storedKey) & (groups - 1)]
     return Math.max(from, this.#lostAt + 1, (single ?? -Infinity) + 1)
   }
 
@@ -63,13 +64,13 @@ export class TagLosses {
    * If `key` is that of a tag version, records that the version was deleted or hidden. A new version follows, so the
    * time that {@link since} gives does not change.
    */
-  removed(key: string, place = key): void {
-    if (isTagVersion(key)) this.lost(place, -Infinity)
+  removed(key: string, storedKey = key): void {
+    if (isTagVersion(key)) this.lost(storedKey, -Infinity)
   }
 
   /** Records the loss of a tag version, which had invalidated the values that were loaded until `at`. */
-  lost(place: string, at: number): void {
-    const hash = this.hash.ofText(place)
+  lost(storedKey: string, at: number): void {
+    const hash = this.hash.ofText(storedKey)
     const group = hash & (groups - 1)
     this.epochs.lost(hash)
     this.#lostInGroup ??= new Float64Array(groups).fill(-Infinity)

@@ -23,8 +23,8 @@ export class Receipts<A> {
   #youngSince = -Infinity
 
   /**
-   * Returns the outcome of the write, or undefined if it is refused. `isWrittenSince` says whether what it would replace
-   * may have been written after a time.
+   * Runs `apply` unless the write is a repeat, and returns its outcome, or undefined if it is refused. `isWrittenSince`
+   * says whether the write's key may have been written after a time.
    */
   once(
     idempotencyKey: IdempotencyKey,
@@ -50,6 +50,7 @@ export class Receipts<A> {
   }
 }
 
+/** Whether the write has taken longer to arrive than the `within` milliseconds that its sender allows. */
 export const isLate = ({ sentAt, within }: IdempotencyKey, now: number): boolean => now > sentAt + within
 
 /** Whether the sender's clock is ahead, so that its late writes would not show. */

@@ -23,6 +23,7 @@ export class WriteTimes {
     if (now <= this.#now) return
     this.#now = now
     const isQuiet = this.#counts.at(-1) === count
+    // If nothing was written since the last time, that time is overwritten. Otherwise the new time is appended.
     this.#times[this.#times.length - Number(isQuiet)] = now
     if (isQuiet || this.#counts.push(count) < 2 * capacity) return
     this.#counts.splice(0, capacity)

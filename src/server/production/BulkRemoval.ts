@@ -6,7 +6,6 @@
 export class Removal {
   readonly matches: (key: string) => boolean
   readonly onDone: (removed: number) => void
-  /** How many entries have been removed so far. */
   removed = 0
   readonly #isClean: Uint8Array
   /** All groups before this one are clean. */

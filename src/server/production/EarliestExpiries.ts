@@ -24,7 +24,6 @@ export class EarliestExpiries {
     return node - this.groups
   }
 
-  /** Records a new entry of a group. */
   add(group: number, expiry: number): void {
     for (let node = this.groups + group; node > 0 && expiry < this.at(node); node >>= 1) this.tree[node] = expiry
   }

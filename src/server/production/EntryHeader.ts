@@ -7,6 +7,7 @@ import type { BlockMemory } from "./BlockMemory.ts"
 
 // The indexes of the header's words. The first word belongs to `BlockMemory`.
 export const nextInBucket = 1
+/** The links to the entry's two neighbours in its LRU list. */
 export const newer = 2
 export const older = 3
 /**
@@ -27,12 +28,11 @@ export const flagBits = 7
 /** The flag of an entry that is the counter of a rate limit. */
 export const isCount = 32
 
-/** The flag of an entry whose value is followed by its `writtenAt`, a float of {@link dateBytes}. */
+/** The flag of an entry whose value is followed by the time at which it was put, a float of {@link dateBytes}. */
 export const isDated = 64
 
 export const dateBytes = 8
 
-/** The offset at which an entry's value ends. */
 export const valueEndOf = (memory: BlockMemory, entry: number): number =>
   memory.sizeOf(entry) - (memory.word(entry, keyLengthAndFlags) & isDated ? dateBytes : 0)
 

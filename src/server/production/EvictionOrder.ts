@@ -37,7 +37,7 @@ const afterUse = (flags: number): number => ((flags & useBits) === useBits ? fla
 const main = 0
 const probation = onProbation
 
-const leastShare = 0.1
+const minShare = 0.1
 
 /**
  * The least share of the node that probation gets while the main list's oldest entry is a `put` that nobody has read.
@@ -66,27 +66,26 @@ const longestAge = 2 ** 21 - 1
 
 export class EvictionOrder {
   private readonly memory: BlockMemory
-  private readonly mostEntries: number
+  private readonly maxEntries: number
   // Each of these arrays has two items: one for the main list, and one for probation.
   private readonly oldest = new Int32Array(2)
   private readonly newest = new Int32Array(2)
   private readonly lengths = new Int32Array(2)
   private blocksOnProbation = 0
-  private share = leastShare
+  private targetShare = minShare
   private readonly ghosts: Ghosts
   private readonly chances = new SecondChances()
 
   /**
-   * `mostEntries` is the node's limit of entries. While the node is at that limit, shares are measured in entries and
-   * not in memory. `mostGhosts` is the size of the table that remembers evicted keys.
+   * `maxEntries` is the node's limit of entries. While the node is at that limit, shares are measured in entries and
+   * not in memory. `maxGhosts` is the size of the table that remembers evicted keys.
    */
-  constructor(memory: BlockMemory, mostEntries: number, mostGhosts: number) {
+  constructor(memory: BlockMemory, maxEntries: number, maxGhosts: number) {
     this.memory = memory
-    this.mostEntries = mostEntries
-    this.ghosts = new Ghosts(mostGhosts)
+    this.maxEntries = maxEntries
+    this.ghosts = new Ghosts(maxGhosts)
   }
 
-  /** How many entries there are. */
   get length(): number {
     return (this.lengths[main] ?? 0) + (this.lengths[probation] ?? 0)
   }
@@ -101,7 +100,8 @@ export class EvictionOrder {
   /**
    * Decides the flags that {@link add} gets for an entry that is about to be stored. This must happen before other
    * entries are evicted to make room, since their ghosts could overwrite this key's ghost. `replaced` is the key's
-   * present entry, or 0.
+   * present entry, or 0. `isLoaded` says that the value was loaded after a miss, and `isSuccessor` that it is a tag's
+   * next version.
    */
   admit(hash: number, bytes: number, { isLoaded, isSuccessor }: Origin, replaced: number): number {
     this.chances.beginWrite()
@@ -116,12 +116,13 @@ export class EvictionOrder {
     if (replaced !== 0) return flags | (isLoaded && before & onProbation ? onProbation : afterUse(before & useBits))
     const { ghosts } = this
     const ghost = ghosts.take(hash)
+    // The depth is the share of the node that was evicted since the key left. Beyond 1, no list could have kept it.
     const depth = ghost === 0 ? Infinity : ghosts.depthOf(ghost)
     if (depth > 1) return isLoaded ? flags | onProbation : flags
     const reason = ghosts.reasonOf(ghost)
     const change = step * (1 - depth) * this.shareOf(this.memory.blocksFor(bytes))
     // The probation list grows only if it could have kept this key by also taking the rest of the node.
-    if (reason === evictedFromProbation && depth <= Math.max(leastShare, 1 - this.takenByProbation)) this.adapt(change)
+    if (reason === evictedFromProbation && depth <= Math.max(minShare, 1 - this.takenByProbation)) this.adapt(change)
     if (reason === evictedFromMain) this.adapt(-change)
     // The miss that caused this load counts as a use, since it would have been a hit if the main list were longer.
     return isLoaded && reason === evictedFromMain ? afterUse(flags) : flags
@@ -165,7 +166,6 @@ export class EvictionOrder {
     else memory.setWord(after, older, entry)
   }
 
-  /** Records that an entry was read. */
   use(entry: number): void {
     const flags = this.flagsOf(entry)
     const isInMain = (flags & onProbation) === 0
@@ -191,7 +191,7 @@ export class EvictionOrder {
   evicted(entry: number, hash: number): void {
     const isInMain = !this.has(entry, onProbation)
     const share = this.takenBy(entry)
-    this.ghosts.leave(hash, isInMain ? evictedFromMain : evictedFromProbation, share)
+    this.ghosts.add(hash, isInMain ? evictedFromMain : evictedFromProbation, share)
     if (isInMain) this.chances.evicted(share)
   }
 
@@ -200,7 +200,7 @@ export class EvictionOrder {
    * recorded, so that the key's next value skips probation.
    */
   ended(entry: number, hash: number): void {
-    if (this.has(entry, wasLoaded) && !this.has(entry, onProbation)) this.ghosts.leave(hash, deletedOrExpired, 0)
+    if (this.has(entry, wasLoaded) && !this.has(entry, onProbation)) this.ghosts.add(hash, deletedOrExpired, 0)
   }
 
   /**
@@ -243,7 +243,7 @@ export class EvictionOrder {
     const unread = this.oldest[probation] ?? 0
     const other = this.oldest[main] ?? 0
     if (unread === 0 || other === 0) return unread || other
-    const share = this.flagsOf(other) === 0 ? Math.max(this.share, shareBesideUnread) : this.share
+    const share = this.flagsOf(other) === 0 ? Math.max(this.targetShare, shareBesideUnread) : this.targetShare
     return this.takenByProbation > share || usedAtOf(memory, unread) < usedAtOf(memory, other) ? unread : other
   }
 
@@ -257,10 +257,9 @@ export class EvictionOrder {
   }
 
   private get isLimitedByCount(): boolean {
-    return this.length >= this.mostEntries
+    return this.length >= this.maxEntries
   }
 
-  /** The share of the node that is on probation. */
   private get takenByProbation(): number {
     if (this.isLimitedByCount) return (this.lengths[probation] ?? 0) / this.length
     return this.blocksOnProbation / Math.max(1, this.memory.used)
@@ -276,9 +275,8 @@ export class EvictionOrder {
     return this.isLimitedByCount ? 1 / this.length : blocks / Math.max(blocks, this.memory.used)
   }
 
-  /** Changes the share of probation. */
   private adapt(change: number): void {
-    this.share = Math.min(1, Math.max(leastShare, this.share + change))
+    this.targetShare = Math.min(1, Math.max(minShare, this.targetShare + change))
   }
 
   private flagsOf(entry: number): number {

@@ -27,11 +27,11 @@ const classOf = (length: number): number => {
 const classes = classOf(2 ** 24)
 
 /** The most runs that a search looks at in the wanted length's own size class, where a run may be too short. */
-const mostTries = 8
+const maxTries = 8
 
 export class FreeRuns {
   private readonly memory: Words
-  private readonly firsts = new Int32Array(classes)
+  private readonly heads = new Int32Array(classes)
   private readonly bitmap = new Int32Array(classes / 32)
 
   constructor(memory: Words) {
@@ -40,15 +40,15 @@ export class FreeRuns {
 
   /** About the shortest run that has that many blocks or more; 0 if none is found. */
   find(length: number): number {
-    const { bitmap, firsts, memory } = this
-    const own = classOf(length)
-    let run = firsts[own] ?? 0
-    for (let tries = 0; run !== 0 && tries < mostTries; tries++, run = memory.word(run, nextRun)) {
+    const { bitmap, heads, memory } = this
+    const sizeClass = classOf(length)
+    let run = heads[sizeClass] ?? 0
+    for (let tries = 0; run !== 0 && tries < maxTries; tries++, run = memory.word(run, nextRun)) {
       if (memory.word(run, runLength) >= length) return run
     }
-    for (let at = own >>> 5, mask = -2 << (own & 31); at < bitmap.length; at++, mask = -1) {
+    for (let at = sizeClass >>> 5, mask = -2 << (sizeClass & 31); at < bitmap.length; at++, mask = -1) {
       const larger = (bitmap[at] ?? 0) & mask
-      if (larger !== 0) return firsts[32 * at + 31 - Math.clz32(larger & -larger)] ?? 0
+      if (larger !== 0) return heads[32 * at + 31 - Math.clz32(larger & -larger)] ?? 0
     }
     return 0
   }
@@ -56,7 +56,7 @@ export class FreeRuns {
   add(run: number, length: number): void {
     const { memory } = this
     const sizeClass = classOf(length)
-    const next = this.firsts[sizeClass] ?? 0
+    const next = this.heads[sizeClass] ?? 0
     memory.setWord(run, runLength, length)
     memory.setWord(run, previousRun, 0)
     memory.setWord(run, nextRun, next)
@@ -77,14 +77,14 @@ export class FreeRuns {
   }
 
   clear(): void {
-    this.firsts.fill(0)
+    this.heads.fill(0)
     this.bitmap.fill(0)
   }
 
   private setFirst(sizeClass: number, run: number): void {
     const bits = this.bitmap[sizeClass >>> 5] ?? 0
     const bit = 1 << (sizeClass & 31)
-    this.firsts[sizeClass] = run
+    this.heads[sizeClass] = run
     this.bitmap[sizeClass >>> 5] = run === 0 ? bits & ~bit : bits | bit
   }
 }

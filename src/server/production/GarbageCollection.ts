@@ -6,12 +6,9 @@
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 
-/**
- * In bytes: `step` is the traffic between two checks of the memory, and `worthwhile` the garbage that justifies a full
- * collection.
- */
-const step = 1024 * 1024
-const worthwhile = 16 * 1024 * 1024
+/** In bytes: the traffic between two checks of the memory, and the garbage that justifies a full collection. */
+const checkInterval = 1024 * 1024
+const minGarbage = 16 * 1024 * 1024
 
 /**
  * A minor (young-generation) collection is forced after this many bytes of requests. Each read of a socket leaves a
@@ -51,7 +48,7 @@ const collect: Collect = (...options) => {
 export const keepWithin = (limit: number): ((received: number, sent: number) => void) => {
   let young = 0
   let traffic = 0
-  let least = 0
+  let baseline = 0
   return (received, sent) => {
     young += received
     if (young >= youngStep) {
@@ -59,12 +56,12 @@ export const keepWithin = (limit: number): ((received: number, sent: number) => 
       collect({ type: "minor" })
     }
     traffic += received + sent
-    if (traffic < step) return
+    if (traffic < checkInterval) return
     traffic = 0
     const now = used()
-    least = Math.min(least, now)
-    if (now - least < worthwhile || process.memoryUsage.rss() < limit) return
+    baseline = Math.min(baseline, now)
+    if (now - baseline < minGarbage || process.memoryUsage.rss() < limit) return
     collect()
-    least = used()
+    baseline = used()
   }
 }

@@ -32,26 +32,26 @@ export class Ghosts {
   private ticksOfMain = 0
   private ticksOfProbation = 0
 
-  constructor(places: number) {
-    this.table = new Int32Array(places)
+  constructor(slots: number) {
+    this.table = new Int32Array(slots)
   }
 
   /**
    * Records the ghost of a key that leaves the node. `share` is the part of the node that an eviction has made free.
    */
-  leave(hash: number, reason: Reason, share: number): void {
+  add(hash: number, reason: Reason, share: number): void {
     const ticks = (this.ticksOf(reason) + share * ticksPerNode) % (timeMask + 1)
     if (reason === evictedFromProbation) this.ticksOfProbation = ticks
     else this.ticksOfMain = ticks
-    this.table[this.placeOf(hash)] = (hash & hashMask) | (ticks << reasonBits) | reason
+    this.table[this.slotOf(hash)] = (hash & hashMask) | (ticks << reasonBits) | reason
   }
 
   /** Removes the ghost of a key and returns it; 0 if it has none. */
   take(hash: number): number {
-    const place = this.placeOf(hash)
-    const ghost = this.table[place] ?? 0
+    const slot = this.slotOf(hash)
+    const ghost = this.table[slot] ?? 0
     if (((ghost ^ hash) & hashMask) !== 0) return 0
-    this.table[place] = 0
+    this.table[slot] = 0
     return ghost
   }
 
@@ -67,7 +67,7 @@ export class Ghosts {
     return reason === evictedFromProbation ? this.ticksOfProbation : this.ticksOfMain
   }
 
-  private placeOf(hash: number): number {
+  private slotOf(hash: number): number {
     return (hash >>> 1) % this.table.length
   }
 }

@@ -1,4 +1,4 @@
-/** Starts HTTP servers whose answers are asynchronous, such as a gateway's. */
+/** Starts HTTP servers whose answers are asynchronous, such as a gateway's, which answers from Redis. */
 import type * as http from "node:http"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"

@@ -2,7 +2,7 @@
 
 import { Buffer } from "node:buffer"
 
-/** Counts the memory that the partly received requests of all connections take together. */
+/** Counts the memory that the partly received requests of all connections take together, against a `limit` in bytes. */
 export class PartialRequests {
   readonly limit: number
   /** The memory that they take, in bytes. */
@@ -10,19 +10,17 @@ export class PartialRequests {
   /** How many requests were refused for lack of memory. */
   refused = 0
 
-  /** `limit` is the most bytes that partly received requests may take together. */
   constructor(limit: number) {
     this.limit = limit
   }
 }
 
-const leastCapacity = 1024
+const minCapacity = 1024
 
 /** Collects the bytes of one connection's partly received request, in one buffer that grows as they arrive. */
 export class RequestBuffer {
   readonly all: PartialRequests
   private memory = Buffer.alloc(0)
-  /** How many bytes there are. */
   length = 0
 
   constructor(all: PartialRequests) {
@@ -35,7 +33,7 @@ export class RequestBuffer {
     if (length > this.memory.length) {
       // The buffer does not grow to `expected` at once, because a client can announce much and send little.
       const usual = expected < length ? 2 * length : Math.min(expected, 4 * length)
-      const memory = Buffer.allocUnsafeSlow(Math.max(usual, leastCapacity))
+      const memory = Buffer.allocUnsafeSlow(Math.max(usual, minCapacity))
       memory.set(this.memory.subarray(0, this.length))
       this.memory = memory
     }

@@ -16,7 +16,8 @@ export const shortestPause = 600
  * for a pause, which must also be called before each answer: after a pause, requests may be read before timers run.
  *
  * It uses the system's clock and timer, since a test's clock jumps without any pause. The wall clock also counts the
- * time for which a machine was suspended; if it is set forward, that costs one needless handoff.
+ * time for which a machine was suspended; if it is set forward, the node needlessly waits for a client to tell it which
+ * keys were written elsewhere.
  */
 export const watch = (onPause: (millis: number) => void): Effect.Effect<() => void, never, Scope.Scope> =>
   Effect.suspend(() => {

@@ -47,7 +47,6 @@ const writePage = (socket: Socket, length: number): void => {
   })
 }
 
-/** The body of a reply, in one piece. */
 export const bodyOf = (answer: Answer): Buffer => {
   if (!(answer instanceof FoundReply)) return Buffer.from(answer.body)
   const parts = [answer.before, answer.value, answer.after]
@@ -90,7 +89,6 @@ export class ReplyWriter {
     return this.used + this.text.length
   }
 
-  /** Adds a text of ASCII characters. */
   addAscii(text: string): void {
     this.text += text
   }

@@ -6,7 +6,6 @@
 import { Buffer } from "node:buffer"
 import type { Access } from "./TokenAuth.ts"
 
-/** What a node needs of a request's head. */
 export interface RequestHead {
   /** The head itself, up to the blank line and including it. */
   readonly text: string
@@ -31,7 +30,7 @@ const requestLine = /^POST \/([A-Za-z]{1,20}) HTTP\/1\.1$/
 const headerLine = /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+):([\t\x20-\x7e]*)$/
 
 /** Headers that change how a request is read, or whether and how it is answered. */
-const meaningful = new Set([
+const unsupportedHeaders = new Set([
   "expect",
   "http2-settings",
   "origin",
@@ -47,7 +46,7 @@ const meaningful = new Set([
 export const parse = (text: string, maxBodyBytes: number): RequestHead | undefined => {
   const [first = "", ...lines] = text.slice(0, -4).split("\r\n")
   const command = requestLine.exec(first)?.[1]
-  // A `writes` request is a long poll, so it is left to `node:http`: `Pipeline` answers every request at once.
+  // A `writes` request is a long poll, so it is left to `node:http`: the fast path answers every request at once.
   if (command === undefined || command === "writes" || lines.length > maxLines) return undefined
   let length: number | undefined
   let authorization: string | undefined
@@ -57,7 +56,7 @@ export const parse = (text: string, maxBodyBytes: number): RequestHead | undefin
     if (name === undefined) return undefined
     const value = padded.trim()
     const lowerCase = name.toLowerCase()
-    if (meaningful.has(lowerCase)) return undefined
+    if (unsupportedHeaders.has(lowerCase)) return undefined
     if (lowerCase === "connection" && value.toLowerCase() !== "keep-alive") return undefined
     if (lowerCase === "host") hosts++
     if (lowerCase === "authorization") {

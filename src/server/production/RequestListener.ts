@@ -44,7 +44,6 @@ const requestBytes = 4096
 /** A connection may always have this many unanswered requests, even when all connections together are at the limit. */
 const fewRequests = 4
 
-/** How requests are answered. */
 export interface RequestListenerOptions extends Omit<HttpContext, "scheduler" | "unread"> {
   /** Told of each connection at its first request. */
   readonly onConnection?: ((socket: Socket, connection: HttpConnection) => void) | undefined
@@ -52,7 +51,6 @@ export interface RequestListenerOptions extends Omit<HttpContext, "scheduler" | 
   readonly reset: (socket: Socket) => void
   /** Default: any request may be answered. */
   readonly access?: Access | undefined
-  /** Called with each request that has no access. */
   readonly onNoAccess?: (() => void) | undefined
   /** The pages that a GET can fetch, by their path. Those with `isOpen` need no token. */
   readonly pages?: Pages | undefined
@@ -69,7 +67,6 @@ export interface RequestListenerOptions extends Omit<HttpContext, "scheduler" | 
 /** The pages for operators, such as `/health` and `/metrics`, by their path. A page with `isOpen` needs no token. */
 export type Pages = ReadonlyMap<string, { readonly isOpen: boolean; readonly reply: () => NodeReply }>
 
-/** What a request asks for. */
 interface Target {
   /** The path, with its query. */
   readonly url: string
@@ -82,7 +79,6 @@ export const targetOf = ({ url = "/" }: IncomingMessage, host: string | undefine
   return start === null ? { url, host } : { url: `/${url.slice(start[0].length)}`, host: start[1] }
 }
 
-/** The command in the path of a request's URL. */
 const commandOf = (url: string): string => {
   const query = url.indexOf("?")
   const path = query === -1 ? url.slice(1) : url.slice(1, query)
@@ -95,10 +91,10 @@ const commandOf = (url: string): string => {
 }
 
 /**
- * Makes a function that says whether a request is admitted, and counts it until its reply is written. Once `most`
+ * Makes a function that says whether a request is admitted, and counts it until its reply is written. Once `limit`
  * requests are open, only connections with fewer than `fewRequests` of them get another one.
  */
-const admission = (most: number): ((socket: Socket, response: ServerResponse) => boolean) => {
+const admission = (limit: number): ((socket: Socket, response: ServerResponse) => boolean) => {
   const open = new WeakMap<Socket, number>()
   let all = 0
   const add = (socket: Socket, count: number) => {
@@ -106,7 +102,7 @@ const admission = (most: number): ((socket: Socket, response: ServerResponse) =>
     all += count
   }
   return (socket, response) => {
-    if (socket.destroyed || (all >= most && (open.get(socket) ?? 0) >= fewRequests)) return false
+    if (socket.destroyed || (all >= limit && (open.get(socket) ?? 0) >= fewRequests)) return false
     if (!open.has(socket)) socket.once("close", () => add(socket, -(open.get(socket) ?? 0)))
     add(socket, 1)
     response.on("finish", () => add(socket, socket.destroyed ? 0 : -1))
@@ -114,7 +110,6 @@ const admission = (most: number): ((socket: Socket, response: ServerResponse) =>
   }
 }
 
-/** Answers each request. */
 export const requestListener = (options: RequestListenerOptions): RequestListener => {
   const { handle, reset, writes } = options
   const unfinished = options.unfinished ?? new PartialRequests(Infinity)
@@ -123,7 +118,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
   const connections = new WeakMap<Socket, HttpConnection>()
   // Requests without access are counted separately, so that they cannot use up the room of clients that have access.
   const admitsClient = admission(unfinished.limit / requestBytes)
-  const admitsStranger = admission(unfinished.limit / requestBytes / 4)
+  const admitsUnauthorized = admission(unfinished.limit / requestBytes / 4)
   return (request, response) => {
     const { method, socket } = request
     const headers = readHeaders(request.rawHeaders)
@@ -139,10 +134,11 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
     const refusal = refusalOf(method, target, headers, options)
     const isClient = refusal === undefined && page?.isOpen !== true
     if (refusal === noAccess) options.onNoAccess?.()
-    if (!(isClient ? admitsClient : admitsStranger)(socket, response)) return void socket.destroy()
+    if (!(isClient ? admitsClient : admitsUnauthorized)(socket, response)) return void socket.destroy()
     if (isClient) options.onAccess?.(socket)
     const body = new RequestBuffer(unfinished)
-    receive(request, body, { expected: headers.contentLength, known: refusal ?? page?.reply(), reset }, (reply) => {
+    const earlyReply = refusal ?? page?.reply()
+    receive(request, body, { expected: headers.contentLength, earlyReply, reset }, (reply) => {
       // A refusal or an operator's page is sent at once, without waiting for clients to read earlier replies.
       if (reply !== undefined) connection.send(response, reply)
       else connection.answer(response, commandOf(target.url), body)
@@ -157,7 +153,7 @@ interface Receiving {
    * The reply, if the request line and headers already decide it: a refusal, or a page such as `/health`. The request's
    * body is then discarded.
    */
-  readonly known: NodeReply | undefined
+  readonly earlyReply: NodeReply | undefined
   readonly reset: (socket: Socket) => void
 }
 
@@ -168,12 +164,12 @@ interface Receiving {
 const receive = (
   request: IncomingMessage,
   body: RequestBuffer,
-  { expected, known, reset }: Receiving,
+  { expected, earlyReply, reset }: Receiving,
   done: (problem: NodeReply | undefined) => void
 ): void => {
   const { all } = body
   let bytes = 0
-  let problem = known
+  let problem = earlyReply
   request.on("data", (chunk: Buffer) => {
     bytes += chunk.length
     if (bytes > maxBodyBytes) return reset(request.socket)
@@ -213,6 +209,7 @@ const readHeaders = (rawHeaders: ReadonlyArray<string>): RequestFields => {
   let fetchSite: string | undefined
   for (let i = 0; i + 1 < rawHeaders.length; i += 2) {
     const name = rawHeaders[i] ?? ""
+    // These are the lengths of the names below, so that no other name has to be converted to lower case.
     if (name.length !== 14 && name.length !== 13 && name.length !== 6 && name.length !== 4) continue
     const value = rawHeaders[i + 1] ?? ""
     switch (name.toLowerCase()) {
@@ -265,7 +262,7 @@ const refusalOf = (
   // The Python SDK asks by a GET whether a node is back.
   const isPing = method === "GET" && url === "/ping"
   if (method !== "POST" && page === undefined && !isPing) return notPost
-  if (fetchSite !== undefined && !(/^(same-origin|none)$/i.test(fetchSite) && isOwnName(host))) return foreign
+  if (fetchSite !== undefined && !(/^(same-origin|none)$/i.test(fetchSite) && isIpOrLocalhost(host))) return foreign
   if (origin !== undefined && !isOwnOrigin(origin, host)) return foreign
   return page?.isOpen === true || options.access?.(authorization) !== false ? undefined : noAccess
 }
@@ -274,10 +271,10 @@ const refusalOf = (
  * Whether the host is an IP address or `localhost`. Other names are not trusted, because their owners can point them to
  * this machine.
  */
-const isOwnName = (host = ""): boolean => /^(localhost|\d{1,3}(\.\d{1,3}){3}|\[[\da-f:.]+\])(:\d+)?$/i.test(host)
+const isIpOrLocalhost = (host = ""): boolean => /^(localhost|\d{1,3}(\.\d{1,3}){3}|\[[\da-f:.]+\])(:\d+)?$/i.test(host)
 
 /** Whether a page of that origin came from this server's address. */
 const isOwnOrigin = (origin: string, host = ""): boolean => {
   const [, authority] = /^https?:\/\/(.+)$/i.exec(origin) ?? []
-  return authority !== undefined && authority.toLowerCase() === host.toLowerCase() && isOwnName(authority)
+  return authority !== undefined && authority.toLowerCase() === host.toLowerCase() && isIpOrLocalhost(authority)
 }

@@ -10,7 +10,7 @@ import type { BlockMemory } from "./BlockMemory.ts"
 import { usedAtOf } from "./EntryHeader.ts"
 import type { EvictionOrder } from "./EvictionOrder.ts"
 
-const mostUnsorted = 1 / 8
+const maxUnsorted = 1 / 8
 
 export class RestoreOrder {
   private readonly order: EvictionOrder
@@ -24,7 +24,6 @@ export class RestoreOrder {
     this.memory = memory
   }
 
-  /** Records that an entry of that many bytes has been restored. */
   added(bytes: number): void {
     this.entries += 1
     this.blocks += this.memory.blocksFor(bytes)
@@ -33,7 +32,7 @@ export class RestoreOrder {
   /** The entry to evict for one that was last used in the second `use`; 0 if none is older. */
   victimFor(use: number): number {
     const { memory, order } = this
-    if (this.entries > mostUnsorted * order.length || this.blocks > mostUnsorted * memory.used) {
+    if (this.entries > maxUnsorted * order.length || this.blocks > maxUnsorted * memory.used) {
       order.sortByUse()
       this.entries = 0
       this.blocks = 0

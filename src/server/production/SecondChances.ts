@@ -16,10 +16,10 @@ const earnedByHit = 8
 const earnedByEviction = 1 / 64
 
 /** The largest budget. It bounds the harm when the traffic changes. */
-const mostBudget = 0.25
+const maxBudget = 0.25
 
 /** One write spares no more entries than this, so that it never walks a long list. */
-const mostPerWrite = 256
+const maxPerWrite = 256
 
 export class SecondChances {
   private budget = 0
@@ -27,7 +27,7 @@ export class SecondChances {
 
   /** Records that another write is about to make room. */
   beginWrite(): void {
-    this.leftForWrite = mostPerWrite
+    this.leftForWrite = maxPerWrite
   }
 
   /**
@@ -51,6 +51,6 @@ export class SecondChances {
   }
 
   private earn(amount: number): void {
-    this.budget = Math.min(mostBudget, this.budget + amount)
+    this.budget = Math.min(maxBudget, this.budget + amount)
   }
 }

@@ -73,20 +73,20 @@ export const tlsOptions = (certificates: Certificates): TlsOptions => {
 }
 
 /** How long before a certificate expires the warnings begin, in milliseconds: two weeks. */
-const leastLeft = 14 * 24 * 60 * 60 * 1000
+const warningPeriod = 14 * 24 * 60 * 60 * 1000
 
-const endOf = ({ validTo }: X509Certificate): number => Date.parse(validTo)
+const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo)
 
 /** When the server's own certificate, the first of its chain, expires, in milliseconds since the epoch. */
-export const end = ({ cert }: Certificates): number | undefined => certificatesIn(cert).map(endOf)[0]
+export const end = ({ cert }: Certificates): number | undefined => certificatesIn(cert).map(expiryOf)[0]
 
 const day = (time: number): string => new Date(time).toISOString().slice(0, 10)
 
 /** The certificates whose validity dates are checked, each with the name by which warnings refer to it. */
-const decisive = ({ ca = "", cert }: Certificates): ReadonlyArray<readonly [string, X509Certificate]> => {
+const checkedCertificates = ({ ca = "", cert }: Certificates): ReadonlyArray<readonly [string, X509Certificate]> => {
   const [own] = certificatesIn(cert)
   // While one certificate authority replaces another, the file has both, so only the one that expires last counts.
-  const [last] = [...certificatesIn(ca)].sort((a, b) => endOf(b) - endOf(a))
+  const [last] = [...certificatesIn(ca)].sort((a, b) => expiryOf(b) - expiryOf(a))
   return [
     ...(own === undefined ? [] : [["the certificate of --cert", own] as const]),
     ...(last === undefined ? [] : [["the authority of --ca", last] as const])
@@ -94,26 +94,25 @@ const decisive = ({ ca = "", cert }: Certificates): ReadonlyArray<readonly [stri
 }
 
 const warningOf = (name: string, certificate: X509Certificate, now: number): ReadonlyArray<string> => {
-  const [start, end] = [Date.parse(certificate.validFrom), endOf(certificate)]
+  const [start, end] = [Date.parse(certificate.validFrom), expiryOf(certificate)]
   if (start > now) return [`${name} is not valid before ${day(start)}`]
   if (end <= now) return [`${name} ended on ${day(end)}: clients refuse it`]
-  return end - now <= leastLeft ? [`${name} ends on ${day(end)}`] : []
+  return end - now <= warningPeriod ? [`${name} ends on ${day(end)}`] : []
 }
 
 /** Returns a warning about the first certificate that has expired; undefined if none has. */
-export const ended = (certificates: Certificates | undefined, now: number): string | undefined =>
-  (certificates === undefined ? [] : decisive(certificates)).flatMap(([name, certificate]) =>
-    endOf(certificate) <= now ? warningOf(name, certificate, now) : []
+export const expiredWarning = (certificates: Certificates | undefined, now: number): string | undefined =>
+  (certificates === undefined ? [] : checkedCertificates(certificates)).flatMap(([name, certificate]) =>
+    expiryOf(certificate) <= now ? warningOf(name, certificate, now) : []
   )[0]
 
 /** Warns of each certificate that is not valid, or not for much longer. */
 export const warn = Effect.fnUntraced(function* (certificates: Certificates | undefined): Effect.fn.Return<void> {
   if (certificates === undefined) return
   const now = yield* Clock.currentTimeMillis
-  const warnings = decisive(certificates).flatMap(([name, certificate]) => warningOf(name, certificate, now))
+  const warnings = checkedCertificates(certificates).flatMap(([name, certificate]) => warningOf(name, certificate, now))
   yield* Effect.forEach(warnings, (warning) => Effect.logWarning(warning), { discard: true })
 })
 
-/** Runs {@link warn} at once, and then every day. */
 export const warnDaily = (current: () => Certificates | undefined): Effect.Effect<void> =>
   Effect.suspend(() => warn(current())).pipe(Effect.repeat(Schedule.spaced("1 day")), Effect.asVoid)

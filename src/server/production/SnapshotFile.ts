@@ -1,7 +1,10 @@
 /**
  * Writes a node's entries to a snapshot file, and restores them from it. A new snapshot is written to a temporary file,
- * in slices between which requests are answered, and then replaces the old one. protocol/README.md describes the
- * format.
+ * in slices between which requests are answered, and then replaces the old one.
+ *
+ * After `magic` and `version` come blocks, each with its length, a CRC-32 and its kind. The block `about` has metadata
+ * as JSON, the blocks `entries` have the records that `Block.add` writes, and the block `end` has their number.
+ * `client/protocol/README.md` describes the format.
  */
 
 import { Buffer } from "node:buffer"
@@ -33,16 +36,15 @@ const kinds = { about: 1, entries: 2, end: 3 } as const
 const fullBlock = 1024 * 1024
 
 /** For how many milliseconds entries are copied into a snapshot before the event loop gets a turn. */
-const slice = 2
+const sliceMillis = 2
 
 /** How many buckets are read between two looks at the clock. */
 const bucketsAtOnce = 64
 
-/** The result of reading a snapshot. */
 export interface Restored {
   /** How many entries were restored. Expired entries, and entries for which there is no room, do not count. */
   readonly entries: number
-  /** How many entries {@link Reading.choose} has left out. */
+  /** How many entries {@link Reading.outdatedKeysOf} has left out. */
   readonly outdated: number
   /** How many entries were lost because of the {@link problem}; undefined if the readable part does not tell. */
   readonly unread: number | undefined
@@ -151,7 +153,7 @@ const writeAll = async (
     if (block.length >= fullBlock) {
       await write()
       block.start(kinds.entries)
-    } else if (bucket % bucketsAtOnce !== 0 || performance.now() - sliceStart < slice) continue
+    } else if (bucket % bucketsAtOnce !== 0 || performance.now() - sliceStart < sliceMillis) continue
     else await turn()
     sliceStart = performance.now()
   }
@@ -244,14 +246,14 @@ export interface Reading {
    */
   readonly node?: string
   /** Is called with the metadata of the file's first block. Returns a test for the keys that are not to be restored. */
-  readonly choose?: (about: Readonly<Record<string, unknown>>) => Outdated | undefined
+  readonly outdatedKeysOf?: (about: Readonly<Record<string, unknown>>) => Outdated | undefined
 }
 
 /** Whether an entry is outdated. Its key is the first `length` bytes of `key`. */
 type Outdated = (key: Uint8Array, length: number) => boolean
 
 const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Promise<Restored> => {
-  const { choose, dialect, entries, node = "" } = reading
+  const { outdatedKeysOf, dialect, entries, node = "" } = reading
   const stat = await file.stat()
   let nodes: ReadonlyArray<string> = []
   let origin: SnapshotOrigin.Verdict = "unsuspected"
@@ -310,7 +312,7 @@ const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Pro
       origin = SnapshotOrigin.judge(about.origin, path, stat)
       if (origin === "restored") return result("it was restored from a copy, which lacks all later writes")
       isOtherDialect = about.values !== valuesOf(dialect)
-      if (!isOtherDialect) isOutdated = choose?.(about) ?? (() => false)
+      if (!isOtherDialect) isOutdated = outdatedKeysOf?.(about) ?? (() => false)
     } else if (content[0] === kinds.entries) {
       if (isOutdated !== undefined) restoreBlock(content, reading, isOutdated, counts)
     } else if (content[0] === kinds.end) {

@@ -10,13 +10,13 @@ import * as net from "node:net"
 import { basename, dirname, join } from "node:path"
 
 /** How long to wait for an owner that is shutting down, in milliseconds. It releases its file sooner than this. */
-const longestEnd = 120_000
+const shutdownTimeout = 120_000
 
 /** How long a node that has connected to the socket may take to send its name, in milliseconds. */
-const longestQuestion = 1000
+const requestTimeout = 1000
 
 /** The name that is reported for an owner that never answers, because its process is stopped. */
-const silent = "a node that does not answer"
+const unresponsiveOwner = "a node that does not answer"
 
 const ignore = () => {}
 
@@ -50,8 +50,8 @@ export const ownerOf = (file: string, self: string): Promise<string | undefined>
         socket.setEncoding("utf8").on("data", (text) => {
           answer += text
         })
-        socket.setTimeout(longestEnd, () => {
-          answer = silent
+        socket.setTimeout(shutdownTimeout, () => {
+          answer = unresponsiveOwner
           socket.destroy()
         })
         socket.on("error", ignore).on("close", () => resolve(answer === "" ? undefined : answer))
@@ -83,7 +83,7 @@ export const acquire = async (file: string, self: string, onAsked: (node: string
   const server = net.createServer((socket) => {
     sockets.add(socket)
     socket.on("error", ignore).on("close", () => sockets.delete(socket))
-    socket.setTimeout(longestQuestion, () => socket.destroy())
+    socket.setTimeout(requestTimeout, () => socket.destroy())
     socket.once("data", (node) => {
       socket.setTimeout(0)
       if (isEnding) return
@@ -92,9 +92,9 @@ export const acquire = async (file: string, self: string, onAsked: (node: string
     })
   })
   server.unref()
-  const made = `${file}.${randomUUID()}.tmp`
+  const temporaryPath = `${file}.${randomUUID()}.tmp`
   await withShortPath(
-    made,
+    temporaryPath,
     (path) =>
       new Promise<void>((resolve, reject) => {
         server.once("error", reject)
@@ -102,11 +102,11 @@ export const acquire = async (file: string, self: string, onAsked: (node: string
         server.listen({ path, readableAll: true, writableAll: true }, resolve)
       })
   )
-  const { ino } = await fs.stat(made)
+  const { ino } = await fs.stat(temporaryPath)
   // The rename atomically replaces whatever an earlier owner has left there.
-  await fs.rename(made, socketOf(file)).catch(async (error) => {
+  await fs.rename(temporaryPath, socketOf(file)).catch(async (error) => {
     server.close()
-    await fs.rm(made, { force: true })
+    await fs.rm(temporaryPath, { force: true })
     throw error
   })
   const holds = () =>

@@ -5,7 +5,6 @@ import { createHash, timingSafeEqual } from "node:crypto"
 /** Whether a request with this `Authorization` header may be answered. */
 export type Access = (authorization: string | undefined) => boolean
 
-/** Accepts every request. */
 export const open: Access = () => true
 
 const digest = (text: string): Buffer => createHash("sha256").update(text).digest()
@@ -25,7 +24,7 @@ export const bearer = (tokens: ReadonlyArray<string>): Access => {
   if (tokens.length === 0) return open
   const expected = tokens.map(digest)
   return (authorization = "") => {
-    const given = digest(credentialsOf(authorization))
-    return expected.filter((token) => timingSafeEqual(given, token)).length > 0
+    const received = digest(credentialsOf(authorization))
+    return expected.filter((token) => timingSafeEqual(received, token)).length > 0
   }
 }

@@ -22,18 +22,20 @@ const bits = 2 ** 23
 const decoder = new TextDecoder()
 
 /**
- * The offsets of the header's fields: whether all keys were written, whether a tag version was, the node's
- * {@link SavedHandoff}, the two halves of the hash's secret, and the id of the machine's boot.
+ * The offsets of the header's fields: whether all keys were written, whether a tag version was (the small entry that
+ * records a tag's expiry), the node's {@link SavedHandoff}, the two halves of the hash's secret, and the id of the
+ * machine's boot.
  */
 const header = { all: 0, tagVersion: 1, handoff: 2, low: 8, high: 12, boot: 16 } as const
 const headerBytes = 32
 const size = headerBytes + bits / 8
 
 /** The bits of `header.all`, which say why all keys count as written. */
-const why = { flushed: 1, incomplete: 2 } as const
+const allWrittenReason = { flushed: 1, incomplete: 2 } as const
 
 /**
- * The part of the node's hinted-handoff state that is saved in this file, so that it survives a crash.
+ * The part of the node's hinted-handoff state that is saved in this file, so that it survives a crash. A **hint** is a
+ * key that the node has written in the place of an unreachable node, which has yet to learn of that.
  *
  * COMPAT(0.1.0, data): The records of that release have zeros here, which must promise nothing.
  */
@@ -48,8 +50,8 @@ interface SavedHandoff {
 }
 
 /**
- * The size of `SavedHandoff` in the file. They are stored as one number, whose lowest bit is `hasAllHints` and whose
- * other bits are `behindSince + 1`.
+ * The size of `SavedHandoff` in the file. It is stored as one number, whose lowest bit is `hasAllHints` and whose other
+ * bits are `behindSince + 1`.
  */
 const handoffBytes = header.low - header.handoff
 
@@ -82,7 +84,7 @@ const bootId = (): Buffer => {
 
 const pathOf = (snapshot: string, id: string): string => `${snapshot}.${id}.written`
 
-const placeOf = (hash: KeyHash, key: Uint8Array, length: number) => {
+const bitOf = (hash: KeyHash, key: Uint8Array, length: number) => {
   const group = hash.of(key, length) & (bits - 1)
   return { at: headerBytes + (group >>> 3), bit: 1 << (group & 7) }
 }
@@ -104,7 +106,7 @@ const contentOf = (path: string): Buffer | undefined => {
   const isValid = bytes.length === size && bytes.subarray(header.boot, headerBytes).equals(bootId())
   if (isValid) return bytes
   const all = Buffer.alloc(size)
-  all[header.all] = why.incomplete
+  all[header.all] = allWrittenReason.incomplete
   return all
 }
 
@@ -143,7 +145,7 @@ export class WrittenSince implements WriteLog {
   }
 
   written(key: Uint8Array, length: number): void {
-    const { at, bit } = placeOf(this.hash, key, length)
+    const { at, bit } = bitOf(this.hash, key, length)
     this.set(at, bit)
   }
 
@@ -152,7 +154,7 @@ export class WrittenSince implements WriteLog {
   }
 
   allWritten(): void {
-    this.set(header.all, why.flushed)
+    this.set(header.all, allWrittenReason.flushed)
   }
 
   hinted(): void {
@@ -239,9 +241,9 @@ export const read = (snapshot: string, id: string): Found | undefined => {
     until: behindSince ?? fs.statSync(pathOf(snapshot, id)).mtimeMs,
     hasAllHints,
     lostTagVersion,
-    isIncomplete: ((bytes[header.all] ?? 0) & why.incomplete) !== 0,
+    isIncomplete: ((bytes[header.all] ?? 0) & allWrittenReason.incomplete) !== 0,
     isWritten: (key, length) => {
-      const { at, bit } = placeOf(hash, key, length)
+      const { at, bit } = bitOf(hash, key, length)
       if (bytes[header.all] === 0 && ((bytes[at] ?? 0) & bit) === 0) return false
       // If no tag version was written, a version whose bit is set only shares that bit with another key. It is kept,
       // because without it the entries that it invalidated would be valid again.
@@ -255,7 +257,7 @@ export const removeOthers = (snapshot: string, id: string): void => {
   const folder = dirname(snapshot)
   for (const name of fs.readdirSync(folder)) {
     const path = join(folder, name)
-    const isOne = name.startsWith(`${basename(snapshot)}.`) && name.endsWith(".written")
-    if (isOne && path !== pathOf(snapshot, id)) fs.rmSync(path, { force: true })
+    const isRecordFile = name.startsWith(`${basename(snapshot)}.`) && name.endsWith(".written")
+    if (isRecordFile && path !== pathOf(snapshot, id)) fs.rmSync(path, { force: true })
   }
 }

@@ -55,7 +55,6 @@ export interface FaultInjection {
   readonly inject: (node: string, fault: NodeFault, options?: InjectOptions) => () => void
   /** Removes all faults of a node, or of all nodes. */
   readonly heal: (node?: string) => void
-  /** Whether no node has a fault. */
   readonly isEmpty: () => boolean
   /** What happens to a request, by its command's name on the wire; undefined if nothing. Uses up one of the `times`. */
   readonly meet: (node: string, command: string) => Encounter | undefined
@@ -74,7 +73,6 @@ const commandNames: { readonly [wireName: string]: NodeCommand } = {
   getAppMetrics: "applicationMetrics"
 }
 
-/** Makes a `FaultInjection` that has no faults yet. */
 export const make = (): FaultInjection => {
   const byNode = new Map<string, ReadonlyArray<Injected>>()
 

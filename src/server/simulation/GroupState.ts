@@ -14,21 +14,22 @@ export interface Position {
   readonly index: number
 }
 
-/** A member of the group. */
 export interface Member {
   /** Raft address, `host:port`; unique in the group. */
   readonly address: string
   readonly up: boolean
-  readonly held: Position
+  readonly position: Position
   /**
    * A deposed leader that does not know of the new one considers itself the leader until this time, in milliseconds.
    */
   readonly believesUntil: number
-  /** The member leads its own cluster until this time, in milliseconds; 0 if it does not. */
+  /**
+   * Until this time, in milliseconds, the member leads a cluster of its own, like a server that was wrongly
+   * bootstrapped again. It is 0 if the member does not.
+   */
   readonly aloneUntil: number
 }
 
-/** A raft group at one moment. */
 export interface GroupState {
   /** In the order in which they joined. */
   readonly members: ReadonlyArray<Member>
@@ -55,7 +56,6 @@ export interface Transfer {
   readonly to: string
 }
 
-/** A group without members. */
 export const empty: GroupState = {
   members: [],
   cuts: new Set(),
@@ -66,13 +66,12 @@ export const empty: GroupState = {
 }
 
 /** Names one direction between two members, as a key of `cuts`. */
-export const link = (from: string, to: string): string => `${from}>${to}`
+const link = (from: string, to: string): string => `${from}>${to}`
 
-const origin: Position = { term: 0, index: 0 }
+const emptyLog: Position = { term: 0, index: 0 }
 
 const isBehind = (a: Position, b: Position): boolean => a.term < b.term || (a.term === b.term && a.index < b.index)
 
-/** The member with this address; undefined if there is none. */
 export const find = (state: GroupState, address: string): Member | undefined =>
   state.members.find((member) => member.address === address)
 
@@ -135,10 +134,9 @@ export const freeAddress = (state: GroupState, host: string): string => {
   }
 }
 
-/** Makes the member the leader, in a new term. */
 export const lead = (state: GroupState, address: string): GroupState => {
   const term = state.term + 1
-  const held = find(state, address)?.held ?? origin
+  const position = find(state, address)?.position ?? emptyLog
   const leading: GroupState = {
     ...state,
     leader: address,
@@ -153,8 +151,8 @@ export const lead = (state: GroupState, address: string): GroupState => {
       const isFollower = following.includes(member.address)
       if (member.address !== address && !isFollower) return member
       // Members whose log equals the new leader's move to the new term with it. The others have to catch up.
-      const inStep = member.held.term === held.term && member.held.index === held.index
-      return { ...member, believesUntil: 0, held: inStep ? { term, index: held.index } : member.held }
+      const inStep = member.position.term === position.term && member.position.index === position.index
+      return { ...member, believesUntil: 0, position: inStep ? { term, index: position.index } : member.position }
     })
   }
 }
@@ -166,8 +164,8 @@ export const lead = (state: GroupState, address: string): GroupState => {
 export const elect = (state: GroupState): GroupState => {
   const after = state.members.findIndex(({ address }) => address === state.lastLeader) + 1
   const candidates = [...state.members.slice(after), ...state.members.slice(0, after)]
-  const winner = candidates.find(({ address, held }) =>
-    isMajority(state, peers(state, address).filter((voter) => !isBehind(held, voter.held)).length)
+  const winner = candidates.find(({ address, position }) =>
+    isMajority(state, peers(state, address).filter((voter) => !isBehind(position, voter.position)).length)
   )
   return winner === undefined ? { ...state, electionAt: Infinity } : lead(state, winner.address)
 }
@@ -202,7 +200,7 @@ export const settle = (state: GroupState, timing: Timing, now: number): GroupSta
 const rejoined = (state: GroupState, concerns: (member: Member) => boolean): GroupState => ({
   ...state,
   members: state.members.map((member) =>
-    member.aloneUntil > 0 && concerns(member) ? { ...member, aloneUntil: 0, held: origin } : member
+    member.aloneUntil > 0 && concerns(member) ? { ...member, aloneUntil: 0, position: emptyLog } : member
   )
 })
 
@@ -218,12 +216,12 @@ export const catchUp = (state: GroupState): readonly [GroupState, ReadonlyArray<
     const sources = state.members.filter(({ address }) => reaches(state, address, member.address))
     const source =
       leader === undefined
-        ? sources.reduce((most, other) => (isBehind(most.held, other.held) ? other : most), member)
+        ? sources.reduce((most, other) => (isBehind(most.position, other.position) ? other : most), member)
         : (sources.find(({ address }) => address === leader) ?? member)
-    if (source.held.term === member.held.term && source.held.index === member.held.index) return member
+    if (source.position.term === member.position.term && source.position.index === member.position.index) return member
     transfers.push({ from: source.address, to: member.address })
     const believesUntil = source.address === leader ? 0 : member.believesUntil
-    return { ...member, held: source.held, believesUntil }
+    return { ...member, position: source.position, believesUntil }
   })
   return transfers.length === 0 ? [state, transfers] : [{ ...state, members }, transfers]
 }
@@ -260,7 +258,7 @@ export const reconsider = (state: GroupState, { electionTime, leaseTime }: Timin
 export const join = (state: GroupState, address: string): GroupState => {
   const joined: GroupState = {
     ...state,
-    members: [...state.members, { address, up: true, held: origin, believesUntil: 0, aloneUntil: 0 }]
+    members: [...state.members, { address, up: true, position: emptyLog, believesUntil: 0, aloneUntil: 0 }]
   }
   return joined.members.length === 1 ? lead(joined, address) : joined
 }
@@ -273,9 +271,8 @@ export const stop = (state: GroupState, address: string): GroupState => ({
 
 /** The member is up again: empty, or with its old entries if `keep` is set. */
 export const start = (state: GroupState, address: string, keep: boolean): GroupState =>
-  update(state, address, { up: true, ...(keep ? {} : { held: origin }) })
+  update(state, address, { up: true, ...(keep ? {} : { position: emptyLog }) })
 
-/** The member leaves the group for good. */
 export const leave = (state: GroupState, address: string): GroupState => {
   const gone = heal(stop(state, address), address)
   return { ...gone, members: gone.members.filter((member) => member.address !== address) }
@@ -285,7 +282,7 @@ export const leave = (state: GroupState, address: string): GroupState => {
 export const bootstrap = (state: GroupState, address: string, until: number): GroupState =>
   find(state, address)?.up === true
     ? {
-        ...update(state, address, { aloneUntil: until, believesUntil: 0, held: origin }),
+        ...update(state, address, { aloneUntil: until, believesUntil: 0, position: emptyLog }),
         leader: state.leader === address ? undefined : state.leader
       }
     : state
@@ -300,7 +297,7 @@ export const commit = (state: GroupState): GroupState => {
     ...state,
     members: state.members.map((member) =>
       member.address === state.leader || following.includes(member.address)
-        ? { ...member, held: { term: state.term, index: member.held.index + 1 } }
+        ? { ...member, position: { term: state.term, index: member.position.index + 1 } }
         : member
     )
   }

@@ -1,14 +1,13 @@
 /**
- * The contents of a node as GhostDB's Go servers keep them, with their bugs, for `emulateQuirks`. A `put` on an
- * existing key leaves the old entry in the LRU list for ever. A crawler periodically looks for expired entries in that
- * list, and removes whatever their keys hold by then, even a newer value. A full node evicts in the same way. This also
- * makes the count of entries wrong.
+ * The contents of a node as GhostDB's Go servers keep them, with their bugs, for the option `emulateQuirks`. A `put` on
+ * an existing key leaves the old entry in the LRU list for ever. A crawler periodically looks for expired entries in
+ * that list, and removes whatever their keys hold by then, even a newer value. A full node evicts in the same way. This
+ * also makes the count of entries wrong.
  */
 import type { Dialect } from "../../core/model/Dialect.ts"
 import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.ts"
 
-/** The settings of the imitated server. */
-export interface PublishedLimits extends Pick<Limits, "keyspaceSize"> {
+export interface GoServerSettings extends Pick<Limits, "keyspaceSize"> {
   readonly dialect: Dialect
   /** Milliseconds between two runs of the crawler. */
   readonly crawlerInterval: number
@@ -16,7 +15,6 @@ export interface PublishedLimits extends Pick<Limits, "keyspaceSize"> {
   readonly now: number
 }
 
-/** An item of the LRU list of all entries. */
 interface Item {
   readonly key: string
   entry: NodeEntry
@@ -28,7 +26,7 @@ interface Item {
 
 /** Entries with the mistakes of Go servers; `maxMemory` does not apply. */
 export class QuirkyKeyspace implements Keyspace {
-  private readonly limits: PublishedLimits
+  private readonly limits: GoServerSettings
   /** The last one is the most recently used. */
   readonly #list = new Set<Item>()
   readonly #table = new Map<string, Item>()
@@ -40,16 +38,16 @@ export class QuirkyKeyspace implements Keyspace {
    * Whether the imitated server would have crashed. A v1 server crashes at a `put` if it is empty but considers itself
    * full.
    */
-  hasEnded = false
+  hasCrashed = false
 
-  constructor(limits: PublishedLimits) {
+  constructor(limits: GoServerSettings) {
     this.limits = limits
     this.#now = limits.now
     this.#crawlAt = limits.now + limits.crawlerInterval
   }
 
   use(key: string, now: number): NodeEntry | undefined {
-    this.#settle(now)
+    this.#crawlIfDue(now)
     const item = this.#table.get(key)
     if (item === undefined) return undefined
     this.#list.delete(item)
@@ -58,7 +56,7 @@ export class QuirkyKeyspace implements Keyspace {
   }
 
   apply(write: Write, now: number): boolean {
-    this.#settle(now)
+    this.#crawlIfDue(now)
     switch (write._tag) {
       case "Put":
         this.#put(write.key, write.entry)
@@ -79,13 +77,13 @@ export class QuirkyKeyspace implements Keyspace {
   }
 
   list(now: number): ReadonlyArray<readonly [key: string, entry: NodeEntry]> {
-    this.#settle(now)
+    this.#crawlIfDue(now)
     return [...this.#list].flatMap((item) => (this.#table.get(item.key) === item ? [[item.key, item.entry]] : []))
   }
 
   /** The number of entries as the server counts them. It may be wrong, and below 0. */
   size(now: number): number {
-    this.#settle(now)
+    this.#crawlIfDue(now)
     return this.#count
   }
 
@@ -94,7 +92,7 @@ export class QuirkyKeyspace implements Keyspace {
     this.#table.clear()
     this.#count = 0
     this.#isFull = false
-    this.hasEnded = false
+    this.hasCrashed = false
     for (const [key, entry] of entries) this.#put(key, entry)
   }
 
@@ -102,7 +100,7 @@ export class QuirkyKeyspace implements Keyspace {
    * Runs the crawler, which removes expired entries, if it is due. If several runs are due, only the last is carried
    * out, which has the same result.
    */
-  #settle(now: number): void {
+  #crawlIfDue(now: number): void {
     this.#now = now
     const { crawlerInterval } = this.limits
     if (now < this.#crawlAt) return
@@ -132,7 +130,7 @@ export class QuirkyKeyspace implements Keyspace {
       }
       const last = this.#takeLast()
       if (last === undefined) {
-        this.hasEnded = true
+        this.hasCrashed = true
         return
       }
       this.#table.delete(last.key)

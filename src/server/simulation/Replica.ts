@@ -2,28 +2,23 @@
 
 import type { Keyspace, NodeEntry, Write } from "../node/Keyspace.ts"
 
-/**
- * A write that was committed at `at`, and that this member applies at `dueAt`. Both are in milliseconds since the
- * epoch.
- */
+/** A write that this member has received, and applies at `dueAt`. Times are in milliseconds since the epoch. */
 interface Pending {
   readonly write: Write
-  readonly at: number
+  readonly committedAt: number
   readonly dueAt: number
 }
 
-/** The copy of the group's data on one member; mutable. */
 export interface Replica {
   readonly entries: Keyspace
   /** Receives a write of the leader, to be applied at `dueAt`. */
-  readonly receive: (write: Write, at: number, dueAt: number) => void
+  readonly receive: (write: Write, committedAt: number, dueAt: number) => void
   /** Copies the data of another replica as of `now`, and replaces its own entries with it at `dueAt`. */
-  readonly takeOver: (source: Replica, now: number, dueAt: number) => void
-  /** Drops all entries and received writes. */
-  readonly empty: () => void
+  readonly copyFrom: (source: Replica, now: number, dueAt: number) => void
+  readonly clear: () => void
   /** Applies the writes that are due at this time, in order. */
   readonly applyDue: (now: number) => void
-  /** @internal The data that {@link takeOver} copies. */
+  /** @internal The data that {@link copyFrom} copies. */
   readonly contents: (now: number) => Contents
 }
 
@@ -32,28 +27,28 @@ interface Contents {
   readonly pending: ReadonlyArray<Pending>
 }
 
-/** A replica that holds these entries. */
 export const make = (entries: Keyspace): Replica => {
   let pending: Array<Pending> = []
-  let first = 0
+  let appliedCount = 0
+  /** The entries that `copyFrom` has copied. No pending write is applied until they have replaced this member's. */
   let incoming: { readonly entries: Contents["entries"]; readonly dueAt: number } | undefined
 
   return {
     entries,
-    receive: (write, at, dueAt) => {
-      pending.push({ write, at, dueAt })
+    receive: (write, committedAt, dueAt) => {
+      pending.push({ write, committedAt, dueAt })
     },
-    takeOver: (source, now, dueAt) => {
+    copyFrom: (source, now, dueAt) => {
       const contents = source.contents(now)
       incoming = { entries: contents.entries, dueAt }
       pending = [...contents.pending]
-      first = 0
+      appliedCount = 0
     },
-    empty: () => {
+    clear: () => {
       entries.replace([])
       incoming = undefined
       pending = []
-      first = 0
+      appliedCount = 0
     },
     applyDue: (now) => {
       if (incoming !== undefined) {
@@ -61,15 +56,15 @@ export const make = (entries: Keyspace): Replica => {
         entries.replace(incoming.entries)
         incoming = undefined
       }
-      for (let next = pending[first]; next !== undefined && next.dueAt <= now; next = pending[++first]) {
-        entries.apply(next.write, next.at)
+      for (let next = pending[appliedCount]; next !== undefined && next.dueAt <= now; next = pending[++appliedCount]) {
+        entries.apply(next.write, next.committedAt)
       }
       // Applied writes are removed only once they make up half of the list, because each removal copies the rest.
-      if (first > 0 && first * 2 >= pending.length) {
-        pending = pending.slice(first)
-        first = 0
+      if (appliedCount > 0 && appliedCount * 2 >= pending.length) {
+        pending = pending.slice(appliedCount)
+        appliedCount = 0
       }
     },
-    contents: (now) => ({ entries: incoming?.entries ?? entries.list(now), pending: pending.slice(first) })
+    contents: (now) => ({ entries: incoming?.entries ?? entries.list(now), pending: pending.slice(appliedCount) })
   }
 }

@@ -30,7 +30,7 @@ const owned = (bytes: number) => {
   }
   /** Releases what `choose` says until there is room, and makes a record. Its size is a multiple of 4. */
   const add = (size: number, choose: (count: number) => number = () => 0) => {
-    const mostUsed = memory.mostUsedFor(size)
+    const mostUsed = memory.maxUsedFor(size)
     while (memory.used > mostUsed && !memory.hasRunFor(size)) release([...marks.keys()][choose(marks.size)]!)
     const record = memory.allocate(size)
     marks.set(record, ++mark)

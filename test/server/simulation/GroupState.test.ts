@@ -346,7 +346,7 @@ describe("GroupState", () => {
         expect([a, b, c].map((address) => GroupState.leaderKnownTo(state, address, now))).toEqual(known)
       }
       if (transfers !== undefined) expect(moved.map(({ from, to }) => [from, to])).toEqual(transfers)
-      if (held !== undefined) expect(state.members.map((member) => member.held.index)).toEqual(held)
+      if (held !== undefined) expect(state.members.map((member) => member.position.index)).toEqual(held)
       if (electionAt !== undefined) expect(state.electionAt).toBe(electionAt)
     })
   }
@@ -384,7 +384,7 @@ describe("GroupState", () => {
         )
         expect(reached.length * 2).toBeGreaterThan(state.members.length)
         for (const follower of GroupState.followers(state)) {
-          expect(GroupState.find(state, follower)?.held).toEqual(GroupState.find(state, leader)?.held)
+          expect(GroupState.find(state, follower)?.position).toEqual(GroupState.find(state, leader)?.position)
         }
         current = take(current, [now, GroupState.commit])
       }
@@ -394,7 +394,7 @@ describe("GroupState", () => {
       )[0]
       expect(healed.leader).toBeDefined()
       expect(healed.electionAt).toBe(Number.POSITIVE_INFINITY)
-      expect(new Set(healed.members.map(({ held }) => JSON.stringify(held))).size).toBe(1)
+      expect(new Set(healed.members.map(({ position }) => JSON.stringify(position))).size).toBe(1)
     }
   )
 })

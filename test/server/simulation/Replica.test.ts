@@ -44,7 +44,7 @@ describe("Replica", () => {
     source.receive(put("b", "1"), 0, 500)
     member.entries.apply(put("own", "1"), 0)
     member.receive(put("other", "1"), 0, 50)
-    member.takeOver(source, 10, 100)
+    member.copyFrom(source, 10, 100)
     source.entries.apply(put("later", "1"), 20)
     member.applyDue(99)
     expect(held(member, 99)).toEqual([["own", "1"]])
@@ -60,8 +60,8 @@ describe("Replica", () => {
   it("a third replica can take over what a second has not finished taking over", () => {
     const [source, second, third] = [replica(), replica(), replica()]
     source.entries.apply(put("a", "1"), 0)
-    second.takeOver(source, 0, 1000)
-    third.takeOver(second, 0, 10)
+    second.copyFrom(source, 0, 1000)
+    third.copyFrom(second, 0, 10)
     third.applyDue(10)
     expect(held(third, 10)).toEqual([["a", "1"]])
     expect(held(second, 10)).toEqual([])

@@ -69,9 +69,9 @@ export const renewing = (
     yield* reload
     const credentials = yield* credentialsOf(options)
     const now = yield* Clock.currentTimeMillis
-    const message = ServerCertificates.ended(credentials.tls, now)
+    const message = ServerCertificates.expiredWarning(credentials.tls, now)
     // An expired certificate is refused, unless the one in use has expired too: tokens must still be renewable then.
-    if (message !== undefined && ServerCertificates.ended(inUse.tls, now) === undefined)
+    if (message !== undefined && ServerCertificates.expiredWarning(inUse.tls, now) === undefined)
       return yield* new UsageError({ message })
     yield* Effect.forEach(nodes, ({ renew }) => renew(credentials), { discard: true })
     inUse = credentials
