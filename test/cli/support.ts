@@ -11,7 +11,7 @@ import * as NodeTerminal from "@effect/platform-node/NodeTerminal"
 import { assert } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Layer } from "effect"
 import { run } from "../../src/cli/Cli.ts"
-import { type Sink, Standard } from "../../src/cli/terminal/Standard.ts"
+import { type Sink, Stdio } from "../../src/cli/terminal/Standard.ts"
 import * as Later from "../../src/core/runtime/Later.ts"
 
 const root = fileURLToPath(new URL("../../", import.meta.url))
@@ -158,7 +158,7 @@ export const startHere = (
     const [output, error] = [sink(), sink()]
     const fiber = yield* run(args).pipe(
       Effect.provide(platform),
-      Effect.provideService(Standard, {
+      Effect.provideService(Stdio, {
         input: Readable.from([Buffer.from(input)]),
         output: output.sink,
         error: error.sink,

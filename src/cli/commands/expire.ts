@@ -21,6 +21,7 @@ const invalidate = Effect.fnUntraced(function* <A, E>(
   { connection, namespace }: Options,
   run: (db: GhostDBService, scope: ExpireTags.Scope) => Effect.Effect<A, E>
 ) {
+  // The role warns if running programs map keys to other nodes than this command, and so may miss the invalidation.
   const role = warningRole()
   const owner = yield* ownerOf(namespace)
   const scope = { namespace, owner, underPrefix: yield* underPrefix(connection), hasOtherRing: role.hasWarned }
@@ -41,7 +42,6 @@ const conclude = Effect.fnUntraced(function* (outcomes: ReadonlyArray<ExpireTags
   if (!outcomes.every(ExpireTags.isSuccess)) return yield* new NegativeAnswer({ message: "" })
 })
 
-/** `ghostdb expire` */
 export const expire = Effect.fnUntraced(function* (options: Options & { readonly tags: ReadonlyArray<string> }) {
   const tags = yield* invalidate(options, (db, scope) => ExpireTags.tags(db, scope, options.tags))
   const lines = tags.map(({ result, tag }) => (options.tags.length === 1 ? result : `${result} ${toJson(tag)}`))
@@ -49,7 +49,6 @@ export const expire = Effect.fnUntraced(function* (options: Options & { readonly
   yield* conclude(tags, options.json)
 })
 
-/** `ghostdb clear` */
 export const clear = Effect.fnUntraced(function* (options: Options & { readonly name: string }) {
   const outcome = yield* invalidate(options, (db, scope) => ExpireTags.store(db, scope, options.name))
   yield* print(options.json ? toJson({ store: options.name, ...outcome }) : outcome.result)

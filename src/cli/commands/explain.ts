@@ -6,7 +6,7 @@ import { GhostDB } from "../../GhostDB.ts"
 import { type CacheOptions, underPrefix } from "../connect/client.ts"
 import * as View from "../entries/EntryView.ts"
 import { inspectKey } from "../entries/inspectKey.ts"
-import { type FindPlace, type Place, withPlaces } from "../entries/Place.ts"
+import { type FindLocation, type KeyLocation, withLocator } from "../entries/Place.ts"
 import * as QueryEntry from "../entries/QueryEntry.ts"
 import { NegativeAnswer, UsageError } from "../terminal/exit.ts"
 import { escapeControls, print, toJson } from "../terminal/output.ts"
@@ -14,12 +14,12 @@ import { escapeControls, print, toJson } from "../terminal/output.ts"
 const block = (lines: ReadonlyArray<View.Line>): string =>
   lines.flatMap(([name, text]) => (text === "" ? [] : `${name.padEnd(11)}${escapeControls(text)}`)).join("\n")
 
-const nodeLine = ({ node, replicated, standsInFor }: Place): View.Line => {
+const nodeLine = ({ node, replicated, standsInFor }: KeyLocation): View.Line => {
   const standIn = standsInFor === null ? "" : `, in place of ${standsInFor}, which does not answer`
   return ["node", node === null ? "" : `${node}${replicated ? ", and each other member of its raft cluster" : standIn}`]
 }
 
-/** `ghostdb get --explain`. `clearable` is the prefix of the key's store, if the user has given it. */
+/** `ghostdb get --explain`. `owner` is the key's tenant, and `clearable` the prefix of its store, if given. */
 export const explain = Effect.fnUntraced(function* (
   connection: CacheOptions,
   owner: Owners.Owner,
@@ -30,8 +30,8 @@ export const explain = Effect.fnUntraced(function* (
   if (!key.startsWith(clearable ?? "")) {
     return yield* new UsageError({ message: `KEY is the whole key, which begins with ${toJson(clearable)}` })
   }
-  const show = Effect.fnUntraced(function* (findPlace: FindPlace) {
-    const inspected = yield* inspectKey(yield* GhostDB, owner, key, clearable, findPlace)
+  const show = Effect.fnUntraced(function* (findLocation: FindLocation) {
+    const inspected = yield* inspectKey(yield* GhostDB, owner, key, clearable, findLocation)
     const { now, ofQueries, ofStores } = inspected
     const { isAbsent: _, keptFor: __, server = null, ...place } = inspected.place
     const found = Option.isSome(inspected.json)
@@ -50,5 +50,5 @@ export const explain = Effect.fnUntraced(function* (
     yield* print(json ? toJson({ key, found, ...place, server, entries }) : [head, ...blocks].map(block).join("\n\n"))
     if (!found) return yield* new NegativeAnswer({ message: "" })
   })
-  yield* withPlaces(connection, show)
+  yield* withLocator(connection, show)
 })

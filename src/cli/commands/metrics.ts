@@ -1,4 +1,7 @@
-/** `ghostdb metrics`: shows the metrics that each node records at intervals. One such sample is called a row. */
+/**
+ * `ghostdb metrics`: shows the metrics that each node records at intervals. One such sample is called a row. GhostDB
+ * has two kinds: **Watchdog** rows count requests and their outcomes, and **Snitch** rows measure the process's memory.
+ */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -17,7 +20,6 @@ import {
   type Column,
   count,
   escapeControls,
-  outputPaint,
   type Paint,
   percent,
   print,
@@ -26,6 +28,7 @@ import {
   rate,
   span,
   sparkline,
+  stdoutPaint,
   table,
   toJson
 } from "../terminal/output.ts"
@@ -43,9 +46,9 @@ const snitchFields = namesOf<SnitchMetrics>(SnitchMetrics.fields)
 const watchdogFields = namesOf<WatchdogMetrics>(WatchdogMetrics.fields)
 
 /** The system metrics that only grow. */
-const growing: ReadonlySet<string> = new Set(["TotalAlloc", "Lookups", "Mallocs", "Frees", "PauseTotalNs", "NumGC"])
-
-const counts: ReadonlySet<string> = new Set(["Lookups", "Mallocs", "Frees", "LiveObjects", "NumGC", "NumGoroutine"])
+const counters: ReadonlySet<string> = new Set(["TotalAlloc", "Lookups", "Mallocs", "Frees", "PauseTotalNs", "NumGC"])
+/** The system metrics that are numbers of things, as opposed to bytes or times. */
+const unitless: ReadonlySet<string> = new Set(["Lookups", "Mallocs", "Frees", "LiveObjects", "NumGC", "NumGoroutine"])
 
 const timeText = (millis: number): string => {
   const time = new Date(millis)
@@ -55,7 +58,7 @@ const timeText = (millis: number): string => {
 const snitchText = (field: string, value: number): string => {
   if (field === "LastGC") return value === 0 ? "never" : timeText(value / 1e6)
   if (field === "PauseTotalNs") return `${(value / 1e6).toFixed(1)} ms`
-  return counts.has(field) ? count(value) : bytes(value)
+  return unitless.has(field) ? count(value) : bytes(value)
 }
 
 const columns: ReadonlyArray<Column> = [
@@ -79,9 +82,7 @@ const period = (rows: ReadonlyArray<Row>): string => {
  */
 const recent = <R>(rows: ReadonlyArray<R>): ReadonlyArray<R> => rows.slice(-32 * sparkWidth)
 
-/**
- * The table rows for a node's request counters, its Watchdog metrics. A counter that is 0 in every sample is left out.
- */
+/** The table rows for a node's request counters. A counter that is 0 in every sample is left out. */
 const watchdogRows = (rows: ReadonlyArray<WatchdogMetrics>): ReadonlyArray<ReadonlyArray<Cell>> =>
   watchdogFields
     .filter((field) => rows.some((row) => row[field] !== 0))
@@ -99,8 +100,8 @@ const snitchRows = (rows: ReadonlyArray<SnitchMetrics>): ReadonlyArray<ReadonlyA
   snitchFields
     .filter((field) => rows.some((row) => row[field] !== 0))
     .map((field) => {
-      const speeds = growing.has(field) ? rates(recent(rows), (row) => row[field]) : []
-      const trend = growing.has(field)
+      const speeds = counters.has(field) ? rates(recent(rows), (row) => row[field]) : []
+      const trend = counters.has(field)
         ? sparkline(speeds, sparkWidth)
         : sparkline(
             recent(rows).map((row) => row[field]),
@@ -175,7 +176,6 @@ const rowsOf = (probe: Probe.Probe, node: string) =>
     )
   )
 
-/** The options of `ghostdb metrics`. */
 export interface MetricsOptions {
   readonly connection: ConnectionOptions
   readonly json: boolean
@@ -190,29 +190,28 @@ export interface MetricsOptions {
  * Names a node whose metrics could not be read, for an error message. The reason is added if its reply was malformed or
  * too large.
  */
-const silence = (node: string, fault: Fault): string =>
+const failureText = (node: string, fault: Fault): string =>
   fault.reason === "BadReply" || fault.reason === "ReplyTooLarge" ? `${node} (${faultText(fault)})` : node
 
-const chosen = Effect.fnUntraced(function* (nodes: ReadonlyArray<string>, node: Option.Option<string>) {
+const selectedNodes = Effect.fnUntraced(function* (nodes: ReadonlyArray<string>, node: Option.Option<string>) {
   if (Option.isNone(node)) return nodes
   const wanted = node.value.split(/[,\n]/).map((one) => one.trim())
-  const stranger = wanted.find((one) => !nodes.includes(one))
-  return stranger === undefined
+  const unknownNode = wanted.find((one) => !nodes.includes(one))
+  return unknownNode === undefined
     ? wanted
-    : yield* new UsageError({ message: `--node ${stranger}: it is not among the nodes` })
+    : yield* new UsageError({ message: `--node ${unknownNode}: it is not among the nodes` })
 })
 
-/** `ghostdb metrics` */
 export const metrics = ({ connection, json, last, node, prometheus }: MetricsOptions) =>
   withProbe(connection, (probe, watched) =>
     Effect.gen(function* () {
       if (json && prometheus) return yield* new UsageError({ message: "--json and --prometheus exclude each other" })
-      const nodes = yield* chosen(watched.nodes, node)
+      const nodes = yield* selectedNodes(watched.nodes, node)
       const answers = yield* Effect.forEach(
         nodes,
         (node) =>
           Effect.match(rowsOf(probe, node), {
-            onFailure: (fault) => ({ node, rows: undefined, silent: [silence(node, fault)] }),
+            onFailure: (fault) => ({ node, rows: undefined, silent: [failureText(node, fault)] }),
             onSuccess: (rows) => ({ node, rows, silent: [] })
           }),
         { concurrency: "unbounded" }
@@ -220,7 +219,7 @@ export const metrics = ({ connection, json, last, node, prometheus }: MetricsOpt
       const silent = answers.flatMap((answer) => answer.silent)
       const known = answers.flatMap(({ node, rows }) => (rows === undefined ? [] : [{ node, rows }]))
       const now = yield* Clock.currentTimeMillis
-      const paint = yield* outputPaint
+      const paint = yield* stdoutPaint
       if (prometheus) yield* print(exposition(answers))
       else if (known.length === 0)
         return yield* new NoAnswer({ message: `none of ${nodes.length} nodes answers: ${silent.join(", ")}` })

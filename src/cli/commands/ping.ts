@@ -19,28 +19,29 @@ import {
   count,
   inCharset,
   milliseconds,
-  outputPaint,
   print,
   printNote,
   printTable,
+  stdoutPaint,
   table,
   toJson,
   write
 } from "../terminal/output.ts"
-import { Standard } from "../terminal/Standard.ts"
+import { Stdio } from "../terminal/Standard.ts"
 
 interface PingAnswer {
   readonly node: string
   readonly answer: Result.Result<Probe.Pong, Fault>
   /** A warning that the node's host name leads to several nodes; undefined if there is no sign of that. */
-  readonly mistake: string | undefined
+  readonly nameWarning: string | undefined
 }
 
-const mistakeCell = (mistake: string): Cell => ({ text: `answers, but its name ${mistake}`, style: "red" })
+const nameWarningCell = (nameWarning: string): Cell => ({ text: `answers, but its name ${nameWarning}`, style: "red" })
 
-const warningOf = (mistake: string | undefined) => (mistake === undefined ? {} : { warning: `its name ${mistake}` })
+const warningOf = (nameWarning: string | undefined) =>
+  nameWarning === undefined ? {} : { warning: `its name ${nameWarning}` }
 
-const answerJson = ({ answer, mistake, node }: PingAnswer) =>
+const answerJson = ({ answer, nameWarning, node }: PingAnswer) =>
   Result.match(answer, {
     onFailure: ({ detail, reason }) => ({ node, answers: false, reason, detail }),
     onSuccess: ({ dialect, millis }) => ({
@@ -48,31 +49,31 @@ const answerJson = ({ answer, mistake, node }: PingAnswer) =>
       answers: true,
       dialect,
       millis: Math.round(millis * 1000) / 1000,
-      ...warningOf(mistake)
+      ...warningOf(nameWarning)
     })
   })
 
-const answerRow = ({ answer, mistake, node }: PingAnswer): ReadonlyArray<Cell> =>
+const answerRow = ({ answer, nameWarning, node }: PingAnswer): ReadonlyArray<Cell> =>
   Result.match(answer, {
     onFailure: (fault) => [node, "", "", { text: faultText(fault), style: "red" }],
     onSuccess: ({ dialect, millis }) => [
       node,
       dialect,
       milliseconds(millis),
-      mistake === undefined ? { text: "answers", style: "green" } : mistakeCell(mistake)
+      nameWarning === undefined ? { text: "answers", style: "green" } : nameWarningCell(nameWarning)
     ]
   })
 
 /** Fails if some nodes have not answered, or all have refused the request. */
-const complete = (answers: ReadonlyArray<PingAnswer>) => {
+const failUnlessAllAnswer = (answers: ReadonlyArray<PingAnswer>) => {
   const silent = answers.flatMap(({ answer, node }) => (Result.isFailure(answer) ? [{ node, ...answer.failure }] : []))
   const names = silent.map(({ node }) => node)
   if (silent.length < answers.length) return allAnswered(names, answers.length)
+  // A fault with an HTTP status is a refusal, as of a wrong token.
   const does = silent.every(({ status }) => status !== undefined) ? "accepts the request" : "answers"
   return new NoAnswer({ message: `none of ${answers.length} nodes ${does}` })
 }
 
-/** `ghostdb ping` */
 export const ping = Effect.fnUntraced(function* (options: {
   readonly connection: ConnectionOptions
   readonly interval: Duration.Duration
@@ -96,10 +97,10 @@ const once = ({ connection, json }: { readonly connection: ConnectionOptions; re
       const answers = yield* Effect.forEach(
         pinged,
         ({ answer, node }): Effect.Effect<PingAnswer> =>
-          Effect.map(Result.isSuccess(answer) ? check(node) : Effect.succeed(undefined), (mistake) => ({
+          Effect.map(Result.isSuccess(answer) ? check(node) : Effect.succeed(undefined), (nameWarning) => ({
             node,
             answer,
-            mistake
+            nameWarning
           })),
         { concurrency: "unbounded" }
       )
@@ -109,10 +110,10 @@ const once = ({ connection, json }: { readonly connection: ConnectionOptions; re
             [{ title: "NODE" }, { title: "DIALECT" }, { title: "TIME", align: "right" }, { title: "PING" }],
             answers.map(answerRow)
           )
-      const misnamed = answers.flatMap(({ mistake, node }) => (mistake === undefined ? [] : [node]))
+      const misnamed = answers.flatMap(({ nameWarning, node }) => (nameWarning === undefined ? [] : [node]))
       if (misnamed.length > 0)
         yield* printNote(`ghostdb: several nodes share the name ${misnamed.join(", ")}. ${advice}`)
-      yield* complete(answers)
+      yield* failUnlessAllAnswer(answers)
     }).pipe(Effect.scoped)
   )
 
@@ -128,7 +129,7 @@ const summaryOf = (view: Monitor.NodeView) => ({
   last: view.roundTrips.at(-1)?.millis ?? Number.NaN
 })
 
-const summaryRow = (view: Monitor.NodeView, mistake: string | undefined): ReadonlyArray<Cell> => {
+const summaryRow = (view: Monitor.NodeView, nameWarning: string | undefined): ReadonlyArray<Cell> => {
   const { last, median, min, p99 } = summaryOf(view)
   return [
     view.node,
@@ -137,18 +138,18 @@ const summaryRow = (view: Monitor.NodeView, mistake: string | undefined): Readon
     view.lost === 0 ? "0" : { text: count(view.lost), style: "red" },
     ...[last, min, median, p99].map(milliseconds),
     Option.match(view.failure, {
-      onNone: (): Cell => (mistake === undefined ? "" : mistakeCell(mistake)),
+      onNone: (): Cell => (nameWarning === undefined ? "" : nameWarningCell(nameWarning)),
       onSome: (fault) => ({ text: faultText(fault), style: "red" })
     })
   ]
 }
 
-const known = (millis: number) => (Number.isNaN(millis) ? null : Math.round(millis * 1000) / 1000)
+const roundedOrNull = (millis: number) => (Number.isNaN(millis) ? null : Math.round(millis * 1000) / 1000)
 
 /** For each node's address, the warning that its host name leads to several nodes, or undefined. */
-type Mistakes = ReadonlyMap<string, string | undefined>
+type NameWarnings = ReadonlyMap<string, string | undefined>
 
-const summaryJson = (at: number, { nodes }: Monitor.MonitorState, mistakes: Mistakes) => ({
+const summaryJson = (at: number, { nodes }: Monitor.MonitorState, nameWarnings: NameWarnings) => ({
   time: new Date(at).toISOString(),
   nodes: [...nodes.values()].map((view) => {
     const { last, median, min, p99 } = summaryOf(view)
@@ -158,12 +159,12 @@ const summaryJson = (at: number, { nodes }: Monitor.MonitorState, mistakes: Mist
       dialect: Option.getOrNull(view.dialect),
       pings: view.pings,
       lost: view.lost,
-      lastMillis: known(last),
-      minMillis: known(min),
-      medianMillis: known(median),
-      p99Millis: known(p99),
+      lastMillis: roundedOrNull(last),
+      minMillis: roundedOrNull(min),
+      medianMillis: roundedOrNull(median),
+      p99Millis: roundedOrNull(p99),
       reason: Option.getOrNull(Option.map(view.failure, ({ reason }) => reason)),
-      ...warningOf(mistakes.get(view.node))
+      ...warningOf(nameWarnings.get(view.node))
     }
   })
 })
@@ -180,23 +181,24 @@ const watch = ({
 }) =>
   withMonitor(connection, { interval, metrics: false }, (monitor) =>
     Effect.gen(function* () {
-      const { env, output } = yield* Standard
-      const paint = yield* outputPaint
+      const { env, output } = yield* Stdio
+      const paint = yield* stdoutPaint
       const draws = output.isTTY === true && !json
       let drawn = 0
-      let mistakes: Mistakes = new Map()
+      let nameWarnings: NameWarnings = new Map()
       const check = yield* nameCheck(connection)
       const checkNames = Effect.gen(function* () {
         const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status === "live")
-        const entryOf = ({ node }: Monitor.NodeView) => Effect.map(check(node), (mistake) => [node, mistake] as const)
-        mistakes = new Map(yield* Effect.forEach(live, entryOf, { concurrency: "unbounded" }))
+        const entryOf = ({ node }: Monitor.NodeView) =>
+          Effect.map(check(node), (nameWarning) => [node, nameWarning] as const)
+        nameWarnings = new Map(yield* Effect.forEach(live, entryOf, { concurrency: "unbounded" }))
       })
       const show = Effect.gen(function* () {
         const state = yield* monitor.state
-        if (json) return yield* print(toJson(summaryJson(yield* Clock.currentTimeMillis, state, mistakes)))
+        if (json) return yield* print(toJson(summaryJson(yield* Clock.currentTimeMillis, state, nameWarnings)))
         const lines = table(
           columns,
-          [...state.nodes.values()].map((view) => summaryRow(view, mistakes.get(view.node))),
+          [...state.nodes.values()].map((view) => summaryRow(view, nameWarnings.get(view.node))),
           paint
         ).map((line) => inCharset(line, env))
         const up = draws && drawn > 0 ? `\u001b[${drawn}A\u001b[J` : ""

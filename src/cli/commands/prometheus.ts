@@ -1,4 +1,7 @@
-/** Formats the nodes' latest metrics, and the statistics of stores, in Prometheus' text format. Pure. */
+/**
+ * Formats the nodes' latest metrics, and the statistics of stores, in Prometheus' text format. Pure. A node's samples
+ * are called rows: GhostDB's `watchdog` rows count requests, and its `snitch` rows measure the process's memory.
+ */
 
 import { missReasons, notStoredReasons } from "../../cache/stats/Reasons.ts"
 import type { Report, ReportedStore } from "../../cache/stats/StatsReports.ts"
@@ -32,7 +35,7 @@ const watchdog =
  * Reads a counter that this package's nodes record, but GhostDB's Go servers do not. Those servers are
  * recognized by a `TotalRequests` of 0, and give no value.
  */
-const ownWatchdog = (value: (row: WatchdogMetrics) => number): Reader =>
+const extendedWatchdog = (value: (row: WatchdogMetrics) => number): Reader =>
   watchdog((row) => (row.TotalRequests > 0 ? value(row) : undefined))
 
 const snitch =
@@ -52,15 +55,15 @@ const readers: { readonly [Metric in Prometheus.NodeMetric]?: Reader } = {
   requests_total: watchdog(requests),
   get_requests_total: watchdog((row) => row.GetRequests),
   put_requests_total: watchdog((row) => row.PutRequests),
-  add_requests_total: ownWatchdog((row) => row.AddRequests),
+  add_requests_total: extendedWatchdog((row) => row.AddRequests),
   delete_requests_total: watchdog((row) => row.DeleteRequests),
   flush_requests_total: watchdog((row) => row.FlushRequests),
   cache_misses_total: watchdog((row) => row.CacheMiss),
-  stored_total: ownWatchdog((row) => row.Stored),
+  stored_total: extendedWatchdog((row) => row.Stored),
   not_stored_total: watchdog((row) => row.NotStored),
-  removed_total: ownWatchdog((row) => row.Removed),
+  removed_total: extendedWatchdog((row) => row.Removed),
   not_found_total: watchdog((row) => row.NotFound),
-  flushed_total: ownWatchdog((row) => row.Flushed),
+  flushed_total: extendedWatchdog((row) => row.Flushed),
   flush_errors_total: watchdog((row) => row.ErrFlush),
   sys_bytes: snitch((row) => row.Sys),
   heap_alloc_bytes: snitch((row) => row.HeapAlloc),
@@ -130,8 +133,10 @@ export const storeExposition = (reports: ReadonlyArray<Report>): string =>
     .flatMap(([what, help, value]) => {
       const samples = reports.flatMap(({ process, stores }) =>
         stores.flatMap((one): Series => {
-          const [own, found] = [{ store: one.store, process }, value(one)]
-          return typeof found === "number" ? [[own, found]] : found.map(([more, count]) => [{ ...own, ...more }, count])
+          const [base, found] = [{ store: one.store, process }, value(one)]
+          return typeof found === "number"
+            ? [[base, found]]
+            : found.map(([more, count]) => [{ ...base, ...more }, count])
         })
       )
       return Prometheus.lines(`ghostdb_client_store_${what}_total`, "counter", help, samples)

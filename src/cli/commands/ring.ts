@@ -1,4 +1,7 @@
-/** `ghostdb ring`: which node holds which keys, and what adding or removing nodes would change. */
+/**
+ * `ghostdb ring`: which node holds which keys, and what adding or removing nodes would change. On the hash ring, each
+ * node has `replicas` points. In a raft cluster, the ring places nothing, since every member holds every key.
+ */
 
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -20,15 +23,14 @@ import {
   bar,
   type Cell,
   type Column,
-  outputPaint,
   percent,
   print,
   printNote,
   printTable,
+  stdoutPaint,
   toJson
 } from "../terminal/output.ts"
 
-/** The options of `ghostdb ring`. */
 export interface RingOptions {
   readonly connection: ConnectionOptions
   readonly json: boolean
@@ -46,15 +48,13 @@ const barWidth = 40
  * The size limit, in points, of the trial rings that show how other values of `--replicas` would spread the keys.
  * Building a ring of a million points takes half a second.
  */
-const pointsTried = 2_000_000
+const maxTrialPoints = 2_000_000
 
-/** The members of a raft cluster that answer. */
 interface AnsweringGroup {
   readonly members: ReadonlyArray<string>
   readonly leader: string | undefined
 }
 
-/** The nodes whose ring is shown. */
 interface ShownNodes {
   readonly nodes: NodeList.NodeList
   /** Present if raft members hold the key. */
@@ -70,31 +70,31 @@ const silentNote = "no node answers: if these are raft members, each of them hol
 type AnsweredPing = readonly [node: string, dialect: Dialect]
 
 /** The requests that this command sends to nodes. Any failure counts as no answer. */
-interface Ask {
+interface Requests {
   readonly ping: (node: string) => Effect.Effect<AnsweredPing, unknown>
   readonly nodeSize: (node: string) => Effect.Effect<unknown, unknown>
 }
 
-const asking = (probe: Probe.Probe): Ask => ({
+const requestsOf = (probe: Probe.Probe): Requests => ({
   ping: (node) => Effect.map(probe.ping(node), ({ dialect }) => [node, dialect]),
   nodeSize: (node) => probe.nodeSize(node, "raft")
 })
 
 /** Gives the requests a timeout of one second, since the ring can be shown without an answer. */
-const brief = ({ nodeSize, ping }: Ask): Ask => ({
+const withShortTimeout = ({ nodeSize, ping }: Requests): Requests => ({
   ping: (node) => Effect.timeout(ping(node), "1 second"),
   nodeSize: (node) => Effect.timeout(nodeSize(node), "1 second")
 })
 
 /** The nodes that answer a ping, in the given order. */
-const pingAll = ({ ping }: Ask, nodes: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<AnsweredPing>> =>
+const pingAll = ({ ping }: Requests, nodes: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<AnsweredPing>> =>
   Effect.map(
     Effect.forEach(nodes, (node) => Effect.option(ping(node)), { concurrency: "unbounded" }),
     Arr.getSomes
   )
 
 /** The raft members among the nodes, and their leader: the one that answers `nodeSize`, as only a leader does. */
-const groupOf = ({ nodeSize }: Ask, pongs: ReadonlyArray<AnsweredPing>): Effect.Effect<AnsweringGroup> => {
+const groupOf = ({ nodeSize }: Requests, pongs: ReadonlyArray<AnsweredPing>): Effect.Effect<AnsweringGroup> => {
   const members = pongs.flatMap(([node, dialect]) => (dialect === "raft" ? [node] : []))
   const leader = Effect.raceAll(members.map((node) => Effect.as(nodeSize(node), node)))
   return Effect.map(Effect.option(leader), (leader) => ({ members, leader: Option.getOrUndefined(leader) }))
@@ -105,23 +105,23 @@ const groupOf = ({ nodeSize }: Ask, pongs: ReadonlyArray<AnsweredPing>): Effect.
  * members and their leader.
  */
 const liveNodes = ({ connection }: RingOptions, key: Option.Option<string>) =>
-  withProbe(connection, (probe, { nodes }, compare) =>
+  withProbe(connection, (probe, { nodes }, compareRing) =>
     Effect.gen(function* () {
-      const pongs = yield* pingAll(asking(probe), nodes)
+      const pongs = yield* pingAll(requestsOf(probe), nodes)
       const answering = NodeList.make(
         pongs.map(([node]) => node),
         nodes.replicas
       )
       if (answering.length === 0) return yield* new NoAnswer({ message: "no node answers" })
-      yield* compare(answering)
+      yield* compareRing(answering)
       const ring = ringOf(connection, answering)
       const owner = Option.getOrUndefined(Option.flatMap(key, (key) => Ring.lookup(ring, key)))
       const raft = pongs.filter(([, dialect]) => dialect === "raft").map(([node]) => node)
-      const known: ShownNodes =
+      const shown: ShownNodes =
         owner === undefined
           ? { nodes: answering, note: raft.length === 0 ? undefined : raftNote }
-          : { nodes: answering, raft: raft.includes(owner) ? yield* groupOf(asking(probe), pongs) : undefined }
-      return known
+          : { nodes: answering, raft: raft.includes(owner) ? yield* groupOf(requestsOf(probe), pongs) : undefined }
+      return shown
     })
   )
 
@@ -136,18 +136,18 @@ const ownersAsked = 3
  * members.
  */
 const nodesWithKey = ({ connection }: RingOptions, key: string) =>
-  withProbe(connection, (probe, { nodes }, compare) =>
+  withProbe(connection, (probe, { nodes }, compareRing) =>
     Effect.gen(function* () {
-      const ask = brief(asking(probe))
+      const requests = withShortTimeout(requestsOf(probe))
       const owners = Ring.owners(ringOf(connection, nodes), key).slice(0, ownersAsked)
-      const pongs = yield* pingAll(ask, owners)
-      yield* compare(pongs.map(([node]) => node))
+      const pongs = yield* pingAll(requests, owners)
+      yield* compareRing(pongs.map(([node]) => node))
       const [first] = pongs
-      const known: ShownNodes =
+      const shown: ShownNodes =
         first === undefined
           ? { nodes, note: silentNote }
-          : { nodes, raft: first[1] === "raft" ? yield* groupOf(ask, yield* pingAll(ask, nodes)) : undefined }
-      return known
+          : { nodes, raft: first[1] === "raft" ? yield* groupOf(requests, yield* pingAll(requests, nodes)) : undefined }
+      return shown
     })
   )
 
@@ -167,11 +167,12 @@ const changed = Effect.fnUntraced(function* (ring: Ring.Ring, options: RingOptio
   const [added, removed] = [yield* addresses("add", options.add), yield* addresses("remove", options.remove)]
   if (added.length + removed.length === 0) return undefined
   const nodes = new Set(Ring.nodes(ring))
-  const stranger = removed.find((node) => !nodes.has(node))
-  if (stranger !== undefined)
-    return yield* new UsageError({ message: `--remove ${stranger}: it is not among the nodes` })
-  const known = added.find((node) => nodes.has(node))
-  if (known !== undefined) return yield* new UsageError({ message: `--add ${known}: it is among the nodes already` })
+  const unknownNode = removed.find((node) => !nodes.has(node))
+  if (unknownNode !== undefined)
+    return yield* new UsageError({ message: `--remove ${unknownNode}: it is not among the nodes` })
+  const duplicate = added.find((node) => nodes.has(node))
+  if (duplicate !== undefined)
+    return yield* new UsageError({ message: `--add ${duplicate}: it is among the nodes already` })
   for (const node of added) nodes.add(node)
   for (const node of removed) nodes.delete(node)
   return nodes.size === 0
@@ -179,7 +180,6 @@ const changed = Effect.fnUntraced(function* (ring: Ring.Ring, options: RingOptio
     : Ring.make(nodes, { replicas: ring.replicas })
 })
 
-/** `ghostdb ring` and `ghostdb ring KEY` */
 export const ring = Effect.fnUntraced(function* (options: RingOptions) {
   const tenant = yield* ownerOf(options.namespace)
   const stored = Option.map(options.key, (key) => keyOf(tenant, key))
@@ -204,7 +204,7 @@ const showReplicatedKey = Effect.fnUntraced(function* (
   key: string,
   json: boolean
 ) {
-  const paint = yield* outputPaint
+  const paint = yield* stdoutPaint
   const leads = leader === undefined ? "no node leads" : `${paint("green", leader)} leads`
   yield* print(
     json
@@ -214,7 +214,7 @@ const showReplicatedKey = Effect.fnUntraced(function* (
 })
 
 const showKey = Effect.fnUntraced(function* (key: string, [owner, next]: ReadonlyArray<string>, json: boolean) {
-  const paint = yield* outputPaint
+  const paint = yield* stdoutPaint
   yield* print(
     json
       ? toJson({ key, owner: owner ?? null, next: next ?? null })
@@ -225,7 +225,7 @@ const showKey = Effect.fnUntraced(function* (key: string, [owner, next]: Readonl
 })
 
 const showStarved = Effect.fnUntraced(function* (ring: Ring.Ring) {
-  const paint = yield* outputPaint
+  const paint = yield* stdoutPaint
   const advice = starved(ring, percent)?.advice
   if (advice !== undefined) yield* print(`\n${paint("yellow", advice)}`)
 })
@@ -236,7 +236,7 @@ const showShares = Effect.fnUntraced(function* (ring: Ring.Ring, json: boolean) 
   const nodes = Ring.nodes(ring)
   const shares = [...Ring.shares(ring)]
   const deaths = RingPlan.deaths(ring)
-  const tried = replicasTried.filter((replicas) => replicas * nodes.length <= pointsTried)
+  const tried = replicasTried.filter((replicas) => replicas * nodes.length <= maxTrialPoints)
   const evenness = RingPlan.evenness(
     nodes,
     [...new Set([...tried, ring.replicas])].sort((a, b) => a - b)

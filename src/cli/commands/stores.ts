@@ -67,7 +67,6 @@ const printMore = (titles: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyAr
 const meanings = (of: string, parts: ReadonlyArray<Part>) =>
   glossary(parts).map(({ meaning, name }) => [of, name, meaning])
 
-/** `ghostdb stores` */
 export const stores = Effect.fnUntraced(function* (options: {
   readonly connection: CacheOptions
   readonly json: boolean

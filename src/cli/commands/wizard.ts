@@ -11,10 +11,10 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import type { Definition } from "../line/define.ts"
-import { type Parameter, rowsOf, wordOf } from "../line/parameters.ts"
+import { type Parameter, parametersOf, wordOf } from "../line/parameters.ts"
 import { UsageError } from "../terminal/exit.ts"
 import { hasColour } from "../terminal/output.ts"
-import { Standard } from "../terminal/Standard.ts"
+import { Stdio } from "../terminal/Standard.ts"
 
 type Text = Option.Option<string>
 
@@ -34,7 +34,7 @@ const questionOf = (parameter: Parameter): Argument.Argument<Text> | Flag.Flag<T
 }
 
 const commandOf = ({ name, run, summary, table }: Definition) =>
-  Command.make(name, Object.fromEntries(rowsOf(table).map((row) => [row.name, questionOf(row)])), (texts) =>
+  Command.make(name, Object.fromEntries(parametersOf(table).map((row) => [row.name, questionOf(row)])), (texts) =>
     run(new Map(Object.entries(Record.getSomes(texts))))
   ).pipe(Command.withDescription(`${summary}.`))
 
@@ -44,7 +44,7 @@ export const wizard = Effect.fnUntraced(function* (
   version: string,
   chosen: Definition | undefined
 ) {
-  const { env, input, output } = yield* Standard
+  const { env, input, output } = yield* Stdio
   if (input.isTTY !== true) return yield* new UsageError({ message: "--wizard needs a terminal" })
   const tree = Command.withSubcommands(Command.make("ghostdb"), Arr.map(commands, commandOf))
   const words = chosen === undefined ? ["--wizard"] : [chosen.name, "--wizard"]

@@ -7,9 +7,9 @@ import { GhostDB } from "../../GhostDB.ts"
 import { defaultPrefix, warnings } from "../../redis/RedisOptions.ts"
 import { prefixVariable } from "../line/values.ts"
 import { UsageError } from "../terminal/exit.ts"
-import { forCommandLine } from "../terminal/faults.ts"
+import { withCliOptionNames } from "../terminal/faults.ts"
 import { printNote, toJson } from "../terminal/output.ts"
-import { type ConnectionOptions, readCertificates, withKeylessClient, withPlacingClient } from "./nodeClient.ts"
+import { type ConnectionOptions, readCertificates, withKeyedClient, withKeylessClient } from "./nodeClient.ts"
 import * as Redis from "./redisClient.ts"
 import type { WarningRole } from "./ringNotes.ts"
 
@@ -48,7 +48,6 @@ const tlsOf = Effect.fnUntraced(function* (options: CacheOptions, urls: Readonly
   }
 })
 
-/** Runs an effect with a client of Redis. */
 export const withRedis = Effect.fnUntraced(function* <A, E, R>(
   options: CacheOptions,
   store: string,
@@ -63,7 +62,7 @@ export const withRedis = Effect.fnUntraced(function* <A, E, R>(
     header: Option.isSome(header)
   })
   for (const note of [...unused.map((name) => `${name} has no effect on Redis`), ...warnings(prepared.options)]) {
-    yield* printNote(`ghostdb: ${forCommandLine(note)}`)
+    yield* printNote(`ghostdb: ${withCliOptionNames(note)}`)
   }
   return yield* Effect.provideService(self, GhostDB, yield* Redis.connect(prepared, timeout))
 }, Effect.scoped)
@@ -81,7 +80,7 @@ export const withClient = Effect.fnUntraced(function* <A, E, R>(
   const store = redisUrlsOf(options)
   if (store !== undefined) return yield* withRedis(options, store, self)
   yield* refuseRedisOptions(options)
-  return yield* keyless ? withKeylessClient(options, self) : withPlacingClient(options, self, { role })
+  return yield* keyless ? withKeylessClient(options, self) : withKeyedClient(options, self, { role })
 })
 
 /**

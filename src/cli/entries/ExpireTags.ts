@@ -15,7 +15,7 @@ import * as Service from "../../core/backend/Service.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import { UsageError } from "../terminal/exit.ts"
 import { toJson } from "../terminal/output.ts"
-import { forwarded } from "./forwarded.ts"
+import { withForwarding } from "./forwarded.ts"
 
 /**
  * The outcome of expiring a tag or clearing a store. The invalidation is written in every case. `result` only says
@@ -35,6 +35,7 @@ export const isSuccess = ({ result }: Outcome): boolean => result === "EXPIRED" 
 /** Whose entries an invalidation applies to, and the facts about the connection that its outcome must mention. */
 export interface Scope {
   readonly namespace: Option.Option<string>
+  /** The tenant that `namespace` names, in the form that keys are made from. */
   readonly owner: Owners.Owner
   /** Text such as ` under the prefix "shop:"`, to append to a message on Redis. It is empty on nodes. */
   readonly underPrefix: string
@@ -46,7 +47,7 @@ export interface Scope {
 }
 
 const expire = (db: GhostDBService, keys: ReadonlySet<string>) =>
-  forwarded(db, TagUse.expire(Service.backendOf(db), [...keys]))
+  withForwarding(db, TagUse.expire(Service.backendOf(db), [...keys]))
 
 const within = ({ namespace, underPrefix }: Scope): string =>
   `${Option.match(namespace, { onNone: () => "", onSome: (name) => ` in the namespace ${toJson(name)}` })}${underPrefix}`
@@ -87,9 +88,9 @@ const outcomeOf = Effect.fnUntraced(function* (
  * Does what `GhostDB.expireTags` does. Expiring the tag of a database table also invalidates the entries that have read
  * only some of its rows.
  */
-export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scope, given: ReadonlyArray<string>) {
-  if (given.includes("")) return yield* new UsageError({ message: "a tag is empty" })
-  const tags = [...new Set(given)]
+export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scope, requested: ReadonlyArray<string>) {
+  if (requested.includes("")) return yield* new UsageError({ message: "a tag is empty" })
+  const tags = [...new Set(requested)]
   const uses = yield* expire(db, new Set(Owners.expired(scope.owner, tags.flatMap(TableTagPrefix.ofAllReaders))))
   return yield* Effect.forEach(
     tags,

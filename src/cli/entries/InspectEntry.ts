@@ -4,7 +4,8 @@
  *
  * Each tag and clearable store has a **tag version**, a small entry that an expiry or a clear replaces. So has each
  * **inner key**, a key that an entry's load has read from the cache. An entry records the versions that it has seen,
- * and ends when one of them changes.
+ * and ends when one of them changes. Its list `seen` has a record for each of its `tags`, and then one for its store if
+ * that is clearable. `stores` and `inner` have the records for the other stores and the keys that its load has read.
  */
 
 import * as Clock from "effect/Clock"
@@ -44,7 +45,7 @@ export interface Explained {
   /** Whether the entry records its own expiry. */
   readonly isExact: boolean
   readonly entry: EntryFormat.StoredEntry
-  /** A `stale` value is served for as long as its store's `staleFor` allows. */
+  /** A `stale` value is served while `staleFor` allows. The server of a `distrusted` one may have missed a removal. */
   readonly state: "fresh" | "stale" | "ended" | "distrusted"
   readonly endedBy: ReadonlyArray<EndedBy>
 }
@@ -67,7 +68,7 @@ const guessPrefix = Effect.fnUntraced(function* (
   // recording that store's version.
   if (!Number.isFinite(loadedAt) || (record === undefined && (seen.length > 0 || version !== null))) return undefined
   const prefixes = Array.from({ length: Math.min(key.length, longestPrefix) }, (_, at) => key.slice(0, at + 1))
-  const states = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), true)
+  const states = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), /* fresh */ true)
   const longest = (fits: (version: TagState.Version) => boolean) =>
     prefixes.findLast((prefix) => {
       const state = states.get(ReservedKeys.prefix(prefix))
@@ -93,6 +94,7 @@ const mayHaveMissedRemoval = Effect.fnUntraced(function* (
   entry: EntryFormat.StoredEntry
 ) {
   if (!entry.isLoaded) return false
+  // Faults in which a server may have missed removals are numbered, and an entry records the number at its load.
   const faultEpochs = NodeKeeper.use(context)
   yield* Effect.timeoutOption(faultEpochs?.catchUp(yield* Clock.currentTimeMillis) ?? Effect.void, context.deadline)
   return faultEpochs?.mayHaveMissedRemoval(entry.faultEpoch ?? 0, () => [key, ...tagKeys]) === true
@@ -114,6 +116,7 @@ const stateOf = Effect.fnUntraced(function* (
     key: version,
     record
   })
+  // The entries of a large batch share one stored record of their inner keys. If it is lost, they are misses.
   const [ofBatch] = yield* BatchRecords.read(backend, [entry])
   const shared = ofBatch && (yield* Effect.fromResult(ofBatch))
   if (ofBatch !== undefined && shared === undefined) return { state: "ended", endedBy: [] } as const
@@ -139,15 +142,15 @@ const stateOf = Effect.fnUntraced(function* (
   const [all = { isInvalidated: false, staleSince: Infinity }, ...each] = yield* Effect.fromResult(
     Result.all(yield* SeenVersions.check(backend, records))
   )
-  const endedBy = versions.flatMap(({ key, of }, place): ReadonlyArray<EndedBy> => {
-    const { isInvalidated, compared, staleSince } = each[place] ?? all
+  const endedBy = versions.flatMap(({ key, of }, index): ReadonlyArray<EndedBy> => {
+    const { isInvalidated, compared, staleSince } = each[index] ?? all
     const state = compared?.states.get(key)
     const at = state?._tag === "Version" && TagState.isExpiry(state) ? state.at : null
     return isInvalidated || Number.isFinite(staleSince) ? [{ ...of, at, keepsStale: !isInvalidated }] : []
   })
   const found = { ...all, _tag: "Found" as const, key, json: null, entry: Result.succeed(entry) }
-  const patient = { refreshAhead: 0, staleFor: Infinity }
-  const { _tag } = Freshness.of(found, yield* Clock.currentTimeMillis, patient)
+  const anyStaleness = { refreshAhead: 0, staleFor: Infinity }
+  const { _tag } = Freshness.of(found, yield* Clock.currentTimeMillis, anyStaleness)
   if (_tag === "Expired") return { state: "ended", endedBy } as const
   if (yield* mayHaveMissedRemoval(backend, key, records[0]?.tagKeys ?? [], entry))
     return { state: "distrusted", endedBy } as const
@@ -172,9 +175,10 @@ export const explain = Effect.fnUntraced(function* (
   const all: Array<Explained> = []
   for (const [version, part] of [[null, json] as const, ...versions]) {
     const entry = Result.getOrUndefined(format.read(part))
+    // `nothing` is a placeholder, a failure that has long expired, and so is no entry to show.
     if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
-    const own = isExact ? (prefix ?? (yield* guessPrefix(backend, key, version, entry))) : undefined
-    const prefixes = Owners.recorded(owner, own === undefined ? [] : [own])
+    const storePrefix = isExact ? (prefix ?? (yield* guessPrefix(backend, key, version, entry))) : undefined
+    const prefixes = Owners.recorded(owner, storePrefix === undefined ? [] : [storePrefix])
     all.push({ version, isExact, entry, ...(yield* stateOf(backend, keyOf(owner, key), entry, prefixes)) })
   }
   return all

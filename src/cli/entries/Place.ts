@@ -12,31 +12,31 @@ import { type Route, routeOf } from "./Route.ts"
  * Where a key is stored. On Redis, `server` says where, and `node` is null. `standsInFor` is the dead owner of the key
  * if `node` serves the key in its place.
  */
-export interface Place extends Located {
+export interface KeyLocation extends Located {
   readonly node: string | null
   readonly replicated: boolean
   readonly standsInFor: string | null
 }
 
-export type FindPlace = (key: string) => Effect.Effect<Place, never, GhostDB>
+export type FindLocation = (key: string) => Effect.Effect<KeyLocation, never, GhostDB>
 
 /**
- * Asks the node of a route about a key. A dead owner's stand-in is not asked, since it holds the entry under another
- * key.
+ * Asks a key's node how long it keeps the key. A node that serves in the place of a dead owner (`absent`) is not asked,
+ * since it holds the entry under another key.
  */
 export const locateOn = (connections: Connections, { absent, node }: Route, key: string): Effect.Effect<Located> =>
   absent.length === 0 ? locate(connections, node, key) : Effect.succeed({})
 
-const onRedis: FindPlace = (key) =>
+const onRedis: FindLocation = (key) =>
   Effect.map(
     GhostDB.use((db) => locateOnRedis(db, key)),
     (found) => ({ ...found, node: null, replicated: false, standsInFor: null })
   )
 
-/** Runs an effect with a client of Redis or of nodes, as the options say, and with the way to find a key's place. */
-export const withPlaces = Effect.fnUntraced(function* <A, E, R>(
+/** Runs an effect with a client of Redis or of nodes, as the options say, and with a function that locates keys. */
+export const withLocator = Effect.fnUntraced(function* <A, E, R>(
   connection: CacheOptions,
-  use: (findPlace: FindPlace) => Effect.Effect<A, E, R | GhostDB>
+  use: (findLocation: FindLocation) => Effect.Effect<A, E, R | GhostDB>
 ) {
   const store = redisUrlsOf(connection)
   if (store !== undefined) return yield* withRedis(connection, store, use(onRedis))

@@ -29,17 +29,17 @@ const hasFields = Schema.is(
 const isEntry = (json: Json): json is Json & SharedEntry => hasFields(json) && "value" in json
 
 /**
- * Reads the entry of the query whose key is spelled like `storeKey`, which has its namespace in it. It may be on
- * another server than the store's, whose failure must not fail the lookup of a store's entry. The result has the key
- * under which the servers have the entry. `findPlace` is asked first, since a node would count a `get` in vain as a miss.
+ * Reads the entry of the query that the user names by `storeKey`, which includes the namespace. The entry is stored
+ * under a reserved key, which the result has too. That key may be on another server, whose failure must not fail the
+ * lookup of a store's entry. `findLocation` first asks whether there is an entry, since a `get` would count as a miss.
  */
 export const get = Effect.fnUntraced(function* <R>(
   db: GhostDBService,
   storeKey: string,
-  findPlace: (key: string) => Effect.Effect<Located, never, R>
+  findLocation: (key: string) => Effect.Effect<Located, never, R>
 ) {
   const key = ReservedKeys.ofQuery(storeKey)
-  if ((yield* findPlace(key)).isAbsent) return undefined
+  if ((yield* findLocation(key)).isAbsent) return undefined
   const entry = Option.getOrNull(yield* Effect.orElseSucceed(db.get(key), Option.none))
   return isEntry(entry) ? { key, entry } : undefined
 })
@@ -62,7 +62,7 @@ const states = {
   ended: "ended: a miss for its query"
 }
 
-/** The whole tables and the values that some tags name. The other tags follow from those. */
+/** The tags that name a whole table (no `/`) or rows by a value (`=`), without their prefix. The others are implied. */
 const rowsOf = (tags: ReadonlyArray<string>) =>
   tags.filter((tag) => tag.includes("=") || !tag.includes("/")).map((tag) => tag.slice(TableTagPrefix.prefix.length))
 

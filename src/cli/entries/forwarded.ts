@@ -16,10 +16,11 @@ import type { GhostDBService } from "../../core/model/GhostDBService.ts"
  * nodes they miss, but never writes it: if it reported a node that only the operator cannot reach, all clients would
  * lose their hits.
  */
-export const forwarded = Effect.fnUntraced(function* <A, E, R>(db: GhostDBService, write: Effect.Effect<A, E, R>) {
+export const withForwarding = Effect.fnUntraced(function* <A, E, R>(db: GhostDBService, write: Effect.Effect<A, E, R>) {
   const { nodes, writeListeners } = Service.backendOf(db).context
   if (nodes === undefined) return yield* write
   const forwarding = new Forwarding(nodes, yield* Clock.Clock)
+  // The listener collects the keys that `write` replaces, each with the time of its write.
   const listener = {
     beforeWrite: () => undefined,
     beforeReplace: forwarding.add.bind(forwarding),
@@ -30,6 +31,7 @@ export const forwarded = Effect.fnUntraced(function* <A, E, R>(db: GhostDBServic
   const result = yield* Effect.ensuring(write, forget)
   const view = nodes.state.current
   if (!Gossip.isNeededIn(view)) return result
+  // The gossip record on a node tells whether any program uses that node as a fallback node.
   const sendTo = Effect.fnUntraced(function* (node: string, writes: ReadonlyMap<string, number>) {
     const read = yield* nodes.get(node, gossipKey)
     yield* forwarding.send(writes, Membership.of(read._tag === "Hit" && read.value), [node])

@@ -12,20 +12,20 @@ import * as QueryEntry from "./QueryEntry.ts"
 
 /**
  * Reads a key's own value, and the shared result of a `PgCache` query with the same key. `clearable` is the prefix of
- * the key's store, if it is known. `findPlace` is asked after the read, since only that shows the client which servers
- * are dead.
+ * the key's store, if it is known. `findLocation` is asked after the read, since only that shows the client which
+ * servers are dead.
  */
-export const inspectKey = Effect.fnUntraced(function* <Place extends Located, R>(
+export const inspectKey = Effect.fnUntraced(function* <Location extends Located, R>(
   db: GhostDBService,
   owner: Owners.Owner,
   key: string,
   clearable: string | undefined,
-  findPlace: (key: string) => Effect.Effect<Place, never, R>
+  findLocation: (key: string) => Effect.Effect<Location, never, R>
 ) {
-  const own = keyOf(owner, key)
-  const stored = yield* db.get(own)
-  const ofQuery = yield* QueryEntry.get(db, own, findPlace)
-  const place = yield* findPlace(Option.isSome(stored) ? own : (ofQuery?.key ?? own))
+  const storedKey = keyOf(owner, key)
+  const stored = yield* db.get(storedKey)
+  const ofQuery = yield* QueryEntry.get(db, storedKey, findLocation)
+  const place = yield* findLocation(Option.isSome(stored) ? storedKey : (ofQuery?.key ?? storedKey))
   const explained = Option.isSome(stored) ? yield* InspectEntry.explain(db, owner, key, stored.value, clearable) : []
   const now = yield* Clock.currentTimeMillis
   return {

@@ -1,6 +1,6 @@
 /** The completion scripts for shells, from the definitions of the commands. Pure. */
 import * as Completions from "effect/cli/Completions"
-import { alone, everywhere, shortNames } from "./arguments.ts"
+import { commonOptions, shortNames, standaloneOptions } from "./arguments.ts"
 import type { Definition } from "./define.ts"
 import { type Parameter, wordOf } from "./parameters.ts"
 
@@ -32,12 +32,12 @@ export const completions = (commands: ReadonlyArray<Definition>, shell: string):
   Completions.generate("ghostdb", shell === "zsh" || shell === "fish" ? shell : "bash", {
     name: "ghostdb",
     description: undefined,
-    flags: [...everywhere, ...alone].map(flagOf),
+    flags: [...commonOptions, ...standaloneOptions].map(flagOf),
     arguments: [],
     subcommands: commands.map((command) => ({
       name: command.name,
       description: command.summary,
-      flags: [...command.options, ...everywhere].map(flagOf),
+      flags: [...command.options, ...commonOptions].map(flagOf),
       arguments: command.arguments.map(argumentOf),
       subcommands: []
     }))

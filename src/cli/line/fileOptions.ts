@@ -18,14 +18,14 @@ export const readText = (option: string, file: string): Effect.Effect<string, Us
  * The option's text, or the content of the file that it names after an `@`. A file keeps a secret from other users of
  * the machine, who can read a command line.
  */
-export const secretOf = (option: string, given: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
-  given.startsWith("@") ? Effect.map(readText(option, given.slice(1)), (text) => text.trim()) : Effect.succeed(given)
+export const secretOf = (option: string, value: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
+  value.startsWith("@") ? Effect.map(readText(option, value.slice(1)), (text) => text.trim()) : Effect.succeed(value)
 
 const tokenSource = `--token or $${tokenVariable}`
 
 /** Reads the tokens of `--token` or its variable, one a line, from its text or from the file that it names. */
-export const tokensOf = (given: string): Effect.Effect<ReadonlyArray<string>, UsageError, FileSystem.FileSystem> =>
-  Effect.flatMap(secretOf(tokenSource, given), (text) => {
+export const tokensOf = (value: string): Effect.Effect<ReadonlyArray<string>, UsageError, FileSystem.FileSystem> =>
+  Effect.flatMap(secretOf(tokenSource, value), (text) => {
     const tokens = text
       .split(/\r\n?|\n/)
       .map((line) => line.trim())

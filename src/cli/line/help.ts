@@ -2,7 +2,7 @@
 
 import { exitCodes } from "../terminal/exit.ts"
 import type { Paint } from "../terminal/output.ts"
-import { alone, everywhere, usageOf } from "./arguments.ts"
+import { commonOptions, standaloneOptions, usageOf } from "./arguments.ts"
 import type { Definition } from "./define.ts"
 import type { Parameter } from "./parameters.ts"
 
@@ -38,12 +38,12 @@ export const wrap = (text: string, width: number): ReadonlyArray<string> => {
 }
 
 /** The minimum width of a text next to its term, in characters; on a narrower terminal it goes below the term. */
-const leastText = 24
+const minTextWidth = 24
 
 const pairs = (all: ReadonlyArray<Pair>, width: number): ReadonlyArray<string> => {
   const term = Math.max(...all.map(([term]) => term.length))
   const indent = term + 4
-  if (width - indent < leastText) {
+  if (width - indent < minTextWidth) {
     return all.flatMap(([term, text]) => [`  ${term}`, ...wrap(text, width - 6).map((line) => `      ${line}`)])
   }
   return all.flatMap(([name, text]) =>
@@ -71,14 +71,12 @@ const page =
       ...examples.map((example) => `  ghostdb ${example}`)
     ].join("\n")
 
-/** The help text of one command. */
 export const ofCommand = (command: Definition) => {
   const { details, examples, options, summary } = command
-  const lists = { Options: [...options, ...everywhere].map(optionPair) }
+  const lists = { Options: [...options, ...commonOptions].map(optionPair) }
   return page(usageOf(command), [`${summary}.`, details.join(" ")], lists, examples)
 }
 
-/** The help text of the program. */
 export const ofProgram = (commands: ReadonlyArray<Definition>) =>
   page(
     "COMMAND",
@@ -87,7 +85,7 @@ export const ofProgram = (commands: ReadonlyArray<Definition>) =>
       Commands: commands.map((command) => [usageOf(command), command.summary]),
       Options: [
         ["-h, --help", "this text; ghostdb COMMAND --help shows a command's options"],
-        ...alone.map(optionPair)
+        ...standaloneOptions.map(optionPair)
       ],
       Environment: [
         ["GHOSTDB_NODES", "the nodes or the URL of Redis, unless --nodes or --store is given"],

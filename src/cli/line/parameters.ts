@@ -25,8 +25,7 @@ export interface Parameter<A = unknown> {
   /** Whether it may be given several times. The values of an option are joined by line feeds. */
   readonly repeats?: boolean
   readonly parse: Parser<A>
-  /** Its value if it is not given. */
-  readonly absent: A
+  readonly defaultValue: A
 }
 
 /** The parameters of a command, by the names under which its body gets their values. */
@@ -37,12 +36,17 @@ export interface Table {
 export type Values<T> = { readonly [K in keyof T]: T[K] extends Parameter<infer A> ? A : Values<T[K]> }
 
 /** The texts that a user gave, by the names of their parameters. */
-export type Given = ReadonlyMap<string, string>
+export type RawArgs = ReadonlyMap<string, string>
 
 /** An option with a value and a default. `usage` is its name and its placeholder: `ttl TIME`. */
-export const setting = <A>(usage: string, description: string, parse: Parser<A>, absent: NoInfer<A>): Parameter<A> => {
+export const setting = <A>(
+  usage: string,
+  description: string,
+  parse: Parser<A>,
+  defaultValue: NoInfer<A>
+): Parameter<A> => {
   const [name = "", placeholder = parse.choices?.join(" | ")] = usage.split(" ")
-  return { kind: "setting", name, placeholder, choices: parse.choices, description, parse, absent }
+  return { kind: "setting", name, placeholder, choices: parse.choices, description, parse, defaultValue }
 }
 
 /** A {@link setting} without a default. */
@@ -54,7 +58,6 @@ export const flag = (name: string, description: string): Parameter<boolean> => (
   kind: "flag"
 })
 
-/** Turns an option into a positional argument. */
 export const argument = <A>(self: Parameter<A>): Parameter<A> => ({ ...self, kind: "argument" })
 
 /**
@@ -73,15 +76,15 @@ export const wordOf = ({ name }: Parameter): string => name.replace(/\W/g, "").t
 
 const isParameter = (row: Parameter | Table): row is Parameter => typeof row.kind === "string"
 
-export const rowsOf = (table: Table): ReadonlyArray<Parameter> =>
-  Object.values(table).flatMap((row) => (isParameter(row) ? [row] : rowsOf(row)))
+export const parametersOf = (table: Table): ReadonlyArray<Parameter> =>
+  Object.values(table).flatMap((row) => (isParameter(row) ? [row] : parametersOf(row)))
 
 /** Parses the values of all parameters, or says what is wrong with the first that cannot be parsed. */
-export const valuesOf = <T extends Table>(table: T, given: Given): Result.Result<Values<T>, string> => {
+export const valuesOf = <T extends Table>(table: T, given: RawArgs): Result.Result<Values<T>, string> => {
   const values = Record.map(table, (row: Parameter | Table): Result.Result<unknown, string> => {
     if (!isParameter(row)) return valuesOf(row, given)
     const text = given.get(row.name)
-    if (text === undefined) return Result.succeed(row.absent)
+    if (text === undefined) return Result.succeed(row.defaultValue)
     const source = `--${row.name}${row.variable === undefined ? "" : ` or $${row.variable}`}`
     return Result.mapError(row.parse(text), (expected) => `${source} is ${expected}, not ${JSON.stringify(text)}`)
   })

@@ -31,7 +31,6 @@ export const commandLineFrom = (file: string, words: ReadonlyArray<string>, wind
   return windows ? `cmd /c "${from("cmd")}"` : from("posix")
 }
 
-/** Whether the text is a JSON document. */
 export const isJson = (text: string): boolean => {
   try {
     JSON.parse(text)

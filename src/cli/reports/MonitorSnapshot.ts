@@ -1,4 +1,4 @@
-/** The state of a monitor at one moment, as `top --json` and the page of `ui` receive it. */
+/** What the polling of all nodes has found at one moment, as `ghostdb top --json` and `ghostdb ui` show it. */
 
 import type { MonitorEvent } from "../../client/operator/Monitor.ts"
 import type { Dialect } from "../../core/model/Dialect.ts"
@@ -16,7 +16,7 @@ export interface NodeSnapshot {
   readonly since: number
   readonly dialect: Dialect | null
   readonly leads: boolean
-  /** Why it is dead. */
+  /** Why the node is dead: the fault's name, and in `detail` its description. */
   readonly reason: string | null
   readonly detail: string | null
   readonly pings: number
@@ -56,8 +56,7 @@ export type Memories = ReadonlyArray<readonly [node: string, memory: NodeMemory]
 
 const ranks: { readonly [status in NodeSnapshot["status"]]: number } = { dead: 0, unknown: 1, slow: 2, live: 3 }
 
-/** The order in which nodes need attention: the dead ones first. */
-export const sickFirst = (a: NodeSnapshot, b: NodeSnapshot): number => ranks[a.status] - ranks[b.status]
+export const unhealthyFirst = (a: NodeSnapshot, b: NodeSnapshot): number => ranks[a.status] - ranks[b.status]
 
 /** The state of the whole cluster. The rates per second are sums over the live nodes. */
 export interface Snapshot {

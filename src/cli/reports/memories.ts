@@ -11,7 +11,7 @@ export const readMemories = Effect.fnUntraced(function* (
   probe: Probe.Probe
 ): Effect.fn.Return<Memories> {
   const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status !== "dead")
-  const told = yield* Effect.forEach(
+  const reported = yield* Effect.forEach(
     live,
     ({ node }) =>
       Effect.match(probe.memory(node), {
@@ -20,5 +20,5 @@ export const readMemories = Effect.fnUntraced(function* (
       }),
     { concurrency: "unbounded" }
   )
-  return told.flat()
+  return reported.flat()
 })

@@ -18,7 +18,7 @@ export const escapeControlsInLines = (text: string): string =>
   text.replace(harmful, (character) => (character === "\n" || character === "\t" ? character : escape(character)))
 
 /** The deepest nesting that is printed with indentation. Beyond it, the blanks could far outweigh the value. */
-const mostIndented = 32
+const maxIndentedDepth = 32
 
 const isDeeper = (value: unknown, levels: number): boolean =>
   typeof value === "object" &&
@@ -51,7 +51,7 @@ const deepJson = (root: unknown): string => {
 
 const stringify = (value: unknown, indent: number | undefined): string => {
   try {
-    return JSON.stringify(value, null, indent !== undefined && isDeeper(value, mostIndented) ? undefined : indent)
+    return JSON.stringify(value, null, indent !== undefined && isDeeper(value, maxIndentedDepth) ? undefined : indent)
   } catch (error) {
     if (error instanceof RangeError) return deepJson(value)
     throw error

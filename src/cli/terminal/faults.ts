@@ -1,4 +1,4 @@
-/** Why a node did not answer, or a file cannot be used, in a few words. Pure. */
+/** Describes in a few words why a node did not answer, or why a file cannot be used. Pure. */
 import type { PlatformError } from "effect/PlatformError"
 import { type Fault, isAboutTls, isHangUp } from "../../core/model/GhostDBError.ts"
 import { passwordVariable } from "../line/values.ts"
@@ -20,7 +20,7 @@ const words: { readonly [reason in Fault["reason"]]: string } = {
 }
 
 /** The reasons whose text in `words` says enough, so that the fault's `detail` is not printed. */
-const plain: ReadonlySet<Fault["reason"]> = new Set(["Refused", "UnknownHost", "ConnectTimeout", "AttemptTimeout"])
+const obvious: ReadonlySet<Fault["reason"]> = new Set(["Refused", "UnknownHost", "ConnectTimeout", "AttemptTimeout"])
 
 /**
  * Pairs of a phrase in the library's error messages, which name options of the API, and the phrase that replaces it on
@@ -43,18 +43,18 @@ const translations: ReadonlyArray<readonly [ofClient: string | RegExp, ofCommand
 ]
 
 /** Rewrites a client's message so that it names the command line's options in place of the client's. */
-export const forCommandLine = (text: string): string =>
+export const withCliOptionNames = (text: string): string =>
   translations.reduce((text, [ofClient, ofCommand]) => text.replaceAll(ofClient, ofCommand), text)
 
 /** Describes a fault in one line: `connection refused: nothing listens there`, `TLS: SELF_SIGNED_CERT_IN_CHAIN`. */
 export const faultText = ({ detail, reason, status }: Fault): string => {
-  if (status !== undefined) return `answers, but refuses the request (${escapeControls(forCommandLine(detail))})`
+  if (status !== undefined) return `answers, but refuses the request (${escapeControls(withCliOptionNames(detail))})`
   if (isHangUp({ detail, reason })) return `${words[reason]} (${escapeControls(detail)}): if this is Redis, use --store`
-  if (!plain.has(reason) && isAboutTls(detail)) {
-    const text = escapeControls(forCommandLine(detail))
+  if (!obvious.has(reason) && isAboutTls(detail)) {
+    const text = escapeControls(withCliOptionNames(detail))
     return text.includes("TLS ") ? text : `TLS: ${text}`
   }
-  return plain.has(reason) || detail === "" ? words[reason] : `${words[reason]} (${escapeControls(detail)})`
+  return obvious.has(reason) || detail === "" ? words[reason] : `${words[reason]} (${escapeControls(detail)})`
 }
 
 /** Describes a failed operation on a file with the system's reason, since Effect calls a full disk only `Unknown`. */

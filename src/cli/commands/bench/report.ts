@@ -39,8 +39,8 @@ const hitRate = ({ byOperation: { get } }: Measured): number =>
 
 const percentiles = [50, 90, 99, 99.9, 100] as const
 
-const millis = ({ latencies }: Tally, share: number) =>
-  latencies.count === 0 ? null : rounded(latencies.percentile(share) / 1e6)
+const millis = ({ latencies }: Tally, percentile: number) =>
+  latencies.count === 0 ? null : rounded(latencies.percentile(percentile) / 1e6)
 
 const tallyJson = (tally: Tally, seconds: number) => ({
   operations: tally.answers,
@@ -55,7 +55,6 @@ const tallyJson = (tally: Tally, seconds: number) => ({
   }
 })
 
-/** The report as one JSON document. */
 export const json = (measured: Measured, { dead, died, live, signal, ...rest }: Circumstances) => {
   const { all, byOperation, cpuSeconds, failedAttempts, failovers, seconds, unsent } = measured
   const hits = hitRate(measured)
@@ -90,7 +89,7 @@ export const csv = (measured: Measured): string => {
       tally.answers,
       tally.errors,
       rounded(tally.answers / seconds),
-      ...percentiles.map((share) => millis(tally, share) ?? "")
+      ...percentiles.map((percentile) => millis(tally, percentile) ?? "")
     ].join(",")
   return [
     "command,operations,errors,ops_per_second,p50_ms,p90_ms,p99_ms,p999_ms,max_ms",
@@ -105,16 +104,16 @@ export const csv = (measured: Measured): string => {
  */
 export const histogram = ({ all: { latencies } }: Measured): string => {
   const steps: Array<number> = []
-  for (let share = 0, halvings = 0; latencies.count > 0 && (100 - share) / 100 > 1 / (latencies.count * 2);) {
-    steps.push(share)
-    halvings = Math.floor(Math.log2(100 / (100 - share)))
-    share += 100 / 2 ** (halvings + 1) / 5
+  for (let percentile = 0, halvings = 0; latencies.count > 0 && (100 - percentile) / 100 > 1 / (latencies.count * 2);) {
+    steps.push(percentile)
+    halvings = Math.floor(Math.log2(100 / (100 - percentile)))
+    percentile += 100 / 2 ** (halvings + 1) / 5
   }
-  const line = (share: number) => {
-    const value = latencies.percentile(Math.max(share, 1e-9)) / 1e6
-    const below = share === 100 ? "inf" : (1 / (1 - share / 100)).toFixed(2)
-    const total = Math.round((latencies.count * share) / 100)
-    return `${value.toFixed(3).padStart(12)} ${(share / 100).toFixed(12)} ${String(total).padStart(10)} ${below.padStart(14)}`
+  const line = (percentile: number) => {
+    const value = latencies.percentile(Math.max(percentile, 1e-9)) / 1e6
+    const below = percentile === 100 ? "inf" : (1 / (1 - percentile / 100)).toFixed(2)
+    const total = Math.round((latencies.count * percentile) / 100)
+    return `${value.toFixed(3).padStart(12)} ${(percentile / 100).toFixed(12)} ${String(total).padStart(10)} ${below.padStart(14)}`
   }
   const lines = latencies.count === 0 ? [] : [...steps, 100].map(line)
   return [
@@ -132,7 +131,9 @@ const row = (name: string, tally: Tally, seconds: number): ReadonlyArray<Cell> =
   name,
   count(tally.answers),
   rate(tally.answers / seconds),
-  ...percentiles.map((share) => (tally.latencies.count === 0 ? "-" : latency(tally.latencies.percentile(share)))),
+  ...percentiles.map((percentile) =>
+    tally.latencies.count === 0 ? "-" : latency(tally.latencies.percentile(percentile))
+  ),
   tally.errors === 0 ? "0" : { text: count(tally.errors), style: "red" }
 ]
 
@@ -144,7 +145,6 @@ const columns: ReadonlyArray<Column> = [
   }))
 ]
 
-/** The report as lines of text. */
 export const lines = (measured: Measured, circumstances: Circumstances, paint: Paint): ReadonlyArray<string> => {
   const { all, byOperation, cpuSeconds, failedAttempts, failovers, seconds, unsent } = measured
   const { connections, dead, died, distribution, inFlight, keys, live, signal, valueSize, warmupSeconds } =

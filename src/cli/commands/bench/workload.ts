@@ -6,10 +6,7 @@ import { operations } from "../../line/values.ts"
  * How keys are chosen: all equally often, a few most of the time, or those in the middle more often than those at the
  * ends.
  */
-export const distributions = ["uniform", "zipf", "gaussian"] as const
-
-/** One of {@link distributions}. */
-export type Distribution = (typeof distributions)[number]
+export type Distribution = "uniform" | "zipf" | "gaussian"
 
 /** Returns a random number, at least 0 and less than 1. */
 export type Uniform = () => number

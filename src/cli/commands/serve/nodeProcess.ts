@@ -20,19 +20,17 @@ const program = fileURLToPath(new URL(`nodeProgram${extname(import.meta.url)}`, 
  * How long a node may take to end before it is killed. It needs the time to answer its clients and write its last
  * snapshot.
  */
-const endTime = Duration.seconds(110)
+const shutdownTimeout = Duration.seconds(110)
 
+/** The delay before a restart doubles each time, between these two limits in milliseconds. */
 const firstDelay = 100
-
 const longestDelay = 10_000
 
-/**
- * If a node's process has run longer than this, in milliseconds, the delay before its restart is reset to `firstDelay`.
- */
+/** If a node's process has run for more milliseconds than this, the delay before its restart is `firstDelay`. */
 const stableTime = 60_000
 
 /** The interval between health checks, which are messages that a node's process must answer. */
-const askInterval = Duration.seconds(5)
+const healthCheckInterval = Duration.seconds(5)
 
 /**
  * The number of unanswered health checks in a row after which a node counts as hung. That many checks take a minute,
@@ -51,7 +49,6 @@ const ended = (child: ChildProcess): Effect.Effect<string> =>
     else child.once("exit", end)
   })
 
-/** Waits until the process hangs. */
 const hangs = Effect.fnUntraced(function* (child: ChildProcess) {
   let unanswered = 0
   const onMessage = (message: NodeMessage) => {
@@ -64,12 +61,12 @@ const hangs = Effect.fnUntraced(function* (child: ChildProcess) {
   while (unanswered < maxUnanswered) {
     unanswered++
     send(child, { _tag: "Ask" })
-    yield* Effect.sleep(askInterval)
+    yield* Effect.sleep(healthCheckInterval)
   }
 }, Effect.scoped)
 
 /** Waits for the end of the process, and says why it ended. A process that hangs is killed. */
-const lifeOf = (child: ChildProcess): Effect.Effect<string> =>
+const awaitExit = (child: ChildProcess): Effect.Effect<string> =>
   Effect.raceFirst(ended(child), Effect.asVoid(hangs(child))).pipe(
     Effect.flatMap((reason) => {
       if (reason !== undefined) return Effect.succeed(reason)
@@ -83,7 +80,7 @@ const stop = (child: ChildProcess): Effect.Effect<void> =>
   Effect.suspend(() => {
     if (child.connected) child.disconnect()
     return ended(child).pipe(
-      Effect.timeoutOption(endTime),
+      Effect.timeoutOption(shutdownTimeout),
       Effect.tap((reason) =>
         Option.isSome(reason) ? Effect.void : Effect.logError("a node's process takes too long to end: killing it")
       ),
@@ -116,12 +113,12 @@ const launch = (settings: NodeSettings, isLogJson: boolean): Effect.Effect<Launc
  * the node is started again on the same port.
  */
 export const make = Effect.fnUntraced(function* (
-  given: NodeSettings,
+  initialSettings: NodeSettings,
   isLogJson: boolean
 ): Effect.fn.Return<Omit<StandaloneNode, "address">, ServeError, Scope.Scope> {
-  let settings = given
+  let settings = initialSettings
   let current: Launched | undefined
-  const named = ({ port }: Launched) => Effect.annotateLogs("node", `${settings.host}:${port}`)
+  const annotateNode = ({ port }: Launched) => Effect.annotateLogs("node", `${settings.host}:${port}`)
   const start = Effect.uninterruptibleMask((restore) =>
     Effect.tap(restore(Effect.suspend(() => launch(settings, isLogJson))), (launched) =>
       Effect.sync(() => {
@@ -129,17 +126,17 @@ export const make = Effect.fnUntraced(function* (
       })
     )
   )
-  yield* Effect.addFinalizer(() => (current === undefined ? Effect.void : named(current)(stop(current.child))))
+  yield* Effect.addFinalizer(() => (current === undefined ? Effect.void : annotateNode(current)(stop(current.child))))
   const first = yield* start
   settings = { ...settings, port: first.port }
   const watch = Effect.gen(function* () {
     let { child } = first
     let delay = firstDelay
     for (;;) {
-      const [life, reason] = yield* Effect.timed(lifeOf(child))
+      const [life, reason] = yield* Effect.timed(awaitExit(child))
       yield* Effect.logError("a node's process ended: starting it again").pipe(
         Effect.annotateLogs({ reason }),
-        named(first)
+        annotateNode(first)
       )
       delay = Duration.toMillis(life) > stableTime ? firstDelay : Math.min(2 * delay, longestDelay)
       yield* Effect.sleep(delay)

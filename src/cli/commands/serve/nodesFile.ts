@@ -1,4 +1,4 @@
-/** The nodes file that `ghostdb serve` writes, and removes when it ends. */
+/** The nodes file, a list of addresses for clients, that `ghostdb serve` writes, and removes when it ends. */
 
 import { hash, randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
@@ -52,13 +52,13 @@ export const nodesFile = Effect.fnUntraced(function* (file: string, addresses: N
     return yield* new UsageError({ message: `${file} exists already: --force overwrites it, --file chooses another` })
   }
   const content = contentOf(process.pid, linesOf(addresses, addresses.replicas))
-  const whole = `${file}.${randomUUID()}.tmp`
+  const temporaryFile = `${file}.${randomUUID()}.tmp`
   yield* Effect.acquireRelease(
     // The content is written to a temporary file and renamed into place, so that clients that watch the nodes file
     // never read half of it. The flag `wx` requires a new file, so nothing that is already there, such as a link to
     // another file, is written to.
-    Effect.andThen(fs.writeFileString(whole, content, { flag: "wx" }), fs.rename(whole, file)).pipe(
-      Effect.tapError(() => Effect.ignore(fs.remove(whole)))
+    Effect.andThen(fs.writeFileString(temporaryFile, content, { flag: "wx" }), fs.rename(temporaryFile, file)).pipe(
+      Effect.tapError(() => Effect.ignore(fs.remove(temporaryFile)))
     ),
     () =>
       found.pipe(

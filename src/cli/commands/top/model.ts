@@ -3,10 +3,8 @@
 /** How nodes are sorted: `state` puts dead and slow ones first, and keeps the others in the order of the nodes file. */
 export const sorts = ["state", "node", "time", "entries", "requests"] as const
 
-/** One of {@link sorts}. */
 export type Sort = (typeof sorts)[number]
 
-/** The state of the screen. */
 export interface Model {
   readonly page: "nodes" | "detail" | "events" | "help"
   readonly sort: Sort
@@ -19,7 +17,6 @@ export interface Model {
   readonly selected: number
 }
 
-/** The initial state. */
 export const initial: Model = {
   page: "nodes",
   sort: "state",

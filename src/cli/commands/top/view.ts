@@ -1,6 +1,6 @@
 /** Renders the screen of `top` as lines that fit the terminal. Pure. */
 import * as DateTime from "effect/DateTime"
-import { type Known, type NodeSnapshot, type Snapshot, sickFirst } from "../../reports/MonitorSnapshot.ts"
+import { type Known, type NodeSnapshot, type Snapshot, unhealthyFirst } from "../../reports/MonitorSnapshot.ts"
 import {
   bytes,
   type Cell,
@@ -27,7 +27,7 @@ export interface Size {
   readonly rows: number
 }
 
-const number = (known: Known): number => known ?? Number.NaN
+const orNaN = (known: Known): number => known ?? Number.NaN
 
 const clock = (at: number): string =>
   DateTime.formatLocal(DateTime.makeUnsafe(at), { timeStyle: "medium", locale: "en-GB" })
@@ -36,7 +36,7 @@ const descending = (key: (node: NodeSnapshot) => Known) => (a: NodeSnapshot, b: 
   (key(b) ?? -1) - (key(a) ?? -1)
 
 const orders: { readonly [sort in Sort]: (a: NodeSnapshot, b: NodeSnapshot) => number } = {
-  state: sickFirst,
+  state: unhealthyFirst,
   node: (a, b) => (a.node < b.node ? -1 : 1),
   time: descending(({ lastMillis }) => lastMillis),
   entries: descending(({ entries }) => entries),
@@ -81,19 +81,19 @@ const memoryColumns: ReadonlyArray<NodeColumn> = [
 const columnsFor = (nodes: ReadonlyArray<NodeSnapshot>): ReadonlyArray<NodeColumn> => [
   { title: "NODE", priority: 0, cell: ({ node }) => node },
   { title: "STATE", priority: 0, cell: (node, now) => ({ text: stateText(node, now), style: styles[node.status] }) },
-  right("TIME", 1, ({ lastMillis }) => milliseconds(number(lastMillis))),
-  right("P99", 5, ({ p99Millis }) => milliseconds(number(p99Millis))),
-  right("ENTRIES", 2, ({ entries }) => count(number(entries))),
+  right("TIME", 1, ({ lastMillis }) => milliseconds(orNaN(lastMillis))),
+  right("P99", 5, ({ p99Millis }) => milliseconds(orNaN(p99Millis))),
+  right("ENTRIES", 2, ({ entries }) => count(orNaN(entries))),
   ...(nodes.some(({ memory }) => memory !== undefined) ? memoryColumns : []),
-  right("REQ/S", 3, ({ requestsPerSecond }) => rate(number(requestsPerSecond))),
-  right("HIT", 4, ({ hitRate }) => percent(number(hitRate))),
-  right("HEAP", 6, ({ heapBytes }) => bytes(number(heapBytes))),
+  right("REQ/S", 3, ({ requestsPerSecond }) => rate(orNaN(requestsPerSecond))),
+  right("HIT", 4, ({ hitRate }) => percent(orNaN(hitRate))),
+  right("HEAP", 6, ({ heapBytes }) => bytes(orNaN(heapBytes))),
   right("AGE", 3, ({ rowAgeMillis }) => (rowAgeMillis === null ? "-" : span(rowAgeMillis)))
 ]
 
 const widthOf = (lines: ReadonlyArray<string>): number => Math.max(...lines.map((line) => line.length))
 
-const leastTrend = 8
+const minTrendWidth = 8
 
 /**
  * Renders the table of nodes for a terminal that is `columns` characters wide. Whole columns are left out if it is
@@ -119,15 +119,15 @@ const nodeTable = (
       )
     )
   )
-  const fits = (most: number): number =>
+  const widthUpTo = (maxPriority: number): number =>
     nodeColumns.reduce(
-      (sum, { priority }, i) => (priority <= most ? sum + (widths[i] ?? 0) + gap.length : sum),
+      (sum, { priority }, i) => (priority <= maxPriority ? sum + (widths[i] ?? 0) + gap.length : sum),
       -gap.length
     )
-  const most = [6, 5, 4, 3, 2, 1].find((most) => fits(most) <= columns) ?? 0
-  const kept = nodeColumns.flatMap((column, i) => (column.priority <= most ? [{ column, i }] : []))
-  const trendWidth = columns - fits(most) - gap.length
-  const hasTrend = trendWidth >= leastTrend
+  const maxPriority = [6, 5, 4, 3, 2, 1].find((maxPriority) => widthUpTo(maxPriority) <= columns) ?? 0
+  const kept = nodeColumns.flatMap((column, i) => (column.priority <= maxPriority ? [{ column, i }] : []))
+  const trendWidth = columns - widthUpTo(maxPriority) - gap.length
+  const hasTrend = trendWidth >= minTrendWidth
   // All sparklines share one scale, whose top is `high`. Otherwise a fast node's would look like a slow node's.
   const high = Math.max(
     ...nodes.flatMap(({ roundTrips }) => roundTrips.slice(-trendWidth).map((millis) => millis ?? 0)),
@@ -136,7 +136,7 @@ const nodeTable = (
   const shown = nodes.slice(visible.from, visible.to)
   const rows = shown.map((node, at): ReadonlyArray<Cell> => {
     const row = cells[visible.from + at] ?? []
-    const trend = sparkline(node.roundTrips.map(number), trendWidth, { high })
+    const trend = sparkline(node.roundTrips.map(orNaN), trendWidth, { high })
     return [...kept.map(({ i }) => row[i] ?? ""), ...(hasTrend ? [{ text: trend, style: "cyan" as const }] : [])]
   })
   const padded = kept.map(({ column, i }) => ({
@@ -171,18 +171,18 @@ const totalsLine = (snapshot: Snapshot, paint: Paint, columns: number): string =
   const dead = nodes.filter(({ status }) => status === "dead").length
   const text = [
     paint(dead > 0 ? "red" : "green", `${live} of ${nodes.length} live`),
-    `${count(number(entries))} ${entries === 1 ? "entry" : "entries"}`,
-    `${rate(number(requestsPerSecond))} req/s`,
+    `${count(orNaN(entries))} ${entries === 1 ? "entry" : "entries"}`,
+    `${rate(orNaN(requestsPerSecond))} req/s`,
     hitRate === null ? "" : `${percent(hitRate)} hit`,
-    milliseconds(number(medianMillis)),
+    milliseconds(orNaN(medianMillis)),
     placement === "ring" ? "" : placement
   ]
     .filter((part) => part !== "")
     .join(gap)
   const width = columns - text.replace(/\u001b\[\d*m/g, "").length - gap.length
-  const requests = totals.map(({ requests }) => number(requests))
-  const history = requests.some((value) => !Number.isNaN(value)) ? requests : totals.map(({ millis }) => number(millis))
-  return width < leastTrend ? text : `${text}${gap}${paint("cyan", sparkline(history, width))}`
+  const requests = totals.map(({ requests }) => orNaN(requests))
+  const history = requests.some((value) => !Number.isNaN(value)) ? requests : totals.map(({ millis }) => orNaN(millis))
+  return width < minTrendWidth ? text : `${text}${gap}${paint("cyan", sparkline(history, width))}`
 }
 
 const eventLines = ({ events }: Snapshot, paint: Paint): ReadonlyArray<string> =>
@@ -207,20 +207,20 @@ const detailLines = (snapshot: Snapshot, node: NodeSnapshot | undefined, paint: 
     ["pings", `${count(node.pings)}, ${count(node.lost)} lost`],
     [
       "round trip",
-      `${milliseconds(number(node.lastMillis))}, median ${milliseconds(number(node.medianMillis))}, p99 ${milliseconds(number(node.p99Millis))}`
+      `${milliseconds(orNaN(node.lastMillis))}, median ${milliseconds(orNaN(node.medianMillis))}, p99 ${milliseconds(orNaN(node.p99Millis))}`
     ],
-    ["", paint("cyan", sparkline(node.roundTrips.map(number), width - 14))],
-    ["entries", `${count(number(node.entries))}${usage}`],
+    ["", paint("cyan", sparkline(node.roundTrips.map(orNaN), width - 14))],
+    ["entries", `${count(orNaN(node.entries))}${usage}`],
     [
       "row",
       node.rowAgeMillis === null
         ? "none yet"
         : `${span(node.rowAgeMillis)} old${node.rowPeriodMillis === null ? "" : `, one every ${span(node.rowPeriodMillis)}`}`
     ],
-    ["requests", `${rate(number(node.requestsPerSecond))} a second, ${percent(number(node.hitRate))} of gets hit`],
-    ["", paint("cyan", sparkline(node.requests.map(number), width - 14))],
-    ["process", `${bytes(number(node.heapBytes))} of heap, ${bytes(number(node.systemBytes))} from the system`],
-    ["", paint("cyan", sparkline(node.heap.map(number), width - 14, { from: "least" }))]
+    ["requests", `${rate(orNaN(node.requestsPerSecond))} a second, ${percent(orNaN(node.hitRate))} of gets hit`],
+    ["", paint("cyan", sparkline(node.requests.map(orNaN), width - 14))],
+    ["process", `${bytes(orNaN(node.heapBytes))} of heap, ${bytes(orNaN(node.systemBytes))} from the system`],
+    ["", paint("cyan", sparkline(node.heap.map(orNaN), width - 14, { from: "least" }))]
   ]
   const own = { ...snapshot, events: snapshot.events.filter((event) => event.node === node.node) }
   return [
@@ -252,14 +252,15 @@ const helpLines: ReadonlyArray<string> = [
 const windowStart = (selected: number, rows: number, all: number): number =>
   Math.min(Math.max(selected - Math.floor(rows / 2), 0), Math.max(all - rows, 0))
 
-const nodeLines = (snapshot: Snapshot, model: Model, size: Size, room: number, paint: Paint, chooses: boolean) => {
+const nodeLines = (snapshot: Snapshot, model: Model, size: Size, room: number, paint: Paint, hasSelection: boolean) => {
   const nodes = shownNodes(snapshot, model)
   const selected = Math.min(model.selected, nodes.length - 1)
-  const most = nodes.length + 1 <= room ? nodes.length : Math.max(room - 2, 0)
-  const from = windowStart(selected, most, nodes.length)
-  const visible = { from, to: from + most, selected: chooses ? selected : -2 }
+  const shownCount = nodes.length + 1 <= room ? nodes.length : Math.max(room - 2, 0)
+  const from = windowStart(selected, shownCount, nodes.length)
+  // The index -2 selects no line. With -1, the line of titles would be selected.
+  const visible = { from, to: from + shownCount, selected: hasSelection ? selected : -2 }
   const lines = nodeTable(nodes, visible, snapshot.time, size.columns, paint)
-  const hidden = nodes.length - most
+  const hidden = nodes.length - shownCount
   return hidden <= 0
     ? lines
     : [...lines, paint("dim", `${from} above, ${hidden - from} below of ${nodes.length}${from === 0 ? "" : " ↑"} ↓`)]

@@ -9,7 +9,7 @@ import type { ServerKind } from "./outages.ts"
 import type * as Server from "./server.ts"
 
 /** Where a client has asked for a key. */
-export interface Place extends Located, Route {
+export interface KeyLocation extends Located, Route {
   /** A text such as "on HOST:PORT.". The page shows it after "Found" or "Not found". */
   readonly where: string
 }
@@ -18,12 +18,12 @@ export interface Source {
   /** The page's heading, without secrets. */
   readonly name: string
   readonly hasNodes: boolean
-  /** The client that lasts as long as the command. It makes the writes, and so can clean up after an outage. */
+  /** The client for writes. It lasts as long as the command, and so can clean up after an outage. */
   readonly db: GhostDBService
   /** The client for one lookup. */
   readonly reader: Effect.Effect<GhostDBService, NodesFileError, Scope.Scope>
-  /** Where one of these clients has just asked for a key, which has its namespace in it. */
-  readonly placeOf: (db: GhostDBService, key: string) => Effect.Effect<Place>
+  /** The server that `db` or a `reader` has just asked for a key. The key includes its namespace. */
+  readonly locationOf: (db: GhostDBService, key: string) => Effect.Effect<KeyLocation>
   readonly kind: Effect.Effect<ServerKind>
   /** Whether running programs use another hash ring than this command, and so map keys to other nodes. */
   readonly hasOtherRing: Effect.Effect<boolean>

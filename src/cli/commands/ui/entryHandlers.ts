@@ -8,14 +8,14 @@ import { topologyOf } from "../../connect/nodeClient.ts"
 import * as View from "../../entries/EntryView.ts"
 import * as ExpireTags from "../../entries/ExpireTags.ts"
 import { flushOf } from "../../entries/flushOf.ts"
-import { forwarded } from "../../entries/forwarded.ts"
+import { withForwarding } from "../../entries/forwarded.ts"
 import { inspectKey } from "../../entries/inspectKey.ts"
 import * as QueryEntry from "../../entries/QueryEntry.ts"
 import { parseValue } from "../../line/jsonValue.ts"
 import { keyOf, ownerOf } from "../../line/tenant.ts"
 import * as values from "../../line/values.ts"
 import { UsageError } from "../../terminal/exit.ts"
-import { forCommandLine } from "../../terminal/faults.ts"
+import { withCliOptionNames } from "../../terminal/faults.ts"
 import { toJson } from "../../terminal/output.ts"
 import * as Outages from "./outages.ts"
 import type { Source } from "./PageSource.ts"
@@ -26,10 +26,10 @@ import type { KeyLookup, Written } from "./wire.ts"
 /** The request's key, with its namespace. */
 const fullKeyIn = (body: unknown) => Effect.zipWith(ownerOf(namespaceIn(body)), keyIn(body), keyOf)
 
-/** Adds to the failure of a command that no server has served what that means for the operator. */
-const meaning = (text: string) =>
+/** If no server has served a command, this appends `text` to its error, to say what that means for the operator. */
+const explainOutage = (text: string) =>
   Effect.mapError((error: { readonly message: string }) =>
-    error instanceof NoMoreServers ? { message: `${forCommandLine(error.message)}. ${text}.` } : error
+    error instanceof NoMoreServers ? { message: `${withCliOptionNames(error.message)}. ${text}.` } : error
   )
 
 const hint = "ask ghostdb get --explain --clearable PREFIX"
@@ -40,12 +40,13 @@ export const lookup = (source: Source): Server.PageHandler =>
       const [owner, key] = [yield* ownerOf(namespaceIn(body)), yield* keyIn(body)]
       const db = yield* source.reader
       const { json, now, ofQueries, ofStores, place } = yield* inspectKey(db, owner, key, undefined, (key) =>
-        source.placeOf(db, key)
+        source.locationOf(db, key)
       )
       const entries = [
         ...ofStores.map((one) => ({ state: one.state, lines: View.linesOf(one, now, { hint, indent: 2 }) })),
         ...ofQueries.map((one) => ({ state: one.state, lines: QueryEntry.linesOf(one, 2) }))
       ]
+      // `absent` lists the key's own nodes that are down. Other nodes that are down may explain a miss too.
       const notes = place.absent.length === 0 ? [] : [Outages.ofKey(yield* source.kind, "lookup", place)]
       const others = Outages.downIn(yield* topologyOf(db)).filter(({ node }) =>
         place.absent.every((owner) => owner.node !== node)
@@ -64,13 +65,13 @@ export const lookup = (source: Source): Server.PageHandler =>
       } satisfies KeyLookup
     },
     Effect.scoped,
-    meaning("So it is unknown what the key holds")
+    explainOutage("So it is unknown what the key holds")
   )
 
 /** The advice for a value that is not JSON, or is a number that would be rounded. */
 const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
 
-const unconfirmed = meaning("The change is not confirmed, so repeat it when the server answers")
+const unconfirmed = explainOutage("The change is not confirmed, so repeat it when the server answers")
 
 /** The handlers of the page's requests that change the cache, and so need `--write`. */
 export const writers = (source: Source, underPrefix: string): Readonly<Record<string, Server.PageHandler>> => {
@@ -83,7 +84,7 @@ export const writers = (source: Source, underPrefix: string): Readonly<Record<st
       hasOtherRing: () => hasOtherRing
     }))
   const written = Effect.fnUntraced(function* (command: "put" | "delete", key: string, result: string) {
-    const place = yield* source.placeOf(db, key)
+    const place = yield* source.locationOf(db, key)
     if (place.absent.length === 0) return { result } satisfies Written
     return { result, note: Outages.ofKey(yield* source.kind, command, place) } satisfies Written
   })
@@ -97,11 +98,11 @@ export const writers = (source: Source, underPrefix: string): Readonly<Record<st
         )
       )
       const value = yield* parseValue(textIn(body, "value"), inQuotes)
-      return yield* written("put", key, yield* forwarded(db, db.put(key, value, ttl)))
+      return yield* written("put", key, yield* withForwarding(db, db.put(key, value, ttl)))
     }, unconfirmed),
     delete: Effect.fnUntraced(function* (body) {
       const key = yield* fullKeyIn(body)
-      return yield* written("delete", key, yield* forwarded(db, db.delete(key)))
+      return yield* written("delete", key, yield* withForwarding(db, db.delete(key)))
     }, unconfirmed),
     flush: Effect.fnUntraced(function* () {
       const result = yield* flushOf(db)

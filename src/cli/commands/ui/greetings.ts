@@ -20,7 +20,10 @@ export interface Greetings {
   readonly otherRing: Effect.Effect<string | undefined>
 }
 
-/** In a ping's reply, `fence` is a write token from a node, `byKey` from a gateway, and absent from a Go server. */
+/**
+ * Tells servers apart by the `fence` in a ping's reply: a node of this package sends a token for conditional writes, a
+ * gateway to Redis sends the constant `byKey`, and GhostDB's Go server sends none.
+ */
 const kindOf = ({ dialect, fence }: Greeting): ServerKind =>
   fence === Fence.byKey ? "gateway" : fence === undefined || dialect === "raft" ? "go" : "node"
 
@@ -30,12 +33,13 @@ export const make = (monitor: Monitor.Monitor, connections: Connections, ring: (
     [...nodes.values()].flatMap(({ node, status }) => (status === "dead" ? [] : node))
   )
   const greet = (node: string) =>
-    Effect.ignore(Effect.map(request(connections, node, greetWith({ Ring: "" })), (told) => latest.set(node, told)))
+    // An empty `Ring` only asks which ring the node's clients use, and announces none.
+    Effect.ignore(Effect.map(request(connections, node, greetWith({ Ring: "" })), (reply) => latest.set(node, reply)))
   return {
     refresh: Effect.flatMap(notDead, Effect.forEach(greet, { concurrency: "unbounded", discard: true })),
     kind: Effect.map(monitor.state, ({ nodes }) => {
       const [kind = "go", ...others] = new Set(
-        [...latest].flatMap(([node, told]) => (nodes.has(node) ? kindOf(told) : []))
+        [...latest].flatMap(([node, greeting]) => (nodes.has(node) ? kindOf(greeting) : []))
       )
       return others.length === 0 ? kind : "go"
     }),

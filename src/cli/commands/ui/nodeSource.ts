@@ -61,7 +61,7 @@ export const make = Effect.fnUntraced(function* (
     db: ownReads.recording(yield* GhostDB),
     // Each lookup has a new client, as `ghostdb get` has. An older one would avoid a node for a while after its return.
     reader: Effect.map(newClient, ownReads.recording),
-    placeOf: Effect.fnUntraced(function* (db: GhostDBService, key: string) {
+    locationOf: Effect.fnUntraced(function* (db: GhostDBService, key: string) {
       const route = routeOf(yield* topologyOf(db), ring(), key)
       const where = whereOf(route, Ring.owners(ring(), key), yield* monitor.state)
       return { ...route, ...(yield* locateOn(connections, route, key)), where }

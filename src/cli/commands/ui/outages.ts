@@ -1,4 +1,7 @@
-/** Tells an operator which servers are down, and what that means for an answer of `ghostdb ui`. Pure. */
+/**
+ * Tells an operator which servers are down, and what that means for an answer of `ghostdb ui`. Pure. While a key's own
+ * node, its owner, is down (`absent`), a **fallback node** serves the key.
+ */
 import type { NodeFailure } from "../../../core/model/GhostDBError.ts"
 import type { Topology } from "../../../core/model/Topology.ts"
 import type { Route } from "../../entries/Route.ts"

@@ -17,13 +17,13 @@ export interface OwnRead {
 }
 
 export interface OwnReads {
-  /** The same client of nodes, whose reads are recorded. */
+  /** Wraps a client of nodes, so that its reads are recorded. */
   readonly recording: (db: GhostDBService) => GhostDBService
   readonly on: (node: string) => ReadonlyArray<OwnRead>
 }
 
 /** How many of its latest reads are kept for a node. */
-const mostKept = 5000
+const maxKept = 5000
 
 export const make = (): OwnReads => {
   const byNode = new Map<string, Array<OwnRead>>()
@@ -43,7 +43,7 @@ export const make = (): OwnReads => {
           if (node === undefined || Result.isFailure(result)) continue
           const reads = byNode.get(node) ?? []
           byNode.set(node, reads)
-          if (reads.push({ at, isHit: result.success._tag === "Hit" }) > mostKept) reads.shift()
+          if (reads.push({ at, isHit: result.success._tag === "Hit" }) > maxKept) reads.shift()
         }
       })
       return Service.make({

@@ -4,8 +4,8 @@ import type { WatchdogMetrics } from "../../../core/model/Metrics.ts"
 import type { OwnRead } from "./ownReads.ts"
 import type { RecentGets } from "./wire.ts"
 
-/** The shortest period, in milliseconds. It is longer if a node records its rows of metrics less often. */
-const leastPeriod = 60_000
+/** The shortest period, in milliseconds. It is longer if a node samples its counters (a "row") less often. */
+const minPeriod = 60_000
 
 /** A row's timestamp is cut off to whole seconds, so the row may count reads that are this much later. */
 const precision = 1000
@@ -17,12 +17,13 @@ const ofNode = (node: string, rows: ReadonlyArray<WatchdogMetrics>, own: Readonl
   const until = times.at(-1) ?? Number.NaN
   if (Number.isNaN(until)) return []
   // Rows count from the node's start. So without a row from before the period, the node's whole life is the period.
-  const base = times.findLastIndex((time) => time <= until - leastPeriod)
+  const base = times.findLastIndex((time) => time <= until - minPeriod)
   const since = times[base]
   let [gets, misses] = [0, 0]
   for (const [at, row] of rows.entries()) {
     if (at <= base) continue
     const last = rows[at - 1]
+    // A counter that has fallen shows a restart, after which it has counted from 0.
     const before = last !== undefined && last.GetRequests <= row.GetRequests ? last : { GetRequests: 0, CacheMiss: 0 }
     gets += row.GetRequests - before.GetRequests
     misses += row.CacheMiss - before.CacheMiss

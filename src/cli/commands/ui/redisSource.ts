@@ -31,7 +31,7 @@ export const make = Effect.fnUntraced(function* ({
     hasNodes: false,
     db,
     reader: Effect.succeed(db),
-    placeOf: (db, key) =>
+    locationOf: (db, key) =>
       Effect.map(locateOnRedis(db, key), ({ keptFor, server = "Redis" }) => ({
         node: server,
         replicated: false,

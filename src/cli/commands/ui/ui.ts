@@ -19,7 +19,6 @@ import * as Redis from "./redisSource.ts"
 import * as Server from "./server.ts"
 import type { Stores, StreamStart } from "./wire.ts"
 
-/** The options of `ghostdb ui`. */
 export interface UiOptions {
   readonly connection: CacheOptions
   readonly host: string
@@ -52,8 +51,8 @@ const readStores = (db: GhostDBService, where: string): Effect.Effect<Stores> =>
 
 const refused: Server.PageHandler = () => new UsageError({ message: "writing needs ghostdb ui --write" })
 
-/** A page polls as often as the servers are polled, within these milliseconds. */
-const pollEvery = { least: 250, most: 1000 }
+/** A page polls as often as the servers are polled, but within these limits, in milliseconds. */
+const pollEvery = { min: 250, max: 1000 }
 
 const serve = Effect.fnUntraced(function* (options: UiOptions, source: Source) {
   const where = yield* underPrefix(options.connection)
@@ -70,7 +69,7 @@ const serve = Effect.fnUntraced(function* (options: UiOptions, source: Source) {
       lookup: Entries.lookup(source)
     },
     events: Effect.map(source.events, (events) => Server.event("started", started) + events),
-    pollEvery: Math.round(Math.min(Math.max(Duration.toMillis(options.interval), pollEvery.least), pollEvery.most))
+    pollEvery: Math.round(Math.min(Math.max(Duration.toMillis(options.interval), pollEvery.min), pollEvery.max))
   })
   if (!isLoopback(options.host)) {
     yield* printNote(
@@ -82,7 +81,6 @@ const serve = Effect.fnUntraced(function* (options: UiOptions, source: Source) {
   return yield* Effect.never
 })
 
-/** `ghostdb ui` */
 export const ui = Effect.fnUntraced(
   function* (options: UiOptions) {
     const { connection, interval } = options

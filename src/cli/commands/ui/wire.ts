@@ -25,14 +25,12 @@ export interface RecentGets {
   readonly until: number
 }
 
-/** The state of a cache on nodes. */
 export interface NodesState extends Snapshot {
   readonly gets: RecentGets | null
   /** A warning if running programs use another ring than the page, as a sentence without its full stop. */
   readonly otherRing: string | null
 }
 
-/** The state of a cache on Redis. */
 export interface RedisState {
   /** The masters that have not answered their last ping. */
   readonly silent: ReadonlyArray<string>
@@ -67,13 +65,15 @@ export interface Stores {
   readonly isUnread: boolean
 }
 
-/** An entry as its store sees it. That of a query of `PgCache` is `unconfirmed` until its TTL ends. */
+/**
+ * An entry as its store sees it. It is `distrusted` if its server may have missed a removal. An entry of `PgCache` is
+ * `unconfirmed` until its TTL ends, because only PostgreSQL could tell whether it is valid.
+ */
 export interface ShownEntry {
   readonly state: "fresh" | "stale" | "ended" | "distrusted" | "unconfirmed"
   readonly lines: ReadonlyArray<readonly [name: string, text: string]>
 }
 
-/** The result of looking up a key. */
 export interface KeyLookup {
   readonly found: boolean
   /** Where the key was looked up, such as "on HOST:PORT.". The page shows it after "Found" or "Not found". */

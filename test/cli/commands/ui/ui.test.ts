@@ -9,7 +9,7 @@ import { period } from "../../../../src/cli/commands/ui/page/format.ts"
 import { axisTop, summed, timeLines, timeRange } from "../../../../src/cli/commands/ui/page/series.ts"
 import { summary } from "../../../../src/cli/commands/ui/page/summary.ts"
 import { recentGets } from "../../../../src/cli/commands/ui/recentGets.ts"
-import { sickFirst } from "../../../../src/cli/reports/MonitorSnapshot.ts"
+import { unhealthyFirst } from "../../../../src/cli/reports/MonitorSnapshot.ts"
 import { summarize } from "../../../../src/cli/reports/sumReports.ts"
 import { takeSnapshot } from "../../../../src/cli/reports/takeSnapshot.ts"
 import * as MonitorState from "../../../../src/client/operator/MonitorState.ts"
@@ -371,7 +371,7 @@ describe("a snapshot", () => {
     const dead = MonitorState.unanswered(thrice, "c", { reason: "Refused", detail: "" }, +at(124))
     assert.deepStrictEqual(
       takeSnapshot(dead, +at(130))
-        .nodes.toSorted(sickFirst)
+        .nodes.toSorted(unhealthyFirst)
         .map(({ node }) => node),
       ["c", "b", "a"]
     )

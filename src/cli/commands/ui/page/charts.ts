@@ -14,13 +14,13 @@ const highest = (values: ReadonlyArray<Known>): number =>
 export const linePath = (points: ReadonlyArray<Point>, high: number, width: number, height: number): string => {
   let pen = "M"
   return points
-    .map(([place, value]) => {
+    .map(([x, value]) => {
       if (value === null) {
         pen = "M"
         return ""
       }
       const y = height * (1 - (high > 0 ? Math.min(value / high, 1) : 0))
-      const step = `${pen}${(place * width).toFixed(1)} ${y.toFixed(1)}`
+      const step = `${pen}${(x * width).toFixed(1)} ${y.toFixed(1)}`
       pen = "L"
       return step
     })
@@ -171,7 +171,7 @@ const makeChart = (title: string, axis: Axis, legend: ReadonlyArray<Child> = [ti
 /** The bars of a bar chart, one for each node. Each is a thick vertical line from 0 to the node's value. */
 const bars = (nodes: ReadonlyArray<NodeSnapshot>, values: (node: NodeSnapshot) => Known): ReadonlyArray<Line> =>
   nodes.map((node, i) => {
-    const place = (i + 0.5) / nodes.length
+    const x = (i + 0.5) / nodes.length
     const { class: colour = "" } = looks(node.node)
     const value = values(node)
     return {
@@ -181,8 +181,8 @@ const bars = (nodes: ReadonlyArray<NodeSnapshot>, values: (node: NodeSnapshot) =
         value === null
           ? []
           : [
-              [place, 0],
-              [place, value]
+              [x, 0],
+              [x, value]
             ]
     }
   })
@@ -227,7 +227,6 @@ const roundTrips = ({ totals }: Snapshot): Plot => {
   return { lines: [{ look: hitsLook, points }], xLabels: timeLabels([from, to]) }
 }
 
-/** Draws all charts. */
 export const showCharts = (snapshot: Snapshot): void => {
   const { entries, hitsPerSecond, medianMillis, missesPerSecond, nodes, requestsPerSecond } = snapshot
   showLegend(nodes)

@@ -12,7 +12,6 @@ export const byId = (id: string): HTMLElement => {
 
 export type Child = Node | string
 
-/** An element with text and other elements in it. */
 export const element = (tag: string, className: string, ...children: ReadonlyArray<Child>): HTMLElement => {
   const made = document.createElement(tag)
   if (className !== "") made.className = className

@@ -3,7 +3,7 @@ import type { KeyLookup, ShownEntry, Written } from "../wire.ts"
 import { byId, type Child, element } from "./dom.ts"
 import { confirmed, field, messageOf, onSubmit, post, typed } from "./forms.ts"
 
-/** Withdraws the lookup that is under way. */
+/** Aborts the lookup that is under way. */
 let lookups = new AbortController()
 
 /**
@@ -14,7 +14,7 @@ let lookups = new AbortController()
  * ones, except for writes that are under way or that it repeats, as a second click does. The user must still see their
  * outcome.
  */
-const answer = async <A>(
+const postAndShow = async <A>(
   path: string,
   what: string | undefined,
   body: object,
@@ -30,18 +30,18 @@ const answer = async <A>(
   for (const earlier of document.querySelectorAll<HTMLElement>("#answer > :not(.write[aria-busy])")) {
     if (isLookup || earlier.dataset.request !== request) earlier.remove()
   }
-  const own = element("div", isLookup ? "" : "write", element("p", "note", `${heading}Asking…`))
-  own.dataset.request = request
-  own.ariaBusy = "true"
-  byId("answer").prepend(own)
-  own.scrollIntoView({ block: "nearest" })
+  const box = element("div", isLookup ? "" : "write", element("p", "note", `${heading}Asking…`))
+  box.dataset.request = request
+  box.ariaBusy = "true"
+  byId("answer").prepend(box)
+  box.scrollIntoView({ block: "nearest" })
   const shown = await post<A>(path, { ...body, namespace }, isLookup ? lookups.signal : undefined).then(
     (reply) => show(reply, heading),
     (error) => [element("p", "dead", `${heading}${messageOf(error)}`)]
   )
-  own.replaceChildren(...shown)
-  own.ariaBusy = null
-  own.scrollIntoView({ block: "nearest" })
+  box.replaceChildren(...shown)
+  box.ariaBusy = null
+  box.scrollIntoView({ block: "nearest" })
 }
 
 const colours = { fresh: "live", stale: "slow", ended: "dead", distrusted: "dead", unconfirmed: "" }
@@ -76,7 +76,7 @@ const showLookup = (lookup: KeyLookup, heading: string): ReadonlyArray<Child> =>
 
 /** Sends a write or an invalidation, and shows its result. */
 const write = (path: string, what: string | undefined, body: object): Promise<void> =>
-  answer<Written>(path, what, body, ({ note, result }, heading) => [
+  postAndShow<Written>(path, what, body, ({ note, result }, heading) => [
     element("p", note ? "slow" : "", `${heading}${result}`),
     ...(note ? [element("p", "", `${note}.`)] : [])
   ])
@@ -94,7 +94,7 @@ const invalidate = async (path: string, name: "tag" | "store", verb: string): Pr
 
 export const followForms = (): void => {
   const key = () => typed("key", "key")
-  onSubmit("key", () => answer("lookup", key(), { key: key() }, showLookup))
+  onSubmit("key", () => postAndShow("lookup", key(), { key: key() }, showLookup))
   onSubmit("write", () =>
     write("put", key(), { key: key(), value: field("write", "value"), ttl: field("write", "ttl") })
   )

@@ -25,7 +25,6 @@ export const millis = (value: Known): string =>
 
 const units = ["B", "KiB", "MiB", "GiB", "TiB"] as const
 
-/** Bytes in a suitable unit. */
 export const bytes = (value: Known): string => {
   if (value === null) return "–"
   const power = value < 1024 ? 0 : Math.min(Math.floor(Math.log2(value) / 10), units.length - 1)
@@ -41,7 +40,7 @@ export const duration = (value: number): string => {
   return `${Math.floor(seconds / 86400)} d ${Math.floor((seconds % 86400) / 3600)} h`
 }
 
-/** A period that has ended more than this many milliseconds ago is named by its end. */
+/** If a period has ended more than this many milliseconds ago, its text says when it ended. */
 const recently = 10_000
 
 /** The period that the nodes' gets were counted in, such as `in the last 60 seconds`. */

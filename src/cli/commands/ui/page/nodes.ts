@@ -1,6 +1,6 @@
 /** The table of nodes: those that need attention come first. */
 import type { NodeMemory } from "../../../../core/model/NodeMemory.ts"
-import { type NodeSnapshot, sickFirst } from "../../../reports/MonitorSnapshot.ts"
+import { type NodeSnapshot, unhealthyFirst } from "../../../reports/MonitorSnapshot.ts"
 import type { NodesState } from "../wire.ts"
 import { highlights, linePath } from "./charts.ts"
 import { address, byId, element, setText, svg } from "./dom.ts"
@@ -90,7 +90,7 @@ export const showNodes = ({ gets, nodes, time }: NodesState, memories: ReadonlyM
       ? "No live node has recorded its gets yet."
       : `Gets found: ${period(gets, time)}, without this page's own reads. A store's read also gets each of its tags, so this is not its hit rate.`
   )
-  nodes.toSorted(sickFirst).forEach((node, i) => {
+  nodes.toSorted(unhealthyFirst).forEach((node, i) => {
     const row = rows.get(node.node) ?? makeRow(node.node)
     rows.set(node.node, row)
     const there = body.children[i]

@@ -1,7 +1,7 @@
 /** Polls `ghostdb ui` for its events, and notices when it has ended. */
 
 /** How long a poll may take before the command counts as silent, as when it is suspended, in milliseconds. */
-const patience = 15_000
+const pollTimeout = 15_000
 
 /**
  * Starts the polls. The server ends each response, and the `EventSource` then reports an error and connects again. So
@@ -12,12 +12,12 @@ export const poll = (onSilence: (since: Date) => void): EventSource => {
   let answeredAt = new Date()
   let isAnswered = false
   const report = () => onSilence(answeredAt)
-  let timer = setTimeout(report, patience)
+  let timer = setTimeout(report, pollTimeout)
   source.addEventListener("started", () => {
     answeredAt = new Date()
     isAnswered = true
     clearTimeout(timer)
-    timer = setTimeout(report, patience)
+    timer = setTimeout(report, pollTimeout)
   })
   source.addEventListener("error", () => {
     if (!isAnswered) report()

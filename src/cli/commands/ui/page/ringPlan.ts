@@ -3,9 +3,9 @@ import type { AssumedReplicas, Plan } from "../wire.ts"
 import { address, byId, element, setText } from "./dom.ts"
 import { share } from "./format.ts"
 
-const shareRow = (name: string, before: number, after: number | undefined, most: number): HTMLElement => {
+const shareRow = (name: string, before: number, after: number | undefined, maxShare: number): HTMLElement => {
   const bar = document.createElement("progress")
-  bar.max = most
+  bar.max = maxShare
   bar.value = after ?? before
   bar.setAttribute("aria-label", `share of ${name}`)
   const cells = [element("td", "", address(name)), element("td", "number", share(before))]
@@ -60,7 +60,7 @@ export const showPlan = (plan: Plan): void => {
     `This page assumes replicas: ${assumed.replicas}, ${sources[assumed.source]}. Each node has that many points on the hash ring, and all clients must use the same number.`
   )
   const changes = shares.some(({ after, before }) => after !== before)
-  const most = Math.max(...shares.flatMap(({ after, before }) => [after, before]))
+  const maxShare = Math.max(...shares.flatMap(({ after, before }) => [after, before]))
   const raft = placement === "ring" ? "" : " In a raft cluster every node holds every key."
   setText(
     byId("plan-note"),
@@ -74,7 +74,7 @@ export const showPlan = (plan: Plan): void => {
     tableOf(
       changes ? ["Node", "Before", "After", ""] : ["Node", "Share", ""],
       shares.map(({ after, before, node }) => {
-        const row = shareRow(node, before, changes ? after : undefined, most)
+        const row = shareRow(node, before, changes ? after : undefined, maxShare)
         row.classList.toggle("slow", starved?.nodes.includes(node) === true)
         return row
       })

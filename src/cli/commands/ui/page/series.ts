@@ -29,7 +29,7 @@ const newestAge = (nodes: ReadonlyArray<Timed>): number =>
 const windowOf = <N extends Timed>(nodes: ReadonlyArray<N>, values: (node: N) => ReadonlyArray<Known>): number => {
   const live = nodes.filter(({ status }) => status !== "dead")
   return (live.length > 0 ? live : nodes).reduce(
-    (most, node) => Math.max(most, (values(node).length - 1) * timesOf(node, 0).period),
+    (longest, node) => Math.max(longest, (values(node).length - 1) * timesOf(node, 0).period),
     1
   )
 }
@@ -69,8 +69,8 @@ export const timeLines = <N extends Timed>(
     const { behind, period } = timesOf(node, newest)
     const all = values(node)
     return all.flatMap((value, i): ReadonlyArray<Point> => {
-      const place = 1 - (behind + (all.length - 1 - i) * period) / span
-      return place >= 0 ? [[place, value]] : []
+      const x = 1 - (behind + (all.length - 1 - i) * period) / span
+      return x >= 0 ? [[x, value]] : []
     })
   })
 }
@@ -85,14 +85,14 @@ export const summed = <N extends Timed>(
   const newest = newestAge(nodes)
   const span = windowOf(nodes, values)
   return Array.from({ length: steps }, (_, step): Point => {
-    const place = step / (steps - 1)
+    const x = step / (steps - 1)
     const known = nodes.flatMap((node) => {
       const { behind, period } = timesOf(node, newest)
       const all = values(node)
-      const back = Math.round(((1 - place) * span - behind) / period)
+      const back = Math.round(((1 - x) * span - behind) / period)
       // The newest sample of a node that is not dead also counts for all later times, until the node records another.
       return all[all.length - 1 - (node.status === "dead" ? back : Math.max(back, 0))] ?? []
     })
-    return [place, known.length === 0 ? null : known.reduce((a, b) => a + b)]
+    return [x, known.length === 0 ? null : known.reduce((a, b) => a + b)]
   })
 }

@@ -84,8 +84,8 @@ export const showStores = ({ note, stores }: Stores): void => {
   setText(byId("stores-note"), note)
   for (const id of ["stores", "stores-terms"]) byId(id).hidden = stores.length === 0
   // If programs report their stores, this section moves to the top of the page.
-  const [section, place] = [byId("stores-section"), stores.length === 0 ? byId("ring-section") : byId("nodes-section")]
-  if (section.nextElementSibling !== place) place.before(section)
+  const [section, next] = [byId("stores-section"), stores.length === 0 ? byId("ring-section") : byId("nodes-section")]
+  if (section.nextElementSibling !== next) next.before(section)
   byId("stores-rows").replaceChildren(...stores.flatMap(rowsOf))
   byId("stores-reasons").replaceChildren(
     ...termsOf("Why reads missed", stores.flatMap(readParts)),

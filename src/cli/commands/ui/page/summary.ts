@@ -1,4 +1,4 @@
-/** The line at the top of the page. Pure. */
+/** The summary line at the top of the page of `ghostdb ui`. Pure. */
 import type { NodesState, RecentGets, RedisState, Stores } from "../wire.ts"
 import { count, period, share } from "./format.ts"
 
