@@ -4,7 +4,7 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Client from "./client/Client.ts"
 import { type Connections, Transport } from "./client/transport/Transport.ts"
-import type { Line } from "./core/backend/Backend.ts"
+import type { LongPollConnections } from "./core/backend/Backend.ts"
 import { unknownOptions } from "./core/model/GhostDBConfig.ts"
 import type { GhostDBService } from "./core/model/GhostDBService.ts"
 import { stringOf } from "./core/model/JsonCodec.ts"
@@ -34,7 +34,7 @@ const maxEntries = 2 ** 23
 /**
  * A transport that calls the node directly. It ignores `earlier` requests, since the node's `put` needs no `delete`.
  */
-const connectionsTo = (node: CacheNode.CacheNode): Connections & Line & { readonly isMemory: true } => ({
+const connectionsTo = (node: CacheNode.CacheNode): Connections & LongPollConnections & { readonly isMemory: true } => ({
   isInProcess: true,
   isMemory: true,
   handlesEarlier: true,
@@ -46,7 +46,7 @@ const connectionsTo = (node: CacheNode.CacheNode): Connections & Line & { readon
       const reply = Effect.sync(() => node.unsafeHandle(command, text, clock.currentTimeMillisUnsafe()))
       // `writes` is a long poll, by which a near cache asks which keys were written. The reply waits until there is
       // something to report.
-      return command === "writes" ? Effect.andThen(node.writes.news(stringOf(text)), reply) : reply
+      return command === "writes" ? Effect.andThen(node.writes.awaitWrites(stringOf(text)), reply) : reply
     }),
   interrupt: () => Effect.void,
   release: () => Effect.void

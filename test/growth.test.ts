@@ -7,7 +7,7 @@ import { read } from "../src/cli/line/arguments.ts"
 import { wrap } from "../src/cli/line/help.ts"
 import { firstInexact } from "../src/cli/line/numbers.ts"
 import * as values from "../src/cli/line/values.ts"
-import { outcome, UsageError } from "../src/cli/terminal/exit.ts"
+import { exitReportOf, UsageError } from "../src/cli/terminal/exit.ts"
 import * as output from "../src/cli/terminal/output.ts"
 import * as Dialects from "../src/client/protocol/Dialects.ts"
 import { resolve } from "../src/core/model/GhostDBConfig.ts"
@@ -78,7 +78,7 @@ const readers: ReadonlyArray<
   ],
   [
     "an error's message",
-    (text) => outcome(Cause.fail(new UsageError({ message: text }))),
+    (text) => exitReportOf(Cause.fail(new UsageError({ message: text }))),
     [
       ["a", " ", "b"],
       ["a", " \n", "b"],

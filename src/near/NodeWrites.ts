@@ -7,7 +7,7 @@ import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import type { Line } from "../core/backend/Backend.ts"
+import type { LongPollConnections } from "../core/backend/Backend.ts"
 import { parse } from "../core/model/JsonCodec.ts"
 import type { Reply } from "../core/model/Wire.ts"
 import * as Fibers from "../core/runtime/Fibers.ts"
@@ -59,8 +59,8 @@ export type Confirmation = "Confirmed" | "Silent" | "Unable"
 
 /** The connections to the nodes. Confirmations have their own, since they would end a long poll ahead of them. */
 export interface Lines {
-  readonly polls: Line
-  readonly confirmations: Line
+  readonly polls: LongPollConnections
+  readonly confirmations: LongPollConnections
 }
 
 export interface NodeWrites {
@@ -116,7 +116,7 @@ export const make = (
     // A poll and a confirmation often bring the same news.
     return { Keys: Next === After ? [] : Keys, More, Next, Owed }
   }
-  const ask = (line: Line, command: string, body: object, sentAt: number) =>
+  const ask = (line: LongPollConnections, command: string, body: object, sentAt: number) =>
     Effect.match(line.post(node, command, JSON.stringify(body), sentAt + trustTime), {
       onFailure: (): Answer => "Silent",
       onSuccess: (reply) => answerOf(command, reply)

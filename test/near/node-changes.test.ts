@@ -1,7 +1,7 @@
 /** What the channel through nodes tells near caches while its nodes come, go and fail. The test plays the nodes. */
 import { describe, expect, it } from "@effect/vitest"
 import { DateTime, Effect, Fiber, Latch, Option, Queue, Stream } from "effect"
-import type { Backend, Line } from "../../src/core/backend/Backend.ts"
+import type { Backend, LongPollConnections } from "../../src/core/backend/Backend.ts"
 import type { Timed } from "../../src/core/backend/Channel.ts"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../src/core/backend/Service.ts"
@@ -40,7 +40,7 @@ const beginningWith = Effect.fnUntraced(function* (first: Topology) {
   const queue = Queue.unbounded<Reply>()
   const polls: Record<string, Queue.Queue<Reply>> = yield* Effect.all({ a: queue, b: queue, c: queue })
   const [topologies, releases] = [yield* Queue.unbounded<Topology>(), yield* Latch.make(true)]
-  const line: Line = {
+  const line: LongPollConnections = {
     release: () => releases.await,
     post: (node, command, body) =>
       command === "ping" && body.includes("After") ? Effect.sync(() => news([])) : Queue.take(polls[node]!)

@@ -42,7 +42,7 @@ export const makeServer = Effect.fnUntraced(function* (options: CacheNode.CacheN
   let ahead = 0
   const handle = (command: string, body: string): Send =>
     Effect.andThen(
-      command === "writes" ? node.writes.news(body) : Effect.void,
+      command === "writes" ? node.writes.awaitWrites(body) : Effect.void,
       Effect.sync(() => node.unsafeHandle(command, body, clock.currentTimeMillisUnsafe() + ahead))
     )
 

@@ -295,7 +295,7 @@ const onBroker = Effect.fnUntraced(function* (way: Writer) {
   return unsteady
 })
 
-const endPoll = ({ server }: Scene) => Effect.all([Effect.sync(() => server.node.writes.release()), settle])
+const endPoll = ({ server }: Scene) => Effect.all([Effect.sync(() => server.node.writes.wakeWaiting()), settle])
 
 for (const [name, unsteady] of Object.entries({
   "the node's reports": failing({ writer: "plain", channel: throughNodes }, "writes ", endPoll, 500),

@@ -82,7 +82,7 @@ describe("a large cluster", () => {
     const before = NodeTable.make(nodes.map((node) => ({ node, mark: 0 })))
     const changed = [0, 127, 128, 299].map((position) => ({ node: nodes[position]!, mark: 1 }))
     const after = changed.reduce((table, state) => table.with(state), before)
-    assert.deepStrictEqual(after.since(before), changed)
+    assert.deepStrictEqual(after.changedSince(before), changed)
     assert.deepStrictEqual(after.removedSince(before), [])
     assert.deepStrictEqual([...after.keys()], nodes)
     assert.deepStrictEqual(
@@ -90,7 +90,7 @@ describe("a large cluster", () => {
       [...after.states]
     )
     const shifted = NodeTable.make(after.states.slice(1))
-    assert.deepStrictEqual(shifted.since(before), changed.slice(1))
+    assert.deepStrictEqual(shifted.changedSince(before), changed.slice(1))
     assert.deepStrictEqual(shifted.removedSince(before), [nodes[0]])
   })
 })

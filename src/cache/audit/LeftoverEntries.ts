@@ -80,7 +80,7 @@ const isInvalidatedByTables = <A, E, R>(
   { found }: Candidate
 ): boolean => {
   const tagKeys = found.compared?.entry?.tagKeys.filter((key) => !KeyVersion.is(key)) ?? []
-  const tags = Owners.given(tagKeys.map((key) => ReservedKeys.tagOf(key) ?? key))
+  const tags = Owners.userTagsOf(tagKeys.map((key) => ReservedKeys.tagOf(key) ?? key))
   return (
     tags.length > 0 &&
     tags.every((tag) => tag.startsWith(TableTagPrefix.prefix)) &&

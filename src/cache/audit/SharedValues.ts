@@ -46,7 +46,7 @@ const mayBeShared = <A, E, R>({ backend, caller, readOptions }: Call<A, E, R>, {
 
 const watch: OnValue = (call, delivery) => {
   const { asked, backend, caller, entries } = call
-  const { isLoaders, json, key, value } = delivery
+  const { isLoadersObject, json, key, value } = delivery
   const client = Audited.auditedOf(backend.context)
   if (client === undefined || typeof value !== "object" || value === null) return
   if (json === undefined || !mayBeShared(call, delivery)) return
@@ -55,7 +55,7 @@ const watch: OnValue = (call, delivery) => {
   if (original === undefined) return
 
   let changes = changesOf(entries, value, original)
-  if (isLoaders === true) {
+  if (isLoadersObject === true) {
     // This is the very object that the load returned, which its source may keep and change. So it is not frozen, and a
     // change counts only if a fresh load lacks it.
     const compare = changes

@@ -24,7 +24,7 @@ export class Changes {
   add({ keys, kind }: Changed): void {
     for (const key of keys) {
       this.keys.add(key)
-      const outside = ReservedKeys.outside(String(key))
+      const outside = ReservedKeys.stripNamespace(String(key))
       if (outside !== undefined) this.outside.add(outside)
     }
     this.hasTags ||= kind === "tags" && keys.length > 0

@@ -28,7 +28,7 @@ export const ambiguousWrite = (what: string): Error =>
   )
 
 /** Whether a caller outside any namespace has left its namespace on purpose. */
-export const isLeft = ({ isChosen }: Namespace): boolean => isChosen === true
+export const isOutsideByChoice = ({ isChosen }: Namespace): boolean => isChosen === true
 
 /** Whether any copy of the package has entered a tenant's namespace in this process. Only tests set it back. */
 export const tenants = perProcess("Namespaces/tenants", () => ({ exist: false }))
@@ -39,7 +39,7 @@ export const tenants = perProcess("Namespaces/tenants", () => ({ exist: false })
  * tenant's data. `rule` is the store's option `namespace`, which settles what such callers mean.
  */
 export const mayBeLost = (namespace: Namespace, rule?: string): boolean =>
-  tenants.exist && rule === undefined && namespace.owner === Owners.nobody && !isLeft(namespace)
+  tenants.exist && rule === undefined && namespace.owner === Owners.nobody && !isOutsideByChoice(namespace)
 
 /** Runs an effect in a caller's namespace, whichever fiber runs it. */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>

@@ -54,6 +54,6 @@ export const expired = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArra
     : tags.map(ReservedKeys.tag)
 
 /** Turns the tags that an entry has recorded back into the user's tags, by removing namespaces and duplicates. */
-export const given = (tags: ReadonlyArray<string>): ReadonlyArray<string> => [
+export const userTagsOf = (tags: ReadonlyArray<string>): ReadonlyArray<string> => [
   ...new Set(tags.map((tag) => ReservedKeys.outOfNamespace(tag).text))
 ]

@@ -87,7 +87,7 @@ const mayFollowOutside = <A, R>({ backend, entries }: StoreCall<A, R>): boolean 
 export const of = <A, R>(call: StoreCall<A, R>, key: string): Expected => {
   const { asked, entries, settings } = call
   const ofOptions = named(entries, settings, settings.tagsOfKey && asked.idOf(key))
-  const own = mayFollowOutside(call) ? [...ofOptions, ReservedKeys.outsideVersion(key)] : ofOptions
+  const own = mayFollowOutside(call) ? [...ofOptions, ReservedKeys.versionWithoutNamespace(key)] : ofOptions
   const guessed = guess(call, key)
   return own.length === 0 && guessed.length === 0 ? nothing : { named: own, guessed }
 }
@@ -122,7 +122,7 @@ export const union = (all: ReadonlyArray<Expected>): Expected => {
  * their entries, so a guess would be of no use.
  */
 const mayGuess = <A, R>({ backend, entries }: StoreCall<A, R>) =>
-  backend.wrapper === undefined && entries.format.isExact
+  backend.wrapper === undefined && entries.format.hasEnvelope
 
 /** Learns from a key's entry, which has turned out to record the versions with the keys `actual`. */
 export const learn = <A, R>(

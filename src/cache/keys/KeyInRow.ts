@@ -5,7 +5,7 @@
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import type { Fixed } from "./StoreKeys.ts"
+import type { EncodedKey } from "./StoreKeys.ts"
 
 /** The members of a union, or else the schema itself. */
 const alternatives = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>
@@ -15,7 +15,11 @@ const alternatives = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>
  * Gives the text of a key, or else of the one key that `id` contains. It throws as `encode` does if there is none,
  * or if several members of a union fit.
  */
-export const textOf = <K>(schema: Schema.Codec<K, unknown> | undefined, encode: (id: K) => Fixed<K>, id: K): string => {
+export const textOf = <K>(
+  schema: Schema.Codec<K, unknown> | undefined,
+  encode: (id: K) => EncodedKey<K>,
+  id: K
+): string => {
   try {
     return encode(id).key
   } catch (refusal) {

@@ -12,7 +12,7 @@ import * as KeyText from "./KeyText.ts"
 import * as OptionalElements from "./OptionalElements.ts"
 
 /** A snapshot of a user's key, taken when a call begins: its text on the server, and a copy of the key. */
-export interface Fixed<K> {
+export interface EncodedKey<K> {
   /** The key's text in the cluster. */
   readonly key: string
   /** A copy of the key for loads and options, which run later: by then the caller may have changed the original. */
@@ -25,7 +25,10 @@ export interface Fixed<K> {
  */
 export const asGiven =
   <K>(prefix: string) =>
-  (id: K): Fixed<K> => ({ key: typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string), id })
+  (id: K): EncodedKey<K> => ({
+    key: typeof id === "string" ? ReservedKeys.ofUser(`${prefix}${id}`) : (id as string),
+    id
+  })
 
 /**
  * The character that marks a quoted key. A string that a server would refuse is written as JSON after this character,
@@ -34,7 +37,7 @@ export const asGiven =
 const quoted = "\u0002"
 
 /** Makes keys as {@link asGiven} does, but quotes the strings that a server would refuse. */
-export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
+export const ofStrings = <K>(prefix: string): ((id: K) => EncodedKey<K>) => {
   const start = prefix.toWellFormed()
   const textOf = (id: string) =>
     id.isWellFormed() && !id.startsWith(quoted) && (id !== "" || start !== "") ? id : `${quoted}${KeyText.json(id)}`
@@ -49,7 +52,7 @@ export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
  * and need not pass the schema's filters. Any other key is encoded. It throws if the encoding fails, or loses something
  * of the key: another key would then get this key's value.
  */
-export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K) => Fixed<K>) => {
+export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K) => EncodedKey<K>) => {
   const encode = KeyEncoding.make(schema)
   const isUnion = SchemaAST.isUnion(schema.ast)
   const isPlainList = isListOfPlain(schema.ast)

@@ -5,7 +5,7 @@
 import * as Cause from "effect/Cause"
 import * as StorePrefixes from "../../core/backend/StorePrefixes.ts"
 import { shown } from "../../core/model/shown.ts"
-import type { Fixed } from "./StoreKeys.ts"
+import type { EncodedKey } from "./StoreKeys.ts"
 
 /** The refusal of a key that belongs to another store. A read then goes without the cache. */
 export class ForeignKey extends Cause.IllegalArgumentError {}
@@ -13,7 +13,7 @@ export class ForeignKey extends Cause.IllegalArgumentError {}
 /** Only such a prefix owns its keys. With `v1` and `v10`, either store may have put `v105` there. */
 const endsWithSeparator = /[^\p{L}\p{N}]$/u
 
-const refusingForeignKeys = <K>(prefix: string, encodeKey: (id: K) => Fixed<K>): ((id: K) => Fixed<K>) => {
+const refusingForeignKeys = <K>(prefix: string, encodeKey: (id: K) => EncodedKey<K>): ((id: K) => EncodedKey<K>) => {
   const longer: Array<string> = []
   let seen = 0
   return (id) => {
@@ -36,7 +36,7 @@ const refusingForeignKeys = <K>(prefix: string, encodeKey: (id: K) => Fixed<K>):
  * Records a store's prefix, and gives the function that makes its keys, which throws on a key of another store. An
  * empty prefix is the choice of a user who means such keys.
  */
-export const guarded = <K>(prefix: string, encodeKey: (id: K) => Fixed<K>): ((id: K) => Fixed<K>) => {
+export const guarded = <K>(prefix: string, encodeKey: (id: K) => EncodedKey<K>): ((id: K) => EncodedKey<K>) => {
   StorePrefixes.add(prefix)
   return prefix === "" ? encodeKey : refusingForeignKeys(prefix, encodeKey)
 }

@@ -1,5 +1,5 @@
 /** The keys that a read of a store asks for, and by which method. The `Source` of a load implements this too. */
-import type { Fixed } from "../keys/StoreKeys.ts"
+import type { EncodedKey } from "../keys/StoreKeys.ts"
 
 export interface Asked {
   /**
@@ -31,11 +31,11 @@ export class OneKey implements Asked {
 
 /** The keys of a `getMany`. Only a store with tags asks for their ids. */
 export class ManyKeys implements Asked {
-  private readonly keys: ReadonlyArray<Fixed<unknown>>
+  private readonly keys: ReadonlyArray<EncodedKey<unknown>>
   readonly method = "get"
   #ids: ReadonlyMap<string, unknown> | undefined = undefined
 
-  constructor(keys: ReadonlyArray<Fixed<unknown>>) {
+  constructor(keys: ReadonlyArray<EncodedKey<unknown>>) {
     this.keys = keys
   }
 

@@ -132,7 +132,7 @@ const isSurelyLoaded = <A, E, R>({ backend, caller, entries }: Call<A, E, R>, { 
   if (Result.isFailure(entry)) return false
   // A written copy of a row would hide a transaction's write as a loaded one does.
   if (entries.areCopies === true && caller.driverTransaction !== undefined) return true
-  if (entries.format.isExact) return entry.success.isLoaded
+  if (entries.format.hasEnvelope) return entry.success.isLoaded
   return entries.origins.declared === true || PlainCopies.beforeRead(backend.context, [key])(key, json)
 }
 
@@ -147,7 +147,10 @@ const mayHideWrite = <A, E, R>(call: Call<A, E, R>, found: Found): boolean => {
 const isBeingChanged = <A, E, R>(call: Call<A, E, R>, ownWrites: OwnWrites, found: Found): boolean => {
   const { compared, entry, key } = found
   const { areCopies, format, origins } = call.entries
-  if (Result.isFailure(entry) || !(format.isExact ? entry.success.isLoaded || areCopies === true : origins.areLoaded))
+  if (
+    Result.isFailure(entry) ||
+    !(format.hasEnvelope ? entry.success.isLoaded || areCopies === true : origins.areLoaded)
+  )
     return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
   const isAffected = (keys: ReadonlyArray<string>) =>
@@ -165,7 +168,7 @@ const isSuspectInPartition = <A, E, R>({ backend: { context }, entries }: Call<A
   const tagKeys = found.compared?.entry?.tagKeys
   const shared = found.compared?.entry?.shared
   if (shared !== undefined && MissedWrites.mayAffect(context, found, shared.tagKeys, entry)) return true
-  if (entries.format.isExact) return entry.isLoaded && MissedWrites.mayAffect(context, found, tagKeys, entry)
+  if (entries.format.hasEnvelope) return entry.isLoaded && MissedWrites.mayAffect(context, found, tagKeys, entry)
   return PlainCopies.isOfLoad(context, found.key, found.json, (loaded) =>
     MissedWrites.mayAffect(context, found, tagKeys, loaded)
   )

@@ -16,7 +16,7 @@ export const check = <A, E, R>(
   call: Call<A, E, R>,
   verdict: Eager.Maybe<Verdict<A, E>, R>
 ): Eager.Maybe<Verdict<A, E>, R> => {
-  if (!Eager.isThere(verdict)) return Effect.flatMap(verdict, (verdict) => Eager.toEffect(check(call, verdict)))
+  if (!Eager.isValue(verdict)) return Effect.flatMap(verdict, (verdict) => Eager.toEffect(check(call, verdict)))
   if (verdict._tag === "Miss" || verdict.found.entry._tag === "Failure") return verdict
   const { backend, caller, entries, settings } = call
   const { found } = verdict
@@ -32,7 +32,7 @@ export const check = <A, E, R>(
   // The value may have no other source, so it is served, and its marker must live as long as it does.
   usage.hasWrittenValues = true
   const now = caller.clock.currentTimeMillisUnsafe()
-  const lifetime = entries.format.isExact ? expiresAt - now + settings.staleFor : settings.longest
+  const lifetime = entries.format.hasEnvelope ? expiresAt - now + settings.staleFor : settings.longestTtl
   const marker = found.compared?.states.get(TenantMarkers.keyOf(found.key))
   const renewal = TenantMarkers.renew(backend, { key: found.key, lifetime }, marker, now)
   return renewal === undefined ? verdict : Effect.as(renewal, verdict)

@@ -19,7 +19,7 @@ const epochsOf = <A, R>(
   keys: ReadonlyArray<Located>
 ): ReadonlyArray<FaultEpochs> => {
   // Plain JSON has no room for an epoch.
-  if (!entries.format.isExact) return []
+  if (!entries.format.hasEnvelope) return []
   const all = [backend.context]
   for (const { origin } of keys)
     for (const { backend } of origin?.places ?? []) if (!all.includes(backend.context)) all.push(backend.context)

@@ -39,7 +39,7 @@ export const verdictOf = <A, E, R>(
 
 /** The verdict for another transaction's entry, which may have committed meanwhile. */
 const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, servesFlagged: boolean) =>
-  Effect.flatMap(call.entries.format.isExact ? readCommit(call.backend, flag) : Effect.void, () =>
+  Effect.flatMap(call.entries.format.hasEnvelope ? readCommit(call.backend, flag) : Effect.void, () =>
     Eager.toEffect(
       servesFlagged || Uncommitted.isCommitted(flag) ? Classify.of(call, found.key, found) : withheld(call, found)
     )

@@ -95,7 +95,7 @@ export class Gossip {
   }
 
   /** Whether any client is known to have lost a node. Until then, no entry can have missed a write. */
-  get hasNews(): boolean {
+  get hasReports(): boolean {
     return this.reports.record !== Membership.blank || this.absent.length > 0
   }
 

@@ -25,7 +25,7 @@ export const mayAffect = (
 ): boolean => {
   // Only a read through a user's own service has an `origin`: the clients and keys that it has really reached.
   if (origin === undefined)
-    return Gossip.of(context)?.hasNews === true && mayAffectOn(context, loaded, () => [key, ...(tagKeys ?? [])])
+    return Gossip.of(context)?.hasReports === true && mayAffectOn(context, loaded, () => [key, ...(tagKeys ?? [])])
   // A user's own service may be around several clients, whose gossip nothing else would bring up to date.
   for (const { backend } of origin.places) Gossip.of(backend.context)?.catchUp()
   // Such a service renames all keys alike. If it hashes them, the tags may be on any node.
@@ -44,7 +44,7 @@ const mayAffectOn = (
   keys: () => ReadonlyArray<string> | undefined
 ): boolean => {
   const gossip = Gossip.of(context)
-  if (gossip?.hasNews !== true) return false
+  if (gossip?.hasReports !== true) return false
   const { absent, reports } = gossip
   const { learnedAt, record, repairing } = reports
   // An event counts as no later than when this client learned of it, since another client's clock may be ahead.

@@ -85,7 +85,7 @@ export const beforeRead = (context: ClientContext.ClientContext, keys: ReadonlyA
 }
 
 /** Runs a removal that asks which JSON is from this client's loads. If it fails, they stay known for its retry. */
-export const ending = (
+export const duringRemoval = (
   context: ClientContext.ClientContext,
   keys: ReadonlyArray<string>,
   remove: (isLoaded: (key: string, json: unknown) => boolean) => Results<unknown>

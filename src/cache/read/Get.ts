@@ -29,7 +29,7 @@ export const one = <A, E, R>(call: Call<A, E, R>, key: string): GetEffect<A, R> 
 
 const fromReply = <A, E, R>(call: Call<A, E, R>, key: string, reply: Eager.Maybe<Reply>): GetEffect<A, R> => {
   const verdict = Lookup.answer(call, key, reply)
-  return Eager.isThere(verdict) ? resultOf(call, verdict) : Effect.flatMap(verdict, (one) => resultOf(call, one))
+  return Eager.isValue(verdict) ? resultOf(call, verdict) : Effect.flatMap(verdict, (one) => resultOf(call, one))
 }
 
 const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): GetEffect<A, R> => {

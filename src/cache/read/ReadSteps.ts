@@ -143,7 +143,7 @@ const withValue = <A, E, R>(reader: Reader<A, E, R>, key: string, loaded: Loaded
         ...new Set(reader.tagKeysOf(key, [value])).difference(new Set(loaded.ingredient?.tagKeys()))
       ])
     }
-    reader.onValue?.(reader, { key, value: delivered, json, isLoaders: delivered === value, notStored })
+    reader.onValue?.(reader, { key, value: delivered, json, isLoadersObject: delivered === value, notStored })
     return answer<A, E>(Exit.succeed(delivered))
   }
   if (isOwn && !entries.isTransparent) {

@@ -14,7 +14,7 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Owners from "../context/Owners.ts"
 import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as GenerationWrites from "../tags/GenerationWrites.ts"
-import { placeOf } from "./Invalidation.ts"
+import { keyScopeOf } from "./Invalidation.ts"
 import * as RetryQueue from "./RetryQueue.ts"
 
 /** The alias of a key or tag outside namespaces. It looks like a tenant's, so reads skip loaded entries outside. */
@@ -39,7 +39,7 @@ export const make = (
     Effect.withFiber((caller) => {
       if (keys.length === 0 || !ClientContext.willClose(backend.context)) return Effect.void
       const removal = { backend: sender, kind: "entries", keys: keys.map(aliasOf) } as const
-      const place = placeOf(backend, caller)
+      const place = keyScopeOf(backend, caller)
       // These retries get a backlog of their own, since they may wait for a dead node while other removals succeed.
       return RetryQueue.of(backend.context).offer(`border ${place}`, removal.keys, (retries) =>
         retries.add(removal, place, unordered, unordered)
@@ -64,7 +64,7 @@ const closeOnOwners = Effect.fnUntraced(function* (backend: Backend, keys: Reado
 const retriersOf = new WeakMap<Backend, ReturnType<typeof make>>()
 
 /** Has a client close a tag on its owner too, if a tenant's expiry has closed it only on a stand-in node. */
-export const use = (context: ClientContext.ClientContext): void => {
+export const retryOnOwners = (context: ClientContext.ClientContext): void => {
   GenerationWrites.hooksOf(context).onFallback ??= (decorated, keys) => {
     const backend = decorated.base ?? decorated
     const closing = () => make(backend, (keys) => closeOnOwners(backend, keys))

@@ -42,7 +42,7 @@ interface Store<A, R, K> {
 /** Which entries a load can bring back: all, those flagged as loaded, or the plain JSON that this client has loaded. */
 const reloadableOf = <A, R, K>({ onlyLoads, views }: Store<A, R, K>): OutsideEntries.Reloadable => {
   const { areCopies, format } = views.root.entries
-  return onlyLoads || areCopies === true ? "all" : format.isExact ? "flagged" : "plain"
+  return onlyLoads || areCopies === true ? "all" : format.hasEnvelope ? "flagged" : "plain"
 }
 
 /**
@@ -135,7 +135,7 @@ const planOutside = <A, R, K>({ onlyLoads, views }: Store<A, R, K>, client: Back
 }
 
 /** The back end by which the outbox removes tenants' keys after a database commit. It has no caller to refuse. */
-export const ofRule = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
+export const backendForOutbox = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
   store.views.root.entries.lacksNamespaceRule === true ? tenantBackend(store, client) : client
 
 export const planWrite = <A, R, K>(
@@ -148,7 +148,7 @@ export const planWrite = <A, R, K>(
   if (Owners.isTenant(entries.owner)) return planForTenant(store, client, entries, kind)
   if (entries.owner !== Owners.nobody) return { backend: client }
   StoreUse.of(client.context, entries.name.text).isUsedOutside = true
-  if (!Namespaces.isLeft(caller.namespace)) return planOutside(store, client, kind)
+  if (!Namespaces.isOutsideByChoice(caller.namespace)) return planOutside(store, client, kind)
   // The caller has chosen `withoutNamespace`, so its write is not meant for the tenants.
   return { backend: reachesTenants(entries) ? SparedTenants.of(client) : client }
 }

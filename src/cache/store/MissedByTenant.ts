@@ -37,7 +37,7 @@ const writtenOutside = Effect.fnUntraced(function* <A, R>(
 ) {
   const outside = keys.map((key) => ReservedKeys.outOfNamespace(String(key)).text)
   const isFromLoad =
-    removesLoaded && !entries.format.isExact ? PlainCopies.beforeRead(client.context, outside) : undefined
+    removesLoaded && !entries.format.hasEnvelope ? PlainCopies.beforeRead(client.context, outside) : undefined
   // A near cache must not keep these misses, or a later read of such a key would be answered with the kept miss.
   const options = { strict: true, skipsMemory: true, holdFor: 0 } as const
   const reads = yield* Entries.findMany(WithReadTimeout.within(client, readTimeout), entries, outside, noTags, options)
@@ -63,7 +63,7 @@ export const refuse = Effect.fnUntraced(function* <A, R>(outside: Outside<A, R>,
   const { format, name } = outside.entries
   const found = yield* writtenOutside(outside, keys)
   if (found.length === 0) return
-  if (format.isExact && found.every(({ writtenAt }) => writtenAt === undefined)) return yield* warn(outside)
+  if (format.hasEnvelope && found.every(({ writtenAt }) => writtenAt === undefined)) return yield* warn(outside)
   return yield* Effect.die(
     illegal(
       `a tenant invalidates a key of the store ${shown(name.text)}, whose entry outside any namespace may be an only copy, and stays: to end it, use GhostDB.withoutNamespace or give the store namespace: "common"; to leave it, namespace: "optional"`

@@ -58,7 +58,7 @@ const removeFlagged: Remove = (backend, keys) => removeLoaded(backend, keys, () 
 
 /** Plain JSON is not flagged as loaded, so it is removed only if it is what this client has loaded. */
 const removePlain: Remove = (backend, keys) =>
-  PlainCopies.ending(backend.context, keys, (isLoaded) =>
+  PlainCopies.duringRemoval(backend.context, keys, (isLoaded) =>
     removeLoaded(backend, keys, (key) => ({
       ...envelopes,
       writtenIn: (json) => (isLoaded(key, json) ? undefined : json)
@@ -113,7 +113,7 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
   ) {
     const entryKeys = keys.filter((key) => typeof key === "string" && !ReservedKeys.isTagVersion(key))
     const pairs = entryKeys.flatMap((own) => {
-      const outside = ReservedKeys.outside(own)
+      const outside = ReservedKeys.stripNamespace(own)
       return outside === undefined ? [] : { own, outside }
     })
     if (pairs.length === 0) return [yield* write(options), noOutages] as const

@@ -17,7 +17,7 @@ import * as GenerationWrites from "../tags/GenerationWrites.ts"
 import * as KeyVersions from "../tags/KeyVersions.ts"
 
 const hasOutsideVersion = (key: string): boolean =>
-  typeof key === "string" && ReservedKeys.mayHaveVersion(key) && ReservedKeys.outside(key) === undefined
+  typeof key === "string" && ReservedKeys.mayHaveVersion(key) && ReservedKeys.stripNamespace(key) === undefined
 
 /** A version that cannot be closed is removed, which invalidates the tenants' entries too. */
 const closeVersions = <A extends string>(

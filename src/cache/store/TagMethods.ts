@@ -50,7 +50,7 @@ export const make = <Self>(
     const backend = Service.backendOf(service)
     // The client starts to track the removals that nodes miss, and to repeat a tenant's expiry after a node's outage.
     NodeKeeper.use(backend.context)
-    BorderRetries.use(backend.context)
+    BorderRetries.retryOnOwners(backend.context)
     return backend
   }
   const expireVersions = (keysOf: KeysOf, expiry?: ExpireOptions): Effect.Effect<void, CommandError, Self> =>

@@ -10,7 +10,7 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import * as Owners from "../context/Owners.ts"
 import * as StoreUse from "../context/StoreUse.ts"
 import * as Entries from "../entry/Entries.ts"
-import type { Fixed } from "../keys/StoreKeys.ts"
+import type { EncodedKey } from "../keys/StoreKeys.ts"
 import * as Settings from "../options/Settings.ts"
 import type { NamespaceRule } from "../options/StoreOptions.ts"
 
@@ -18,7 +18,7 @@ import type { NamespaceRule } from "../options/StoreOptions.ts"
 export interface Keyed<A, R, K> {
   readonly entries: Entries.Entries<A, R>
   /** Converts a user's key to its text on the server, and copies the key. */
-  readonly fix: (id: K) => Fixed<K>
+  readonly encodeKey: (id: K) => EncodedKey<K>
 }
 
 export interface View<A, R, K> extends Keyed<A, R, K> {
@@ -38,14 +38,14 @@ const maxViews = 1000
 
 export class Views<A, R, K> {
   private readonly entries: Entries.Entries<A, R>
-  private readonly encodeKey: (id: K) => Fixed<K>
+  private readonly encodeKey: (id: K) => EncodedKey<K>
   private readonly options: Options
   /** The view for callers outside any namespace. It is the only view of a store with `namespace: "common"`. */
   readonly root: View<A, R, K>
   readonly rule: Options["rule"]
   #ofTenants: Lru<Owners.Owner, View<A, R, K>> | undefined
 
-  constructor(entries: Entries.Entries<A, R>, encodeKey: (id: K) => Fixed<K>, options: Options) {
+  constructor(entries: Entries.Entries<A, R>, encodeKey: (id: K) => EncodedKey<K>, options: Options) {
     this.entries = entries
     this.encodeKey = encodeKey
     this.options = options
@@ -99,6 +99,6 @@ export class Views<A, R, K> {
       return { key: Owners.keyOf(owner, key), id }
     }
     const [clearKey] = clearable.map((prefix) => ReservedKeys.prefix(Owners.keyOf(owner, prefix)))
-    return { entries, fix: isTenant ? encodeInNamespace : this.encodeKey, clearKey }
+    return { entries, encodeKey: isTenant ? encodeInNamespace : this.encodeKey, clearKey }
   }
 }

@@ -18,7 +18,7 @@ import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as UncommittedJson from "../context/UncommittedJson.ts"
 import { expiryOf, flagging, withoutFlag } from "../entry/EntryFormat.ts"
 import * as Fill from "../flight/Fill.ts"
-import { placeOf } from "../removals/Invalidation.ts"
+import { keyScopeOf } from "../removals/Invalidation.ts"
 import * as Uncommitted from "../transactions/Uncommitted.ts"
 import type * as Writes from "./Writes.ts"
 
@@ -26,13 +26,13 @@ import type * as Writes from "./Writes.ts"
 export const flagged =
   (transactions: Uncommitted.Around, write: typeof Writes.put): typeof Writes.put =>
   (backend, entries, values, settings, caller) =>
-    Effect.flatMap(Uncommitted.putsOf(transactions, backend, placeOf(backend, caller.fiber), unflag), (puts) => {
+    Effect.flatMap(Uncommitted.putsOf(transactions, backend, keyScopeOf(backend, caller.fiber), unflag), (puts) => {
       if (puts.isCommitted) return write(backend, entries, values, settings, caller)
       const format = flagging(entries.format, puts.flag)
       // A forked fiber's write may outlast the commit.
       const recorded = Effect.suspend(() => {
         for (const { key } of values)
-          if (keyError(key) === undefined) puts.keys.set(key, format.isExact ? settings.staleFor : undefined)
+          if (keyError(key) === undefined) puts.keys.set(key, format.hasEnvelope ? settings.staleFor : undefined)
         return puts.isCommitted ? unflag(puts) : Effect.void
       })
       return Effect.ensuring(write(backend, { ...entries, format }, values, settings, caller), recorded)

@@ -56,7 +56,7 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
       all.set(key, state)
       const generations = generationsFor(key, state)
       // A running load may not have met the tag yet, so a missing version needs the generation too.
-      const version = state._tag === "Version" ? state : TagState.first(state, now + TagVersions.shortestLife)
+      const version = state._tag === "Version" ? state : TagState.firstVersion(state, now + TagVersions.shortestLife)
       if (generations === undefined) continue
       // Without a fence, writing a key's version could undo its removal. Removing it instead only costs loads.
       if (KeyVersion.is(key) && !fill.isFenced(key)) removed.push(key)

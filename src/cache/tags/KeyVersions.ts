@@ -53,7 +53,7 @@ const removeLeft: AfterWrite = (backend, keys, options, results) => {
 }
 
 /** Makes all later writes of a client call `removeLeft`. A program with only plain commands never pays for that. */
-export const use = (context: ClientContext): void => {
+export const removeOnWrites = (context: ClientContext): void => {
   hooksOf(context).afterWrite ??= removeLeft
 }
 

@@ -21,13 +21,13 @@ export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<n
  * false for every command, so that nodes never record a command's ring, and a wrong option causes no warnings in
  * running programs.
  */
-export const ignoringRole: RingId.Role = { announces: false, onDifference: () => Effect.void }
+export const ignoringRole: RingId.RingCheckRole = { announces: false, onDifference: () => Effect.void }
 
 /**
  * How a command that maps keys to nodes takes part in the comparison of hash rings: it prints a warning if running
  * programs use another ring.
  */
-export interface WarningRole extends RingId.Role {
+export interface WarningRole extends RingId.RingCheckRole {
   /** Whether a node has reported that running programs use another ring. */
   readonly hasWarned: () => boolean
 }

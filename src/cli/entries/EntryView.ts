@@ -19,7 +19,7 @@ export const documentOf = (explained: InspectEntry.Explained, keptFor: number | 
     state,
     ageMillis: Number.isFinite(entry.loadedAt) ? Math.max(now - entry.loadedAt, 0) : null,
     leftMillis: left === Infinity ? ("forever" as const) : (left ?? null),
-    tags: Owners.given(entry.tags),
+    tags: Owners.userTagsOf(entry.tags),
     endedBy,
     value: entry.json
   }

@@ -170,7 +170,7 @@ export const explain = Effect.fnUntraced(function* (
 ) {
   const backend = Service.backendOf(db)
   const format = Result.isSuccess(EntryFormat.exact.read(json)) ? EntryFormat.exact : EntryFormat.plain
-  const { isExact } = format
+  const { hasEnvelope: isExact } = format
   const versions = isExact ? Object.entries(EntryFormat.versionsIn(json)) : []
   const all: Array<Explained> = []
   for (const [version, part] of [[null, json] as const, ...versions]) {

@@ -80,7 +80,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
   }
 
   ref.onChange(({ nodes }, { nodes: before }) => {
-    for (const state of nodes.since(before)) {
+    for (const state of nodes.changedSince(before)) {
       const { death, node } = state
       if (ClusterState.refusesConnections(state)) of(node).downAt ??= Fibers.now(clock)
       else if (absences.has(node)) of(node).downAt = undefined

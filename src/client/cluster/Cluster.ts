@@ -8,10 +8,10 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { NameFaults } from "../../core/backend/NodeAccess.ts"
+import type { UnreliableHostNames } from "../../core/backend/NodeAccess.ts"
 import type { RingChanges } from "../../core/backend/RingChanges.ts"
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
-import type { Role } from "../../core/model/RingId.ts"
+import type { RingCheckRole } from "../../core/model/RingId.ts"
 import type { Topology } from "../../core/model/Topology.ts"
 import type { Ring } from "../../core/ring/Ring.ts"
 import type { Connections } from "../transport/Transport.ts"
@@ -45,7 +45,7 @@ export interface Cluster
   readonly ring: Effect.Effect<Ring>
   readonly ringChanges: RingChanges
   /** The nodes whose host name leads to several servers, and listeners for such findings. */
-  readonly sharedHostNames: NameFaults
+  readonly sharedHostNames: UnreliableHostNames
   /** Records a lost, refused or silent connection. The node may have restarted, so it must confirm that it leads. */
   readonly disconnected: (node: string) => Effect.Effect<void>
   /**
@@ -64,7 +64,7 @@ export const make = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
   transport: Connections,
   settings: Settings,
-  role: Role
+  role: RingCheckRole
 ): Effect.fn.Return<Cluster, never, Scope.Scope> {
   const clock = yield* Clock.Clock
   const dialect = settings.dialect === "auto" ? undefined : settings.dialect

@@ -72,7 +72,8 @@ export const make = Effect.fnUntraced(function* (
   const verdicts = makeVerdicts(ref, connections, settings)
   const suspects = new Set<string>()
   ref.onChange(({ nodes }, { nodes: before }) => {
-    for (const { consecutiveFailures, node } of nodes.since(before)) if (consecutiveFailures > 0) suspects.add(node)
+    for (const { consecutiveFailures, node } of nodes.changedSince(before))
+      if (consecutiveFailures > 0) suspects.add(node)
     for (const node of nodes.removedSince(before)) suspects.delete(node)
   })
   const checks = yield* makeSilenceChecks(ref, handshake, connections, settings, verdicts, suspects)

@@ -64,7 +64,7 @@ export class NodeTable<State extends Named> {
   }
 
   /** The states that differ from those in `before`, in the order of the nodes file. */
-  since(before: NodeTable<State>): ReadonlyArray<State> {
+  changedSince(before: NodeTable<State>): ReadonlyArray<State> {
     return this.pages
       .filter((page, at) => page !== before.pages[at])
       .flatMap((page) => page.filter((state) => state !== before.get(state.node)))

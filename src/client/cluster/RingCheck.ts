@@ -52,7 +52,7 @@ export const idOf = (ring: Ring.Ring): string => {
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   connections: Connections,
-  { announces, onDifference }: RingId.Role
+  { announces, onDifference }: RingId.RingCheckRole
 ): Effect.fn.Return<RingCheck, never, Scope.Scope> {
   const clock = yield* Clock.Clock
   const scope = yield* Effect.scope

@@ -8,7 +8,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { NameFaults } from "../../core/backend/NodeAccess.ts"
+import type { UnreliableHostNames } from "../../core/backend/NodeAccess.ts"
 import * as Fence from "../../core/model/Fence.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as Dialects from "../protocol/Dialects.ts"
@@ -110,7 +110,7 @@ interface NameState {
   addresses?: string | undefined
 }
 
-export interface HostNameChecks extends NameFaults {
+export interface HostNameChecks extends UnreliableHostNames {
   /**
    * Records that the node has answered a command that began at `at`, and checks the node's host name if that is due.
    * Commands trigger the checks instead of a timer, so that an idle client sends nothing.

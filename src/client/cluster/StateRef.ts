@@ -39,7 +39,7 @@ const logChanges = (before: ClusterState.ClusterState, after: ClusterState.Clust
       )
     )
   }
-  for (const { death, dialect, node } of after.nodes.since(before.nodes)) {
+  for (const { death, dialect, node } of after.nodes.changedSince(before.nodes)) {
     const previous = before.nodes.get(node)
     if (previous === undefined) logs.push(Effect.logInfo("GhostDB node added").pipe(Effect.annotateLogs({ node })))
     else if (previous.death === undefined && death !== undefined) {

@@ -1,6 +1,6 @@
 /** Checks whether the clients of some nodes use the same ring as the caller. */
 import * as Effect from "effect/Effect"
-import type { Role } from "../../core/model/RingId.ts"
+import type { RingCheckRole } from "../../core/model/RingId.ts"
 import type { Ring } from "../../core/ring/Ring.ts"
 import { request } from "../cluster/ownRequest.ts"
 import { idOf } from "../cluster/RingCheck.ts"
@@ -12,7 +12,7 @@ export const compareRing = (
   connections: Connections,
   ring: Ring,
   asked: ReadonlyArray<string>,
-  onDifference: Role["onDifference"]
+  onDifference: RingCheckRole["onDifference"]
 ): Effect.Effect<void> => {
   const own = idOf(ring)
   const compare = (node: string) =>

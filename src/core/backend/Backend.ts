@@ -126,7 +126,10 @@ export interface Backend extends Commands {
     | undefined
   /** Opens more connections to the nodes for long polls, since commands must not queue behind a long poll. */
   readonly connect?:
-    | ((limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>)
+    | ((limits: {
+        attemptTimeout: number
+        maxReplyBytes: number
+      }) => Effect.Effect<LongPollConnections, never, Scope.Scope>)
     | undefined
 }
 
@@ -333,7 +336,7 @@ export type KeyResult<A> = Result.Result<A, NoMoreServers | KeyError>
 export type Results<A> = Effect.Effect<ReadonlyArray<KeyResult<A>>>
 
 /** The part of `Transport.Connections` that a long poll needs. */
-export interface Line {
+export interface LongPollConnections {
   readonly post: (node: string, command: string, body: string, deadline: number) => Effect.Effect<Reply, Fault>
   readonly release: (node: string) => Effect.Effect<void>
   /** True for the nodes of a test, which cannot fall silent unnoticed, and whose clock may stand still. */

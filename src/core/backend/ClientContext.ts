@@ -73,7 +73,7 @@ export interface ClientContext {
 /** A write listener hears of this process's writes before they are sent, so that it can cancel older loads. */
 export interface WriteListener {
   /** Returns an effect if the write has to wait, because an older value of one of its keys is being stored. */
-  beforeWrite(keys: ReadonlyArray<string>, spares?: Spares): Effect.Effect<void> | undefined
+  beforeWrite(keys: ReadonlyArray<string>, spares?: IsUnaffected): Effect.Effect<void> | undefined
   /**
    * Called before each `put` and `delete`, except for the storing of a loaded value, with the keys as the servers get
    * them. With `isConditional`, the server refuses the write if the key was written meanwhile, as for a `refresh`.
@@ -92,7 +92,7 @@ export interface Target {
  * Returns true for a flight (a lookup or load in progress) that a write to the flight's key does not affect, and so
  * must not cancel. `origin` names the clients and keys that the flight's read has really reached, if that is known.
  */
-export type Spares = (flight: { readonly kind: string; readonly origin: string | undefined }) => boolean
+export type IsUnaffected = (flight: { readonly kind: string; readonly origin: string | undefined }) => boolean
 
 export type Background = Pick<ClientContext, "scope" | "forkWrite" | "tasks">
 

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import { perOwner } from "../model/perProcess.ts"
 import * as Fibers from "../runtime/Fibers.ts"
 import type { Backend, Commands, KeyResult, Results, WriteOptions } from "./Backend.ts"
-import type { ClientContext, Spares, Target } from "./ClientContext.ts"
+import type { ClientContext, IsUnaffected, Target } from "./ClientContext.ts"
 import * as LaterPuts from "./LaterPuts.ts"
 import * as ReadGroups from "./ReadGroups.ts"
 
@@ -73,7 +73,7 @@ export const hooksOf: (context: ClientContext) => { afterWrite?: AfterWrite | un
  * A write with the option `fill` stores a computed value, after a miss (`"load"`) or for a `refresh` (`"replace"`). It
  * ends a load, and so cancels none.
  */
-export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
+export const announcingWrites = (backend: Backend, spares?: IsUnaffected): Backend =>
   withMiddleware(backend, {
     get: backend.get,
     getMany: backend.getMany,
@@ -115,7 +115,7 @@ export const announce = <A, E, R>(
   keys: ReadonlyArray<string>,
   options: WriteOptions | undefined,
   write: (options: WriteOptions | undefined) => Effect.Effect<A, E, R>,
-  spares?: Spares
+  spares?: IsUnaffected
 ): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
     const waits = writeListeners.flatMap((listener) => listener.beforeWrite(keys, spares) ?? [])

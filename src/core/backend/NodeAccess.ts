@@ -17,7 +17,7 @@ export interface Nodes {
   readonly services: Context.Context<Scope.Scope>
   readonly failover: Settings["failover"]
   readonly state: { readonly current: View; readonly onChange: (look: () => void) => void }
-  readonly names: NameFaults
+  readonly names: UnreliableHostNames
   /** Reads a node's own entry in one attempt. A failure makes the client find out whether the node is dead. */
   readonly get: (node: string, key: string) => Effect.Effect<Read, Fault>
   readonly put: (node: string, key: string, value: unknown) => Effect.Effect<Written, Fault>
@@ -36,7 +36,7 @@ export interface Nodes {
 }
 
 /** The nodes whose host names are unreliable, because they lead or have led to other servers. */
-export interface NameFaults {
+export interface UnreliableHostNames {
   /** The nodes whose host name leads to several nodes, as behind a load balancer. */
   readonly shared: ReadonlySet<string>
   /** Called with a node when its name is found to be unreliable, and when that has ended. */

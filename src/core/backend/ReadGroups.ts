@@ -95,7 +95,7 @@ const innermostOf = (fiber: AnyFiber) => entered.get(fiber) ?? inherited.of(fibe
 /** Runs an effect as a read group. */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
-    const hasResponded = EffectInternals.watchResponse(Fibers.unnoticed(fiber.context))
+    const hasResponded = EffectInternals.watchResponse(Fibers.withoutRecording(fiber.context))
     const before = entered.get(fiber)
     const group = new Group(fiber, before ?? inherited.of(fiber), hasResponded)
     const grouped = inherited.locallyWith(self, () => {

@@ -5,7 +5,7 @@
 import type * as Effect from "effect/Effect"
 
 /** How a client takes part when clients and nodes compare their rings. */
-export interface Role {
+export interface RingCheckRole {
   /** Whether nodes may record this client's ring as the one in use. Otherwise the client only asks which that is. */
   readonly announces: boolean
   /** Called when a node reports that other clients use a different ring, with the ids of both rings. */

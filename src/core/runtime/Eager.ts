@@ -34,13 +34,13 @@ export const values = <A, R>(
  */
 export type Maybe<A extends object, R = never> = A | Effect.Effect<A, never, R>
 
-export const isThere = <A extends object, R>(maybe: Maybe<A, R>): maybe is A => !Effect.isEffect(maybe)
+export const isValue = <A extends object, R>(maybe: Maybe<A, R>): maybe is A => !Effect.isEffect(maybe)
 
 export const toEffect = <A extends object, R>(maybe: Maybe<A, R>): Effect.Effect<A, never, R> =>
-  isThere(maybe) ? Effect.succeed(maybe) : maybe
+  isValue(maybe) ? Effect.succeed(maybe) : maybe
 
 /** Resolves each `Maybe` to its value, in order. Only those that are effects are run. */
 export const all = <A extends object, R>(
   maybes: ReadonlyArray<Maybe<A, R>>
 ): Effect.Effect<ReadonlyArray<A>, never, R> =>
-  maybes.every(isThere) ? Effect.succeed(maybes) : values(maybes.map(toEffect))
+  maybes.every(isValue) ? Effect.succeed(maybes) : values(maybes.map(toEffect))

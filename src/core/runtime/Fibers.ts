@@ -39,7 +39,7 @@ export const mapOf = (context: Context.Context<never>): ReadonlyMap<string, unkn
   Context.getOrUndefined(context, Lister)?.list(context) ?? context.mapUnsafe
 
 /** The same services in a context that records no reads, for services that cannot affect a load's result. */
-export const unnoticed = (context: Context.Context<never>): Context.Context<never> => {
+export const withoutRecording = (context: Context.Context<never>): Context.Context<never> => {
   const lister = Context.getOrUndefined(context, Lister)
   return lister === undefined ? context : Context.makeUnsafe(lister.list(context))
 }

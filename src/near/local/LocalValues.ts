@@ -98,7 +98,7 @@ export const make = (host: Host): LocalValues => {
       watches.written(key, isOwn)
     }
     // The tags of database tables are written by tenants' loads, and expired outside namespaces.
-    const outsideKey = ReservedKeys.outside(key)
+    const outsideKey = ReservedKeys.stripNamespace(key)
     if (outsideKey === undefined || TableTagPrefix.isKey(outsideKey)) return
     outside.index.written(outsideKey)
     outside.watches.written(outsideKey, isOwn)

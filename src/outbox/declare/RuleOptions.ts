@@ -78,7 +78,8 @@ export interface RuleOptions<C extends Columns, K> {
   readonly tags?: ((row: Row<C>) => ReadonlyArray<string>) | undefined
   /**
    * The namespace in which the row's keys and tags are invalidated, or null for none. Without a namespace, the tags
-   * invalidate the entries of all namespaces, and the keys invalidate no entry in any namespace.
+   * invalidate the entries of all namespaces, and the keys end tenants' entries only as a job's removal does: those
+   * that were loaded into a store without the option `namespace`.
    *
    * @since 0.4.0
    */
@@ -144,7 +145,9 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     const owner = tenant === null ? Owners.nobody : Owners.named(tenant)
     return {
       keys:
-        keys && internals ? listOf("keys", keys(row)).map((key) => internals.views.of(owner).fix(idOf(key)).key) : [],
+        keys && internals
+          ? listOf("keys", keys(row)).map((key) => internals.views.of(owner).encodeKey(idOf(key)).key)
+          : [],
       tags: tags ? Owners.expired(owner, listOf("tags", tags(row))) : []
     }
   }
@@ -157,7 +160,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     store: keys && internals?.entries.name.text,
     entriesOf: (json) => Result.try({ try: () => entriesOf(json), catch: String }),
     lacksNamespace: (context) => namespaces?.expectsNamespace(context) === true,
-    crossing: internals && namespace && ((backend) => Border.ofRule(internals, backend)),
+    crossing: internals && namespace && ((backend) => Border.backendForOutbox(internals, backend)),
     warnings: unknownOptions(options, (option) => Object.hasOwn(optionNames, option), `tags in the rule ${shown(name)}`)
   }
 }

@@ -10,7 +10,7 @@ import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Q
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
 import * as PlanFunction from "../../tables/derive/PlanFunction.ts"
-import { dataOf } from "../../tables/triggers/ChangedRows.ts"
+import { rowJsonSql } from "../../tables/triggers/ChangedRows.ts"
 import * as LockRetries from "../../tables/triggers/LockRetries.ts"
 import * as Mistakes from "../../tables/triggers/Mistakes.ts"
 import * as Names from "../declare/Names.ts"
@@ -56,7 +56,7 @@ const statement = (
       where proname = any (array[${Names.functions("").map((prefix) => `${literal(prefix)} || rule`)}]::name[])
         and nspname in (${own}, 'public', home)
     ) as functions where not is_home)`,
-    steps: LockRetries.listed(
+    steps: LockRetries.stepsOf(
       stepsOf(schema ?? Names.schemaPlaceholder).map(({ code, locks }) => ({
         locks: text(locks),
         work: text(block(code))
@@ -78,7 +78,7 @@ const createSchema = (schema: string) => `
  * may need a setting that only writers have.
  */
 const dryRun = (schema: string, rule: Rule) =>
-  `with unused as (select ${dataOf("r", rule)} from ${Names.table(rule)} as r)
+  `with unused as (select ${rowJsonSql("r", rule)} from ${Names.table(rule)} as r)
   insert into ${Names.records(schema)} (data) select null where false`
 
 const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regclass;`

@@ -7,7 +7,13 @@
 
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
-import { maxRowsPerRecord, objectOf, readChanges, summary, textOf } from "../../tables/triggers/ChangedRows.ts"
+import {
+  columnTextSql,
+  jsonObjectSql,
+  maxRowsPerRecord,
+  readChanges,
+  summary
+} from "../../tables/triggers/ChangedRows.ts"
 import * as IgnoredColumns from "../../tables/triggers/IgnoredColumns.ts"
 import * as Names from "../declare/Names.ts"
 
@@ -47,9 +53,11 @@ const firstId = Names.firstId("txid_current()")
  * with up to `maxRowsPerRecord` changed rows. Its query is planned each time, for the number of changed rows.
  */
 const openPacks = (rule: Rule) => {
-  const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", rule, column))].join(", ")} from `)
+  const texts = literal(
+    `select ${["0", ...rule.columns.map((column) => columnTextSql("r", rule, column))].join(", ")} from `
+  )
   const names = ["nothing", ...rule.columns.map((_, at) => `c${at}`)].join(", ")
-  const before = `select jsonb_agg(${objectOf(rule, (_, at) => `c${at}`)}), count(*)::int
+  const before = `select jsonb_agg(${jsonObjectSql(rule, (_, at) => `c${at}`)}), count(*)::int
               from (select *, (row_number() over () - 1) / ${maxRowsPerRecord} as pack from (select distinct * from (`
   return `
             open packs no scroll for execute ${literal(before)} || ${texts} || case tg_op

@@ -41,7 +41,9 @@ export const make = Effect.fnUntraced(function* (
   const checkSetup = <A, E, R>({ cache, query }: Call<A, E, R>) =>
     cache.log === undefined
       ? Effect.void
-      : Effect.flatMap(cache.log.mistake, (mistake) => raise(mistake && Reports.notCached(query.name, mistake)))
+      : Effect.flatMap(cache.log.setupError, (setupError) =>
+          raise(setupError && Reports.notCached(query.name, setupError))
+        )
 
   return {
     // The layer's query would wait for an open transaction on that connection, which may be waiting for this caller.

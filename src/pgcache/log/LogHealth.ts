@@ -52,7 +52,7 @@ export class Health {
   /** The tables that lack their migration, as of the last read of the log that could tell. */
   unmigrated: ReadonlyArray<Rule> = []
   /** A fault in the set-up, such as missing triggers, with its remedy. An audit reports it. */
-  mistake: string | undefined
+  setupError: string | undefined
   /** The catalog that the gauges show, or the problem of the last confirmation. */
   #lastReported: Catalog | string | undefined
 
@@ -65,11 +65,11 @@ export class Health {
 
   confirmed(catalog: Catalog): Effect.Effect<void> {
     if (this.#lastReported === catalog) return Effect.void
-    const [{ broken, inexact }, before] = [catalog, this.mistake]
+    const [{ broken, inexact }, before] = [catalog, this.setupError]
     this.#lastReported = catalog
     this.unmigrated = broken
     this.#publish(catalog)
-    this.mistake =
+    this.setupError =
       broken.length === 0
         ? undefined
         : `the triggers of ${describe(...broken)} are missing, disabled or out of date: run the SQL of PgCache.migration`
@@ -79,11 +79,11 @@ export class Health {
         `GhostDB PgCache: the column ${shown(column)} of ${describe(rule)} is not of the kind ${shown(rule.kinds?.get(column))}, so a where on it stands for all rows; correct its kind, or declare another column`
       )
     )
-    if (this.mistake !== undefined && this.mistake !== before && !this.migrates)
+    if (this.setupError !== undefined && this.setupError !== before && !this.migrates)
       warnings.push(
         warn(
           this.context,
-          `GhostDB PgCache: reads of a table run their loads, because ${this.mistake}`,
+          `GhostDB PgCache: reads of a table run their loads, because ${this.setupError}`,
           "its changes may go unrecorded"
         )
       )
@@ -92,8 +92,8 @@ export class Health {
 
   failed(cause: Cause.Cause<unknown>): Effect.Effect<void> {
     const [error = Cause.squash(cause)] = Fibers.errorsOf(cause)
-    this.mistake = setupErrorOf(this.names, error)
-    const problem = this.mistake ?? outageOf(error)
+    this.setupError = setupErrorOf(this.names, error)
+    const problem = this.setupError ?? outageOf(error)
     if (this.#lastReported === problem) return Effect.void
     this.#lastReported = problem
     this.#publish(undefined)
@@ -109,11 +109,11 @@ export class Health {
 
   /** Reports a failed pruning, unless it is an outage. Without prunings, the triggers eventually stop logging. */
   notPruned(error: unknown): Effect.Effect<void> {
-    const mistake = isLate(error)
+    const setupError = isLate(error)
       ? `that takes longer than the layer's timeout: truncate the table ${this.names.log} if it is huge, or raise the timeout`
       : setupErrorOf(this.names, error)
-    if (mistake === undefined) return Effect.void
-    const message = `GhostDB PgCache: the log is not pruned, so each write will come to drop all entries, because ${mistake}`
+    if (setupError === undefined) return Effect.void
+    const message = `GhostDB PgCache: the log is not pruned, so each write will come to drop all entries, because ${setupError}`
     return warnOnce(this.context, message, reasonOf(error))
   }
 

@@ -74,8 +74,8 @@ export class Admission {
 
   /** Admits a miss, or gives undefined to skip it. `isAwaited` says that others are waiting for a load of its key. */
   admit<A, E, R>(call: Call<A, E, R>, isAwaited: boolean): LoadCost | undefined {
-    const { cache, clock, slot } = call
-    const [keys, hash, last] = [this.#layer.keys, hashOf(slot), cache.memory.find(slot)?.content.loadCost]
+    const { cache, clock, memoryKey } = call
+    const [keys, hash, last] = [this.#layer.keys, hashOf(memoryKey), cache.memory.find(memoryKey)?.content.loadCost]
     const isRepeated = keys.isRepeated(hash, clock.currentTimeMillisUnsafe(), this.#lifetime)
     // Other keys may have evicted this key from `keys` while it had only hits.
     if (last?.isRead === true && !last.hasEnded) keys.onRead(hash)
@@ -84,7 +84,7 @@ export class Admission {
     const account = isRepeated ? this.#repeatedKeys : this.#newKeys
     if (isRepeated) this.diagnosis.onRepeat()
     if (account.isOpen || this.#mustObserve(call)) return new LoadCost(account, hash)
-    const isBurst = isAwaited || (this.#skipped.get(slot) ?? 0) >= (this.#bursts.isOpen ? 1 : minBurst)
+    const isBurst = isAwaited || (this.#skipped.get(memoryKey) ?? 0) >= (this.#bursts.isOpen ? 1 : minBurst)
     if (isBurst && this.isShareable) return new LoadCost(this.#bursts, hash)
     return keys.takeTrial(hash) ? new LoadCost(account, hash) : undefined
   }
@@ -100,14 +100,14 @@ export class Admission {
   }
 
   /** Counts a skipped call as running, until the function that it gives is called. */
-  beginSkipped(slot: string): () => void {
+  beginSkipped(memoryKey: string): () => void {
     const skipped = this.#skipped
     this.#layer.hasSkippedBatch ||= this.#asksResolver
-    skipped.set(slot, (skipped.get(slot) ?? 0) + 1)
+    skipped.set(memoryKey, (skipped.get(memoryKey) ?? 0) + 1)
     return () => {
-      const others = (skipped.get(slot) ?? 1) - 1
-      if (others > 0) skipped.set(slot, others)
-      else skipped.delete(slot)
+      const others = (skipped.get(memoryKey) ?? 1) - 1
+      if (others > 0) skipped.set(memoryKey, others)
+      else skipped.delete(memoryKey)
     }
   }
 

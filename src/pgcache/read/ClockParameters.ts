@@ -8,7 +8,7 @@
  * same time.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
-import type { Sent } from "../../tables/observe/Recording.ts"
+import type { SentStatement } from "../../tables/observe/Recording.ts"
 import * as Parsed from "../../tables/text/Parsed.ts"
 import { day, Scanner } from "../../tables/text/Times.ts"
 import { isClient } from "./Fingerprints.ts"
@@ -56,7 +56,7 @@ const maxBytes = 1_000_000
 const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
 
 const makeMemory = () =>
-  new Lru<string, Earlier>(Infinity, maxBytes, (slot, { times }) => 300 + slot.length + 50 * times.size)
+  new Lru<string, Earlier>(Infinity, maxBytes, (memoryKey, { times }) => 300 + memoryKey.length + 50 * times.size)
 
 /** More times than `length` are probably ids of 10 or 13 digits. Then only those `within` range of now count. */
 const idList = { length: 10, within: 400 * day }
@@ -65,7 +65,7 @@ const idList = { length: 10, within: 400 * day }
 const timesOf = <A, E, R>(
   { args }: Call<A, E, R>,
   load: Load,
-  statements: ReadonlyArray<Sent>
+  statements: ReadonlyArray<SentStatement>
 ): ReadonlyArray<number> => {
   const found: Array<readonly [number, number]> = []
   const scanner = new Scanner((time, local) => found.push([time, local]), -Infinity, isClient)
@@ -93,13 +93,13 @@ export interface Finding {
 export const judge = <A, E, R>(
   call: Call<A, E, R>,
   load: Load,
-  statements: ReadonlyArray<Sent>,
+  statements: ReadonlyArray<SentStatement>,
   from: number
 ): Finding | undefined => {
   const times = timesOf(call, load, statements)
   if (times.length === 0) return undefined
   const [to, earlierLoads] = [Date.now(), byTally.getOrInsertComputed(call.tally, makeMemory)]
-  const earlier = earlierLoads.use(call.slot)
+  const earlier = earlierLoads.use(call.memoryKey)
   const after = (span: number) => (Math.floor(from / span) + 1) * span
   let changesAt = Infinity
   let [hasGrain, changesEachMillisecond, isRound, isPresent] = [false, false, false, false]
@@ -116,7 +116,7 @@ export const judge = <A, E, R>(
   }
   if (hasGrain) {
     const firstSent = new Map(times.map((time) => [time, earlier?.times.get(time) ?? to]))
-    earlierLoads.set(call.slot, { times: firstSent, isShifted: isRound })
+    earlierLoads.set(call.memoryKey, { times: firstSent, isShifted: isRound })
   }
   const isCertain = isPresent || (isRound && earlier?.isShifted === true)
   if (changesEachMillisecond) return { changesAt, readsClock: isCertain ? "certain" : "perhaps" }

@@ -30,7 +30,7 @@ import type { Tally } from "./Tally.ts"
 /** What a key lookup needs of a call: its layer, its key in memory, and its query's statistics. */
 interface CallParts {
   readonly cache: Cache
-  readonly slot: string
+  readonly memoryKey: string
   readonly tally: Tally
 }
 
@@ -40,8 +40,8 @@ const running = new WeakMap<DeferredJoins, Fiber.Fiber<boolean>>()
 export const lookupPrefix = "%!"
 
 const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
-  const [slot, asOf] = [lookupPrefix + key, log.follower.position?.sequenceNumber ?? 0]
-  const known = memory.find(slot)
+  const [memoryKey, asOf] = [lookupPrefix + key, log.follower.position?.sequenceNumber ?? 0]
+  const known = memory.find(memoryKey)
   return {
     answer: known?.tags.changed === undefined ? known?.content.text : undefined,
     keep: (text, readFrom) => {
@@ -49,7 +49,7 @@ const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
       if (!lists.every((tags) => tags !== undefined)) return
       const tags = [...new Set(lists.flat())]
       if (memory.history.isUnchangedSince(asOf, tags))
-        memory.keep(slot, { text, shared: undefined, schema: "", expiresAt: Infinity }, tags)
+        memory.keep(memoryKey, { text, shared: undefined, schema: "", expiresAt: Infinity }, tags)
     }
   }
 }
@@ -58,7 +58,7 @@ const lookUp = Effect.fnUntraced(function* (
   log: Log,
   memory: Memory,
   tally: Tally,
-  slot: string,
+  memoryKey: string,
   entry: Entry,
   { asOf, joins }: DeferredJoins
 ): Effect.fn.Return<boolean> {
@@ -79,7 +79,7 @@ const lookUp = Effect.fnUntraced(function* (
   const isUnchangedSince = (sequenceNumber: number) => {
     const { history } = memory
     if (history.isUnchangedSince(sequenceNumber, found))
-      return entry.tags.changed === undefined && memory.find(slot) === entry
+      return entry.tags.changed === undefined && memory.find(memoryKey) === entry
     tally.onEnded(found.find((tag) => !history.isUnchangedSince(sequenceNumber, [tag])))
     return false
   }
@@ -87,7 +87,7 @@ const lookUp = Effect.fnUntraced(function* (
   // The second check covers only what the first could not.
   const checked = log.follower.position?.sequenceNumber ?? asOf
   if (!(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchangedSince(checked)) return false
-  memory.narrow(slot, found)
+  memory.narrow(memoryKey, found)
   return true
 })
 
@@ -95,10 +95,10 @@ const lookUp = Effect.fnUntraced(function* (
  * Adds the joined rows to the `tags` of an entry. It gives false instead if the entry has ended, or may have. An entry
  * has one lookup for all callers, which outlasts those that leave.
  */
-export const narrow = ({ cache, slot, tally }: CallParts, entry: Entry): Effect.Effect<boolean> => {
+export const narrow = ({ cache, memoryKey, tally }: CallParts, entry: Entry): Effect.Effect<boolean> => {
   const [{ log, memory }, { deferred }] = [cache, entry]
   if (log === undefined || deferred === undefined) return Effect.succeed(true)
   return Fiber.join(
-    running.getOrInsertComputed(deferred, () => Effect.runFork(lookUp(log, memory, tally, slot, entry, deferred)))
+    running.getOrInsertComputed(deferred, () => Effect.runFork(lookUp(log, memory, tally, memoryKey, entry, deferred)))
   )
 }

@@ -27,7 +27,7 @@ export const add = (name: string): Definitions => {
   const { byName, others } = registry
   const sameName: Definitions =
     byName.size < maxNames ? byName.getOrInsert(name, { count: 0 }) : (byName.get(name) ?? others)
-  if (++sameName.count === 1) sameName.location = Readers.place()
+  if (++sameName.count === 1) sameName.location = Readers.callSite()
   return sameName
 }
 

@@ -32,7 +32,7 @@ import * as Callers from "../../tables/observe/Callers.ts"
 import * as Waits from "../../tables/observe/Waits.ts"
 import * as Refusal from "../../tables/Refusal.ts"
 import type { Log } from "../log/Log.ts"
-import { type Entry, isInDoubt, tagsOfJoins } from "../memory/Memory.ts"
+import { type Entry, needsKeyLookup, tagsOfJoins } from "../memory/Memory.ts"
 import { admissionOf } from "./Admission.ts"
 import * as DeferredLookups from "./DeferredLookups.ts"
 import type { Definition } from "./Definition.ts"
@@ -148,12 +148,12 @@ const find = <A, E, R>(
   onMiss: Sharing.OnMiss<A, E, R>,
   mayLookUpKeys = true
 ): Effect.Effect<A, E, R> => {
-  const entry = call.isConfirmed ? call.cache.memory.find(call.slot) : undefined
+  const entry = call.isConfirmed ? call.cache.memory.find(call.memoryKey) : undefined
   if (entry === undefined) return onMiss(call, call.isConfirmed ? "absent" : "outage")
   let reason = missReasonOf(call, entry)
   if (reason === undefined && DriverTransactions.open.size > 0 && mayHideWrite(call, entry))
     return Miss.loadUncached(call, "transaction")
-  if (reason === undefined && isInDoubt(entry)) {
+  if (reason === undefined && needsKeyLookup(entry)) {
     if (mayLookUpKeys) return Effect.flatMap(DeferredLookups.narrow(call, entry), () => find(call, onMiss, false))
     reason = "invalidated"
   }
@@ -189,7 +189,7 @@ const hit = <A, E, R>(call: Call<A, E, R>, entry: Entry, value: A): Effect.Effec
 /** Whether a miss is worth caching. If not, its invalid entry is removed, so that later calls know that they miss. */
 const isAdmitted = <A, E, R>(call: Call<A, E, R>): boolean => {
   call.loadCost ??= admissionOf(call).admit(call, Sharing.isAwaited(call))
-  if (call.loadCost === undefined) call.cache.memory.remove(call.slot)
+  if (call.loadCost === undefined) call.cache.memory.remove(call.memoryKey)
   return call.loadCost !== undefined
 }
 
@@ -199,7 +199,7 @@ const miss = <A, E, R>(call: Call<A, E, R>, reason: MissReason) =>
 
 /** Why a call will miss in memory whatever a confirmation brings, if that is so. */
 const knownMissOf = <A, E, R>(call: Call<A, E, R>): MissReason | undefined => {
-  const entry = call.cache.memory.find(call.slot)
+  const entry = call.cache.memory.find(call.memoryKey)
   return entry === undefined ? "absent" : missReasonOf(call, entry)
 }
 
@@ -232,7 +232,7 @@ const asInnerRead = <A, E, R>(outer: ReadonlyArray<Load>, read: Effect.Effect<A,
 const observingPromise = <A, E, R>(fiber: Fiber.Fiber<unknown, unknown>, read: Effect.Effect<A, E, R>) => {
   const load = EnclosingLoads.carried(fiber)
   if (load === undefined) return read
-  const begin = Effect.sync(() => Waits.onDriver(Callers.recordingsOf([load])))
+  const begin = Effect.sync(() => Waits.startDriverWait(Callers.recordingsOf([load])))
   return Effect.acquireUseRelease(begin, () => read, Effect.sync)
 }
 

@@ -95,7 +95,7 @@ export class Call<A, E, R> {
   loadCost: LoadCost | undefined
   readonly clock: Clock.Clock
   readonly #recorder: StoreStats.Recorder
-  #slot = ""
+  #memoryKey = ""
   /** How many services were part of the query's keys when the key in memory was computed. */
   #serviceCount = -1
   #outcome: "Hit" | "Miss" | "Shared" = "Miss"
@@ -124,9 +124,9 @@ export class Call<A, E, R> {
   }
 
   /** The key in memory: `key`, after a prefix for the caller's services. It changes when a load reads a new service. */
-  get slot(): string {
+  get memoryKey(): string {
     if (this.#serviceCount !== this.query.services.known.length) this.refreshKey()
-    return this.#slot
+    return this.#memoryKey
   }
 
   get tally(): Tally.Tally {
@@ -135,10 +135,11 @@ export class Call<A, E, R> {
 
   /** Recomputes its key in memory from the services as they are now. */
   refreshKey(): void {
-    const { slotPrefix, sameName, services } = this.query
+    const { memoryKeyPrefix, sameName, services } = this.query
     // A unique name's entries may come from the servers. Once it has a duplicate, they may be the other function's.
-    const own = slotPrefix === "" && this.cache.servers !== undefined && sameName.count > 1 ? "%#1:" : slotPrefix
-    this.#slot = services.prefixOf(this.context) + own + this.key
+    const own =
+      memoryKeyPrefix === "" && this.cache.servers !== undefined && sameName.count > 1 ? "%#1:" : memoryKeyPrefix
+    this.#memoryKey = services.prefixOf(this.context) + own + this.key
     this.#serviceCount = services.known.length
   }
 
@@ -208,7 +209,7 @@ export class Call<A, E, R> {
 
   #countLookup(outcome: "Hit" | "Miss" | "Shared"): void {
     this.#outcome = outcome
-    this.#recorder.looked(outcome === "Hit")
+    this.#recorder.countLookup(outcome === "Hit")
     StoreStats.publish(this.cache.context, this.#recorder, outcome, this.key, this.clock)
   }
 }

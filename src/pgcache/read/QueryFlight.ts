@@ -24,7 +24,7 @@ export interface Outcome {
   /** The sequence number of the confirmation on which the result relies. */
   readonly asOf: number
   /** Its first caller's key in memory, with all services that the load has read. */
-  readonly slot: string
+  readonly memoryKey: string
   readonly tags: Tags
   readonly joins: ReadonlyArray<Join>
   /** True if it depends on something that its tags do not cover. */

@@ -78,7 +78,7 @@ interface Waiter {
 const keysOf = ClientContext.slot(() => new Map<string, KeyState>())
 
 /** Whether another caller is waiting for a load of this call's key. */
-export const isAwaited = <A, E, R>({ cache, slot }: Call<A, E, R>): boolean => keysOf(cache.context).has(slot)
+export const isAwaited = <A, E, R>({ cache, memoryKey }: Call<A, E, R>): boolean => keysOf(cache.context).has(memoryKey)
 
 export type OnMiss<A, E, R> = (call: Call<A, E, R>, reason: MissReason) => Effect.Effect<A, E, R>
 
@@ -125,7 +125,7 @@ export class Caller<A, E, R> implements Waiter {
   readonly call: Call<A, E, R>
   readonly resources: CallerResources
   readonly joined = new Map<Flight, Tags>()
-  readonly #slot: string
+  readonly #memoryKey: string
   readonly #key: KeyState
   readonly #find: Find
   readonly #beganAt = RealTime.now()
@@ -150,9 +150,9 @@ export class Caller<A, E, R> implements Waiter {
     this.resources = new CallerResources(call.fiber.context)
     this.#reason = reason
     this.#find = find
-    this.#slot = call.slot
-    this.#key = keysOf(context).getOrInsertComputed(call.slot, () => {
-      const expectedTags = memory.find(call.slot)?.tags.keys ?? []
+    this.#memoryKey = call.memoryKey
+    this.#key = keysOf(context).getOrInsertComputed(call.memoryKey, () => {
+      const expectedTags = memory.find(call.memoryKey)?.tags.keys ?? []
       return { running: [], callers: new Set(), expectedTags, endCount: 0, isWaking: false }
     })
     this.#seenEndCount = this.#key.endCount
@@ -229,7 +229,7 @@ export class Caller<A, E, R> implements Waiter {
       joined.delete(flight)
       const { outcome } = flight
       this.#hasWaitedInVain ||= flight.load?.isPrivate === true
-      if (outcome === undefined || outcome.slot !== call.slot) continue
+      if (outcome === undefined || outcome.memoryKey !== call.memoryKey) continue
       if ("failure" in outcome.result) {
         if (!this.mayTakeFailure()) continue
         this.#hasWaitedInVain = !this.resources.hasSameStores(flight.resources)
@@ -241,7 +241,7 @@ export class Caller<A, E, R> implements Waiter {
     if (this.#ownFlight !== undefined) return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
     return this.#find(call, (_, reason) => {
       this.#reason = reason
-      if (call.slot === this.#slot || this.#hasWaitedInVain) return this.decide()
+      if (call.memoryKey === this.#memoryKey || this.#hasWaitedInVain) return this.decide()
       return Effect.andThen(this.leave(), share(call, reason, this.#find))
     })
   }
@@ -319,7 +319,7 @@ export class Caller<A, E, R> implements Waiter {
   #forgetKey(): void {
     const [keys, key] = [keysOf(this.call.cache.context), this.#key]
     const isUsed = key.callers.size > 0 || key.running.some(({ hasAnswered }) => hasAnswered)
-    if (!isUsed && keys.get(this.#slot) === key) keys.delete(this.#slot)
+    if (!isUsed && keys.get(this.#memoryKey) === key) keys.delete(this.#memoryKey)
   }
 
   /** Whether a waiting caller still holds every service that its load has read. Otherwise the result is not used. */

@@ -35,7 +35,7 @@ export const record = (query: object, name: string, fingerprint: string): void =
     fingerprint,
     at: ReadGroups.tick(),
     otherAt,
-    location: last === undefined ? Readers.place() : last.location
+    location: last === undefined ? Readers.callSite() : last.location
   })
 }
 

@@ -234,7 +234,7 @@ export const up = (names: Names, rules: ReadonlyArray<Rule>, { sparesDisabled = 
   // A detached partition may be dumped for hours, which must not fail an application's start.
   const leftovers = Leftovers.steps(names, rules, "3 seconds")
   const ofTables = rules.length > 0 ? planned(stepsOf(names, rules, guard) + leftovers) : ""
-  return statement(names, LockRetries.listed([withoutLocks(log)]) + ofTables)
+  return statement(names, LockRetries.stepsOf([withoutLocks(log)]) + ofTables)
 }
 
 /** Drops the log if no declaration is left, and its schema too if that is the default and has nothing else. */
@@ -270,7 +270,7 @@ export const down = (names: Names, rules: ReadonlyArray<Rule | string>): string 
   const leftovers = tables.length > 0 ? planned(Leftovers.steps(names, tables, "1 day")) : ""
   return statement(
     names,
-    `${LockRetries.listed(steps)}${leftovers}
+    `${LockRetries.stepsOf(steps)}${leftovers}
   locks := locks || ${last.locks}::text;
   works := works || ${last.work}::text;
 `

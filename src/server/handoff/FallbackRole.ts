@@ -135,7 +135,7 @@ export class Fallback {
 
   confirm(owner: string, id: number): void {
     this.#hints.confirm(owner, id)
-    this.node.writes.release()
+    this.node.writes.wakeWaiting()
   }
 
   /**

@@ -81,7 +81,7 @@ export class RecentWrites {
       list.length -= half
     }
     list.length += encoder.encodeInto(line, list.bytes.subarray(list.length)).written
-    this.release()
+    this.wakeWaiting()
   }
 
   /** Empties the list and skips a position, so that no client's position is in the list any more. */
@@ -89,11 +89,11 @@ export class RecentWrites {
     if (this.#list === undefined) return
     this.#list.start += this.#list.length + 1
     this.#list.length = 0
-    this.release()
+    this.wakeWaiting()
   }
 
   /** Wakes the held requests, once the current request has been answered. */
-  release(): void {
+  wakeWaiting(): void {
     if (this.#waiting.size === 0) return
     for (const wake of this.#waiting) queueMicrotask(wake)
     this.#waiting.clear()
@@ -109,7 +109,7 @@ export class RecentWrites {
     return () => void this.#waiting.delete(wake)
   }
 
-  news(body: JsonText): Effect.Effect<void> {
+  awaitWrites(body: JsonText): Effect.Effect<void> {
     return Effect.callback((resume) => {
       const stopWaiting = this.hold(body, () => resume(Effect.void))
       return stopWaiting === undefined ? resume(Effect.void) : Effect.sync(stopWaiting)

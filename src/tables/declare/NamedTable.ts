@@ -50,7 +50,7 @@ export const where = (
   column: string
 ): ((texts: ReadonlyArray<string | null>) => DeclaredTable.Rows) => {
   const name = nameOf(column)
-  const tagsOf = TableTags.recorder(TableTags.ofTable(schema, table), name)
+  const tagsOf = TableTags.readerTagsOf(TableTags.ofTable(schema, table), name)
   return (texts) => {
     const tags = tagsOf(texts.map(digestOf))
     return { ...all, tagsFor: (columns) => (columns.has(name) ? tags : all.tagsFor(columns)) }

@@ -53,7 +53,7 @@ const ofValue = (column: string, value: string | null) => `${column}=${value?.sl
  * Gives `values => tags`, for a reader of the rows that have one of those values in a column. All such readers share
  * the strings of the first two tags, so those are hashed only once.
  */
-export const recorder = (table: string, name: string) => {
+export const readerTagsOf = (table: string, name: string) => {
   const [ofRows, column] = [ofUnknownRows(table), ofColumn(table, name)]
   return (values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
     const tags = [ofRows, column]

@@ -321,10 +321,10 @@ export const inCallback = <A>(
   const recordings = Callers.recordings()
   const slot = { transaction: new Transaction(recordings) }
   // The driver's own BEGIN and COMMIT explain the waits before and after the body.
-  let endWait = Waits.onDriver(recordings)
+  let endWait = Waits.startDriverWait(recordings)
   open.onBody = shortLived((isRunning) => {
     endWait()
-    if (!isRunning) endWait = Waits.onDriver(recordings)
+    if (!isRunning) endWait = Waits.startDriverWait(recordings)
   })
   const sender = directSender((statement) => {
     const steps = stepsOf(statement)

@@ -43,7 +43,7 @@ export const follow = (
     for (const recording of recordings) recording.onUnseen("unseen/stream")
     return hook
   }
-  const endWait = Waits.onDriver(recordings)
+  const endWait = Waits.startDriverWait(recordings)
   for (const recording of recordings) recording.unanswered++
   return (hasFailed, result) => {
     endWait()

@@ -200,7 +200,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   pool.prependListener?.("release", (error, client) => void (error || sessions.onRelease(client)))
   pool.prependListener?.("remove", (client) => sessions.onRemove(client))
   const connect = (callback?: Query.Callback) => {
-    const [checkedOutBy, endWait] = [flagHolder(), Waits.onDriver(Callers.recordings())]
+    const [checkedOutBy, endWait] = [flagHolder(), Waits.startDriverWait(Callers.recordings())]
     const checkOut = (client: PoolClient): PoolClient => {
       endWait()
       hookOf(client).onCheckout(checkedOutBy)

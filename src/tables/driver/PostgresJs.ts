@@ -105,9 +105,9 @@ const hook = <A extends Sql>(
 const aroundSavepoint = (begin: (run: (body: () => unknown) => unknown) => Promise<unknown>): Promise<unknown> => {
   const recordings = Callers.recordings()
   if (recordings.length === 0) return begin((body) => body())
-  let endWait = Waits.onDriver(recordings)
+  let endWait = Waits.startDriverWait(recordings)
   const waitAgain = () => {
-    endWait = Waits.onDriver(recordings)
+    endWait = Waits.startDriverWait(recordings)
   }
   const original = begin((body) => {
     endWait()
@@ -245,7 +245,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
   const reserve = (...parts: Array<unknown>) => {
     const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
-    const [checkedOutBy, endWait] = [flagHolder(), Waits.onDriver(Callers.recordings())]
+    const [checkedOutBy, endWait] = [flagHolder(), Waits.startDriverWait(Callers.recordings())]
     const reserved = original.then(
       (sql) => {
         endWait()

@@ -4,14 +4,14 @@
  * back until the cache is invalidated.
  */
 import type * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
-import type { Output, Sent } from "../observe/Recording.ts"
+import type { Output, SentStatement } from "../observe/Recording.ts"
 
 export interface Statement {
   /** The statement's text; undefined if the driver does not show it. */
   readonly text: string | undefined
   readonly parameters: ReadonlyArray<unknown>
   /** Gives the text and the parameters as they were sent, for a driver that shows those only with its result. */
-  readonly sentWith?: ((result: unknown) => Pick<Sent, "text" | "parameters"> | undefined) | undefined
+  readonly sentWith?: ((result: unknown) => Pick<SentStatement, "text" | "parameters"> | undefined) | undefined
   /** Gives the columns of the driver's result. */
   outputOf?: ((result: unknown) => Output | undefined) | undefined
   /** Has the rows by the statement's end, if the driver gives them to a callback and leaves them out of its result. */

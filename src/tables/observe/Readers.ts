@@ -109,7 +109,7 @@ export const isTracersOwn = (storage: object): boolean => {
 }
 
 /** The file and the line of the calling code, below the frames of this package, Effect, the runtime and tracers. */
-export const place = (): string | undefined => {
+export const callSite = (): string | undefined => {
   const frames = getCallSites?.(40, { sourceMap: true }) ?? []
   const isBetween = ({ scriptName }: Frame) => [/^(?:node:|$)/, ofEffect, tracers].some((some) => some.test(scriptName))
   const found = frames.find((frame) => !isOwn(frame, frames[0]) && !isBetween(frame))

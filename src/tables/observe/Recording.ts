@@ -17,7 +17,7 @@ import type { Source } from "./Source.ts"
 /** The values of a result's column, if the result has `width` columns and no parser may have changed them. */
 export type Output = (at: number, width?: number) => ReadonlyArray<unknown> | undefined
 
-export interface Sent {
+export interface SentStatement {
   readonly source: Source
   text: string
   parameters: ReadonlyArray<unknown>
@@ -34,7 +34,7 @@ export interface Sent {
 export class Transaction {
   /** The loads that have begun it. To any other, its rows may be uncommitted or old. */
   readonly owners: ReadonlyArray<Recording>
-  settings: Sent["settings"] = []
+  settings: SentStatement["settings"] = []
   /** The name of a local setting whose value is unknown, or that the rollback of a savepoint may undo. */
   uncertainSetting: string | undefined
   hasSavepoint = false
@@ -79,7 +79,7 @@ const copyOf = (value: unknown): unknown => {
 export class Recording {
   /** The recordings of the enclosing loads. */
   readonly outer: ReadonlyArray<Recording>
-  readonly statements: Array<Sent> = []
+  readonly statements: Array<SentStatement> = []
   /** The value of a process-wide counter, which orders events, when its load has begun. */
   readonly beganAt = ReadGroups.tick()
   /** The context in which the load has begun, until it ends. */
@@ -154,7 +154,7 @@ export class Recording {
   }
 
   /** Records a statement that reads or writes. */
-  add(sent: Sent, transaction: Transaction | undefined): void {
+  add(sent: SentStatement, transaction: Transaction | undefined): void {
     this.statements.push(sent)
     if (transaction === undefined) return
     if (!this.#isWithin(transaction.owners)) this.refuse(sent.source.isDriver ? "transaction" : "transaction/effect")
@@ -207,8 +207,8 @@ export const record = (
   slot: TransactionSlot,
   steps: ReadonlyArray<Step>,
   parameters: ReadonlyArray<unknown>
-): ReadonlyArray<Sent> => {
-  const all: Array<Sent> = []
+): ReadonlyArray<SentStatement> => {
+  const all: Array<SentStatement> = []
   for (const step of steps) {
     if (step.control !== undefined) {
       slot.transaction = step.control === "begin" ? (slot.transaction ?? new Transaction(recordings)) : undefined
@@ -225,7 +225,7 @@ export const record = (
         for (const recording of recordings) recording.refuse("session", change.name ?? "all settings")
     }
     if (isSessionOnly) continue
-    const sent: Sent = {
+    const sent: SentStatement = {
       source,
       text: step.text,
       parameters: parameters.map(copyOf),

@@ -4,7 +4,7 @@
  * are collected when the rows arrive, since the load may go on to change the rows.
  */
 import { day, Scanner } from "../text/Times.ts"
-import type { Recording, Sent } from "./Recording.ts"
+import type { Recording, SentStatement } from "./Recording.ts"
 
 /** Each zone's midnight is a multiple of this. */
 const quarterHour = 900_000
@@ -45,7 +45,7 @@ const rowsOf = (result: unknown, isList: boolean): unknown => {
 /** Keeps the times of a query's result with the first of its statements, if one of its loads wants them. */
 export const record = (
   recordings: ReadonlyArray<Recording>,
-  all: ReadonlyArray<Sent>,
+  all: ReadonlyArray<SentStatement>,
   result: unknown,
   isList: boolean
 ): void => {

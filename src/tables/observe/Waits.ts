@@ -298,7 +298,7 @@ export const excused = <A, E, R>(effect: Effect.Effect<A, E, R>, isIdle = false)
 }
 
 /** Marks these loads as waiting for a wrapped driver, which explains their promises, until the result is called. */
-export const onDriver = (recordings: ReadonlyArray<Recording>): (() => void) => {
+export const startDriverWait = (recordings: ReadonlyArray<Recording>): (() => void) => {
   let all = recordings
   for (const { waits } of all) waits?.count(1)
   return () => {

@@ -36,7 +36,7 @@ const call = /(?<=([\p{L}\p{N}_$]+)"?\s*)/uy
  * write. Its own functions, which have lower ids, are left out. So are the functions of extensions in C, which are
  * mostly generators of ids, and those that run the outbox's own queries.
  */
-export const functions = `(select coalesce(json_agg(distinct proname), '[]')::text from pg_proc
+export const writingFunctionsSql = `(select coalesce(json_agg(distinct proname), '[]')::text from pg_proc
   where oid >= 16384 and provolatile = 'v' and prorettype <> 'trigger'::regtype and not proname ^@ 'ghostdb_queries_'
     and prolang not in (select oid from pg_language where lanname in ('c', 'internal')))`
 
@@ -51,7 +51,7 @@ const calledIn = (text: string): ReadonlyArray<string> => {
   return words
 }
 
-/** The words by which {@link mayWrite} recognizes the functions in the JSON array of {@link functions}. */
+/** The words by which {@link mayWrite} recognizes the functions in the JSON array of {@link writingFunctionsSql}. */
 export const wordsOf = (json: string): ReadonlySet<string> => {
   const names: ReadonlyArray<string> = JSON.parse(json)
   return new Set(names.flatMap((name) => calledIn(`${name}(`)))

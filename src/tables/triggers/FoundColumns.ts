@@ -29,8 +29,8 @@ export const of = (root: string) => `array(select attname::text from (
       order by is_primary desc, attnum limit ${maxColumns})`
 
 /** The start of the comment in the trigger function. The names of the recorded columns follow as JSON. */
-export const comment = "-- The noted columns are "
+export const commentPrefix = "-- The noted columns are "
 
 /** An expression for the columns that a function's source lists. It is empty if the user has declared the columns. */
 export const listedIn = (source: string): string =>
-  `array(select json_array_elements_text(('[' || nullif(split_part(split_part(${source}, '${comment}[', 2), E'\\n', 1), ''))::json)::name)`
+  `array(select json_array_elements_text(('[' || nullif(split_part(split_part(${source}, '${commentPrefix}[', 2), E'\\n', 1), ''))::json)::name)`

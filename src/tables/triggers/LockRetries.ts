@@ -30,7 +30,7 @@ export interface Plan {
 }
 
 /** Makes {@link Plan.steps} of a fixed list. */
-export const listed = (steps: ReadonlyArray<Step>): string =>
+export const stepsOf = (steps: ReadonlyArray<Step>): string =>
   steps.map(({ locks, work }, at) => `\n  locks[${at + 1}] := ${locks};\n  works[${at + 1}] := ${work};\n`).join("")
 
 /**

@@ -32,7 +32,7 @@ it("an entry is valid until its version is replaced, stale from its first keepSt
         else if (entry.verdict === "valid") entry.verdict = current.at
       }
       if (random.chance(0.6)) {
-        if (current._tag === "Missing") current = throughServer(TagState.first(current, now + 1))
+        if (current._tag === "Missing") current = throughServer(TagState.firstVersion(current, now + 1))
         const record = TagState.recordOf(current, random.chance(0.5) ? entries.at(-1)?.record : undefined)
         entries.push({ record, loadedAt: current.at + 1, verdict: "valid", missed: 0 })
       }
@@ -48,7 +48,7 @@ it("an entry is valid until its version is replaced, stale from its first keepSt
 })
 
 it("a tag whose version was not known ends its entry, whatever the version is", () => {
-  const first = TagState.first(TagState.missing(), 9)
+  const first = TagState.firstVersion(TagState.missing(), 9)
   const currents = [TagState.missing(), first, TagState.expired(first, 1, 9), TagState.keptStale(first, 1, 9)]
   for (const state of [undefined, TagState.unknown, TagState.missing()])
     for (const current of currents) expect(TagState.compare(TagState.recordOf(state), 5, current)).toBe("invalid")

@@ -3,7 +3,7 @@ import { existsSync, truncateSync } from "node:fs"
 import { expect, it } from "@effect/vitest"
 import { Cause, Effect, Result } from "effect"
 import { Ring } from "effect-ghostdb"
-import { outcome } from "../../../src/cli/terminal/exit.ts"
+import { exitReportOf } from "../../../src/cli/terminal/exit.ts"
 import { fileOf, live } from "../scene.ts"
 import { runHere } from "../support.ts"
 
@@ -22,7 +22,7 @@ live("a huge nodes file is refused, and is not taken for a file of serve", () =>
 it("a ring that does not fit in memory is no bug, and the message names the remedy", () => {
   const error = Result.getOrThrow(Result.flip(Result.try(() => Ring.make(["a", "b"], { replicas: 2 ** 52 }))))
   expect(error).toBeInstanceOf(RangeError)
-  expect(outcome(Cause.die(error))).toEqual({
+  expect(exitReportOf(Cause.die(error))).toEqual({
     code: 2,
     line: `ghostdb: a ring of 2 nodes with ${2 ** 52} replicas each does not fit in memory: lower replicas`
   })

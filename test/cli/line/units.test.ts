@@ -6,7 +6,7 @@ import { commands } from "../../../src/cli/commands/definitions.ts"
 import { totalEntries } from "../../../src/cli/connect/nodeClient.ts"
 import { logLevelOf, read } from "../../../src/cli/line/arguments.ts"
 import * as values from "../../../src/cli/line/values.ts"
-import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../../src/cli/terminal/exit.ts"
+import { type CliError, exitReportOf, NegativeAnswer, Stopped, UsageError } from "../../../src/cli/terminal/exit.ts"
 import * as output from "../../../src/cli/terminal/output.ts"
 import { hitRate, rates, requests } from "../../../src/client/operator/Rates.ts"
 import { prop } from "../../support/prop.ts"
@@ -228,18 +228,18 @@ describe("exit codes", () => {
     [new Stopped({ signal: "SIGTERM" }), 143, undefined]
   ]
   for (const [error, code, line] of cases) {
-    it(`${error._tag}: ${code}`, () => assert.deepStrictEqual(outcome(Cause.fail(error)), { code, line }))
+    it(`${error._tag}: ${code}`, () => assert.deepStrictEqual(exitReportOf(Cause.fail(error)), { code, line }))
   }
 
   it("a node that wants a token: names the command's option instead of the client's", () => {
     const detail = "HTTP status 401: the node wants credentials, or others: see the option `headers`"
     const failures = [{ node: "10.0.0.1", reason: "BadReply", detail, status: 401 }] as const
-    const { line } = outcome(Cause.fail(new NoMoreServers({ failures })))
+    const { line } = exitReportOf(Cause.fail(new NoMoreServers({ failures })))
     assert.match(line ?? "", /see \$GHOSTDB_TOKEN, --header and \$GHOSTDB_HEADERS\)$/)
   })
 
   it("a defect is one line that says how to get details", () => {
-    const { code, line } = outcome(Cause.die(new TypeError("x is not\n  a function")))
+    const { code, line } = exitReportOf(Cause.die(new TypeError("x is not\n  a function")))
     assert.strictEqual(code, 70)
     assert.strictEqual(line, "ghostdb: bug: TypeError: x is not a function (--log-level debug shows where)")
   })

@@ -33,7 +33,7 @@ const mechanisms: Readonly<Record<string, readonly [Cut, Run, finding: RegExp]>>
     /anAddDoesNotDenyItsOwnValue/
   ],
   fences: [
-    ["server/Commands.ts", 'fence !== "" && !holds(fence, key, place)', "false"],
+    ["server/Commands.ts", 'fence !== "" && !holds(fence, key, fallback)', "false"],
     model("nodes", firstDefaultSeed),
     /R[14], an old value/
   ],

@@ -15,7 +15,7 @@ const at = (sequenceNumber: number) => ({
   sequenceNumber,
   snapshot: Snapshot.parse(`${sequenceNumber}:${sequenceNumber}:`)
 })
-const where = (column: string, some: ReadonlyArray<string | null>) => TableTags.recorder(table, column)(some)
+const where = (column: string, some: ReadonlyArray<string | null>) => TableTags.readerTagsOf(table, column)(some)
 
 const draw = (seed: number, maxBytes: number) => {
   const [dice, memory] = [Dice.make(seed, "conditions"), new Memory(maxBytes)]

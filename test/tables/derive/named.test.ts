@@ -62,9 +62,9 @@ suite("a table by its name", (test) => {
 
     yield* t.sql("alter table todos drop org")
     yield* t.confirm
-    assert.match((yield* t.log.mistake) ?? "", /"todos" are missing, disabled or out of date/)
+    assert.match((yield* t.log.setupError) ?? "", /"todos" are missing, disabled or out of date/)
     yield* t.sql(PgCache.migration(["users", "todos"]))
-    yield* Effect.repeat(t.confirm, { until: () => Effect.map(t.log.mistake, (found) => found === undefined) })
+    yield* Effect.repeat(t.confirm, { until: () => Effect.map(t.log.setupError, (found) => found === undefined) })
     yield* t.check("select title from todos where id = $1", [1], "delete from todos where id = 2", "delete from todos")
   })
 

@@ -6,7 +6,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import type pg from "pg"
 import * as StoreStats from "../../../src/cache/stats/StoreStats.ts"
 import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
-import { isInDoubt } from "../../../src/pgcache/memory/Memory.ts"
+import { needsKeyLookup } from "../../../src/pgcache/memory/Memory.ts"
 import { plainOf } from "../../../src/pgcache/memory/TagConditions.ts"
 import { tablesOf } from "../../../src/pgcache/Options.ts"
 import * as DeferredLookups from "../../../src/pgcache/read/DeferredLookups.ts"
@@ -130,7 +130,7 @@ export const processOn = (
         const holds = Effect.gen(function* () {
           const entry = memory.find(slot)
           if (entry === undefined || entry.tags.changed !== undefined) return false
-          return !isInDoubt(entry) || (yield* DeferredLookups.narrow({ cache, slot, tally }, entry))
+          return !needsKeyLookup(entry) || (yield* DeferredLookups.narrow({ cache, memoryKey: slot, tally }, entry))
         })
         return {
           ...derived,
