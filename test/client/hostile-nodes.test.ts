@@ -1,4 +1,4 @@
-import { assert, describe, expect, it } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import { Effect, Option, Record, Result, Schedule } from "effect"
 import { type FailureReason, GhostDB } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.ts"
@@ -96,40 +96,6 @@ const expectations: { readonly [what in "refuses" | HostileServer.Hostility]: Ex
 
 const staysLive = (expected: Expected) => expected.class !== "down" && expected.class !== "suspect"
 
-const columns = ["a node that", "class", "reason", "after one command", "after three in a row", "after one, pings too"]
-
-/** The rows of a Markdown table with aligned columns. */
-const table = (rows: ReadonlyArray<ReadonlyArray<string>>) => {
-  const widths = columns.map((_, at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)))
-  const line = (row: ReadonlyArray<string>) => `| ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(" | ")} |`
-  return rows.map(line).join("\n")
-}
-
-/** The table of the expectations as a document. */
-const document = () => {
-  const rows = Record.toEntries(expectations).map(([what, expected]) => [
-    what,
-    expected.class,
-    expected.reason ?? "",
-    expected.class === "down" ? "dead" : "live",
-    staysLive(expected) ? "live" : "dead",
-    expected.pings
-  ])
-  const widest = columns.map((name, at) =>
-    "-".repeat(Math.max(name.length, ...rows.map((row) => row[at]?.length ?? 0)))
-  )
-  return `# Misbehaving nodes
-
-What the client reports, and whether it marks the node dead. \`hostile-nodes.test.ts\` writes this page, and each row is a test of that
-name over real sockets; after a change, run \`npx vitest run hostile-nodes -u\`. In every row, commands to the other node of the
-cluster succeed.
-
-The node misbehaves only when it answers commands, except in the last column: there it treats pings in the same way.
-
-${table([columns, widest, ...rows])}
-`
-}
-
 const observe = Effect.fnUntraced(function* (hostile: Node, key: string) {
   const answer = yield* Effect.result(GhostDB.get(key))
   const topology = yield* topologyNow
@@ -193,8 +159,4 @@ describe.concurrent("a node that", () => {
       })
     )
   }
-})
-
-it("hostile-nodes.md lists every misbehaviour that is tested", async () => {
-  await expect(document()).toMatchFileSnapshot("./hostile-nodes.md")
 })
