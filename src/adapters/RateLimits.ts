@@ -58,6 +58,7 @@ export const make = Effect.fnUntraced(function* (prefix: string) {
     })
   )
 
+  /** Counts on the server if the key's server can do that. Otherwise the clients keep the count in ordinary entries. */
   const count = (key: string, takes: ReadonlyArray<RateCount.Take>) =>
     onServer === undefined
       ? inClient.count(key, takes)

@@ -38,7 +38,9 @@ export type Report =
       readonly keys: ReadonlyArray<string> | null
       /** Near caches may answer without a further report until this time, in milliseconds of the monotonic clock. */
       readonly until: number
-      /** The nodes that have not been told yet what this one has written in their place while they were away. */
+      /**
+       * The nodes for which this one has taken writes while they were unreachable, and which have not learned of them.
+       */
       readonly owed: ReadonlyArray<string>
     }
   | { readonly _tag: "Silent" }

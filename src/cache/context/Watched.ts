@@ -1,8 +1,13 @@
 /**
- * Watches the fibers of cache loads and of tenants, by one `Supervisor`, so that a `RequestResolver` does not cache
- * data under the wrong tags or tenant. Effect runs a resolver's batch with the context of its first caller, and tells
- * nobody of the others. So this module flags each batch that a watched fiber begins, and knows which watched fibers
- * have joined some batch.
+ * Keeps a `RequestResolver` from caching data under the wrong tags or tenant. Say that two loads (computations of
+ * cached values) each make a request, and both requests end up in one batch. What the batch reads must give its tags to
+ * both loads, but Effect runs it with the context of its first caller, and does not tell who else has asked. The same
+ * goes for the requests of two tenants.
+ *
+ * So one `Supervisor` **watches** the fibers of loads and tenants. It sets flags in the context of each batch that such
+ * a fiber begins, and lists the watched fibers that wait for a request. `Resolvers.ts` takes a flagged batch to work
+ * for all of those. A request is **announced**, and its fiber left off the list, if its batch knows the fiber anyway:
+ * as its first caller, or through `Resolver.forCallers`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -23,13 +28,16 @@ export type Flag = Context.Reference<boolean>
 /** Set in a batch, and inherited by its forks. Unlike the next two flags, it is never cleared. */
 export const InBatch: Flag = Fibers.reference("effect-ghostdb/InBatch", false)
 
-/** The loads that the context names are only those of the batch's first caller. */
+/** Set in a batch that may also work for loads which its context does not name. */
 export const ForOtherLoads: Flag = Fibers.reference("effect-ghostdb/ForOtherLoads", false)
 
-/** The namespace of the context is only that of the batch's first caller. */
+/** Set in a batch that may also work for other tenants than the one in its context. */
 export const ForOtherTenants: Flag = Fibers.reference("effect-ghostdb/ForOtherTenants", false)
 
-/** The context of a batch with its flags. Without a tenant, `JoinedBatches.ts` decides on `ForOtherTenants`. */
+/**
+ * A batch's context with its flags. If its first caller has no tenant, `JoinedBatches.ts` sets `ForOtherTenants` later,
+ * in case a tenant has joined.
+ */
 const withBatchFlags = (batch: AnyFiber) =>
   [InBatch, ForOtherLoads, ...(CurrentNamespace.hasTenant(batch) ? [ForOtherTenants] : [])].reduce(
     (context, flag) => Context.add(context, flag, true),
@@ -43,11 +51,14 @@ const haveSameServices = (first: Context.Context<never>, second: Context.Context
   return one.size === other.size && one.entries().every(([key, service]) => other.get(key) === service)
 }
 
-/** Whether a context has a `Scheduler`, as a batch's always does and others seldom do. In doubt, it is true. */
+/**
+ * Whether a context may be a batch's: Effect adds a `Scheduler` to that, and other contexts seldom have one. On a
+ * version of Effect that does not add it (`namesSchedulers` is false), any context may be.
+ */
 export const hasScheduler = (context: Context.Context<never>): boolean =>
   Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined || !EffectInternals.namesSchedulers()
 
-/** Is told that a fiber gets the answer to a request. `isAnnounced` says that the batch has known of the fiber. */
+/** Called when a watched fiber gets the answer to a request. `isAnnounced` says that the batch knew the fiber. */
 export type OnAnswer = (fiber: AnyFiber, isAnnounced: boolean) => void
 
 class Watcher implements Supervisor.Supervisor {
@@ -62,17 +73,21 @@ class Watcher implements Supervisor.Supervisor {
   readonly #unexamined = new Set<AnyFiber>()
   readonly #requesters = new Set<AnyFiber>()
   #requesterList: ReadonlyArray<AnyFiber> | undefined = undefined
-  /** For each fiber, the op count of its last **announced** request: one whose batch knows that the fiber has asked. */
+  /**
+   * For each fiber, its `currentOpCount` at its last announced request. If it blocks at the same count, it waits for
+   * that request.
+   */
   readonly #announced = new WeakMap<AnyFiber, number>()
-  /** The context of a batch's fiber that has just been interrupted. */
+  /** The context of a batch's fiber that has just been interrupted, by which `#beginsBatch` knows its successor. */
   #interrupted: Context.Context<never> | undefined = undefined
 
   get isIdle(): boolean {
     return this.awake.size + this.#unexamined.size + this.#requesters.size === 0
   }
 
-  /** The list stays the same object until it changes. */
+  /** The fibers that wait for a request that was not announced. The list stays the same object until it changes. */
   requesters(): ReadonlyArray<AnyFiber> {
+    // If this version of Effect hides what a fiber waits for, any watched fiber may be waiting for a request.
     if (!EffectInternals.showsRequests()) return [...this.awake, ...this.#unexamined]
     if (this.#unexamined.size > 0) {
       for (const fiber of this.#unexamined) {
@@ -87,8 +102,9 @@ class Watcher implements Supervisor.Supervisor {
   }
 
   /**
-   * A batch has no parent, and starts with a copy of its first caller's context, to which that caller's scheduler is
-   * added. When a later request fills it, its fiber is interrupted, and another starts with such a copy.
+   * Whether a new fiber without a parent runs a batch. Effect does not say so, but a batch starts with a copy of its
+   * first caller's context, plus that caller's scheduler. If a later request fills the batch during its delay, Effect
+   * interrupts the batch's fiber, and at once starts another with the same services.
    */
   #beginsBatch(fiber: AnyFiber): boolean {
     const { context } = fiber
@@ -123,9 +139,10 @@ class Watcher implements Supervisor.Supervisor {
 
   onBlock(fiber: AnyFiber, blockedOn: object | undefined): void {
     this.awake.delete(fiber)
-    const step = this.#announced.get(fiber)
-    if (step !== undefined) this.#announced.delete(fiber)
-    if (blockedOn === undefined && step !== fiber.currentOpCount) this.#unexamined.add(fiber)
+    const announcedAt = this.#announced.get(fiber)
+    if (announcedAt !== undefined) this.#announced.delete(fiber)
+    // Effect gives no `blockedOn` for a request, so a wait that has one is for something else.
+    if (blockedOn === undefined && announcedAt !== fiber.currentOpCount) this.#unexamined.add(fiber)
   }
 
   onUnblock(fiber: AnyFiber): void {
@@ -133,7 +150,7 @@ class Watcher implements Supervisor.Supervisor {
     if (wasRequester) this.#requesterList = undefined
     this.awake.add(fiber)
     if (this.onAnswer === undefined) return
-    // If Effect does not show requests, any wait that a fiber ends may be one.
+    // If Effect hides what a fiber waits for, any wait that another fiber ends may have been for a request.
     if (EffectInternals.showsRequests() ? EffectInternals.awaitsRequest(fiber) : Fiber.getCurrent() !== undefined)
       this.onAnswer(fiber, !wasUnexamined && !wasRequester)
   }
@@ -157,14 +174,17 @@ export const supervised = <R>(context: Context.Context<R>): Context.Context<R> =
 }
 
 /**
- * A context without a flag of a batch. The flag is removed, not set to false, so that no context which a resolver
- * provides to itself can cancel it.
+ * A context without one of a batch's flags. The flag is removed, not set to false: a resolver may provide this context
+ * to its own batch later, and a false in it would overwrite that batch's flag.
  */
 export const without = <R>(context: Context.Context<R>, flag: Flag): Context.Context<R> =>
   // A reference is no requirement of an effect, so the context keeps its type.
   Context.get(context, flag) ? (Context.omit(flag)(context) as typeof context) : context
 
-/** Runs an effect in a changed context, watches its fiber and its forks, and takes a flag of a batch from it. */
+/**
+ * Runs an effect with its fiber and its forks watched, in a context that lacks the flag `cleared` and has been passed
+ * through `change`.
+ */
 export const run = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   cleared: Flag,
@@ -196,7 +216,7 @@ export const fork = <A, E, R>(context: Context.Context<R>, effect: Effect.Effect
 /** The watched fibers that wait for a batch which does not know of them. */
 export const requesters = (): ReadonlyArray<AnyFiber> => watcher.requesters()
 
-/** Tells a function of each answer that a watched fiber gets, from now on. It takes the place of an earlier one. */
+/** Sets the only listener for the answers that watched fibers get to their requests. */
 export const onAnswers = (onAnswer: OnAnswer): void => {
   watcher.onAnswer = onAnswer
 }
@@ -216,6 +236,9 @@ export const isIdle = (): boolean => watcher.isIdle
 /** Whether any watched fiber is running or ready to. */
 export const isAnyAwake = (): boolean => watcher.awake.size > 0
 
-/** Whether the current fiber runs inside a step of a watched fiber that passes the test. */
+/**
+ * Whether a watched fiber that passes the test is on the call stack. A request that fills a batch starts it
+ * synchronously, so the batch runs before that caller is listed as waiting.
+ */
 export const runsInside = (test: (fiber: AnyFiber) => boolean): boolean =>
   watcher.awake.values().some((fiber) => EffectInternals.isRunning(fiber) && test(fiber))

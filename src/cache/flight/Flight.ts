@@ -2,8 +2,8 @@
  * A **flight** is a lookup or load of one key that concurrent callers share, and its **leader** is the caller who
  * started it. `SingleFlight.ts` keeps a client's flights, and `Waiting.ts` waits for them.
  *
- * Behind a user's own service around the client, one key may stand for several entries, such as one for each tenant. A
- * flight's **origin** names the entry that it is about.
+ * A user may put a **wrapper** around the client: a `GhostDB` service of their own that, say, prefixes each key with
+ * the caller's tenant. One key then stands for several entries, and a flight's **origin** names the one it is about.
  */
 import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -52,8 +52,8 @@ export interface Asker {
    */
   readonly hasWaitedUnsure: boolean
   /**
-   * True if the caller has stopped waiting for a load that may be waiting for the caller, or that is not shared. It
-   * then joins no other flight.
+   * True if the caller must load for itself, and joins no further flight: the load that it waited for may in turn be
+   * waiting for the caller, or its value could not be shared.
    */
   readonly hasGivenUp: boolean
 }
@@ -69,11 +69,12 @@ export interface Flight extends Framed {
   readonly startedAt: number
   /** The waiting callers who joined after the load began. They may know of a write that it has missed. */
   readonly lateCallers: ReadonlySet<Asker> | undefined
+  /** Whether any other caller has joined the flight. */
   readonly isJoined: boolean
   readonly role: Role
   /**
-   * Why the waiting callers were woken before the end: the load seems `"hung"`, by its age or because a pool is stuck,
-   * or the key has a `"value"`.
+   * Why the waiting callers were woken before the end: the load seems `"hung"`, by its age or because a database pool
+   * is stuck (see `stuckPoolReports`), or the cache has got a `"value"` for the key from elsewhere.
    */
   readonly wokenBy: WakeReason | undefined
   /**
@@ -85,7 +86,10 @@ export interface Flight extends Framed {
   readonly load: Load | undefined
 }
 
-/** A running load, which tells the tag versions that its entries will record. `tags/Dependencies.ts` implements it. */
+/**
+ * A running load. `expected` gives the versions of its tags that its entries will record, and be valid under.
+ * `tags/Dependencies.ts` implements it.
+ */
 export interface Load {
   expected(): Versions
 }
@@ -115,12 +119,16 @@ export class OwnedFlight implements Flight {
   slowAt = Infinity
   hungAt = Infinity
   isHung = false
-  /** How often a database pool had been stuck when the load began. No caller joins it once that number has risen. */
+  /**
+   * How often a database pool had been reported as stuck when the load began. In a stuck pool, a caller that waits for
+   * a load may hold the connection that the load needs. So no caller joins this load after a further report.
+   */
   stuckPoolReports = 0
   overtakenBy: Set<string | undefined> | undefined = undefined
   load: Load | undefined = undefined
-  /** Set if the leader's read through a user's service has not shown which entry the key stands for. */
+  /** Set if the leader's read through a wrapper has not shown which entry the key stands for. */
   doubt: Doubt | undefined = undefined
+  /** The runs of the user's loading effect that do this flight's work. They show whether a wait would deadlock. */
   readonly frames: Array<Frame> = []
   /** The next older flight of the same key. The flights of one key form a linked list. */
   next: OwnedFlight | undefined = undefined

@@ -1,10 +1,13 @@
 /**
  * Gossip between the clients of one set of nodes. If a client cannot reach a node that others still use, it takes that
  * node's keys to another, the **fallback node**, and the two sides miss each other's writes. So clients **report** to
- * each other which nodes they cannot reach, through a record that every node holds (`Membership.ts`). In an
- * **exchange**, a client reads and updates those records (`NodeReports.ts`).
+ * each other which nodes they cannot reach, through a record that every node holds (`Membership.ts`). A value that was
+ * loaded on a fallback node is trusted only while the report from before its load stands. A client that does reach the
+ * node **withdraws** the report, which turns such values into misses.
  *
- * This file says when an exchange starts, and who waits for it. Times are milliseconds of the monotonic clock.
+ * In an **exchange**, a client reads and updates those records (`NodeReports.ts`). So a writer needs an exchange after
+ * its write, to withdraw reports, and a reader needs a recent one, to learn of withdrawals. This file says when an
+ * exchange starts, and who waits for it. Times are milliseconds of the monotonic clock.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -23,7 +26,8 @@ import { maxWait, NodeReports } from "./NodeReports.ts"
 
 /**
  * A client in use begins an exchange every `interval`, and its reads wait if none has begun within the `maxAge`. A
- * client that uses a fallback node exchanges more often, since its delay adds to the writer's.
+ * client that uses a fallback node exchanges more often: it serves old values until the writer has withdrawn its
+ * report, and then until its own next exchange.
  */
 const usualPace = { interval: 750, maxAge: 1000 }
 const fallbackPace = { interval: 250, maxAge: 400 }
@@ -35,7 +39,10 @@ const partitionWarning =
   "GhostDB: other processes reach a node that is dead for this one, which therefore loads the node's keys again " +
   "every second. Restore its connection to the node"
 
-/** False where all clients find a key in the same place: on a single node, in a raft cluster, or behind gateways. */
+/**
+ * False where all clients find a key in the same place: on a single node, in a raft cluster, or behind gateways
+ * (`fencesByKey`), which pass commands on to another back end.
+ */
 export const isNeededIn = ({ nodes: { states } }: View): boolean =>
   states.length > 1 && !states.some(({ dialect, fencesByKey }) => dialect === "raft" || fencesByKey)
 
@@ -82,14 +89,16 @@ export class Gossip {
     this.#onNodesChanged()
     nodes.state.onChange(() => this.#onNodesChanged())
     context.writeListeners.push({
+      // Writes of the package's own volatile keys, such as locks and the gossip's record, schedule no exchange.
       beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.scheduleExchange()),
+      // A fallback node may hold a value that a cut-off client has put, so it is told of this `put` or `delete`.
       beforeReplace: (...write) => void (this.isNeeded && this.reports.forwarding.add(...write)),
       beforeFlush: () => this.scheduleExchange()
     })
     this.#upkeep.onClose(Effect.sync(() => this.#close()))
   }
 
-  /** This client knows of all reports that had ended by this time, in milliseconds since 1970. */
+  /** This client knows of all withdrawals of reports up to this time, in milliseconds since 1970. */
   get knownAt(): number {
     return Math.max(this.#exchangedAt, this.reports.learnedAt, 0)
   }
@@ -111,6 +120,7 @@ export class Gossip {
     if (age >= 0 && age < this.#pace.interval && this.#dueAt !== -Infinity) return undefined
     const now = this.#now
     if (now < this.#dueAt || this.context.tasks.isClosed) return undefined
+    // `isolatesCallers` is true where work ends with its caller, as on Workers. Callers cannot share an exchange there.
     if (this.context.isolatesCallers) return now < this.#validUntil ? undefined : this.#exchangeAlone()
     const { ready } = this.#running ?? this.#start()
     return now < this.#validUntil || Deferred.isDoneUnsafe(ready) ? undefined : Deferred.await(ready)
@@ -155,6 +165,7 @@ export class Gossip {
     this.scheduleExchange()
   }
 
+  /** Makes the next read start an exchange and wait for it. */
   #requireExchange(): void {
     this.#dueAt = this.#validUntil = -Infinity
   }
@@ -228,7 +239,10 @@ export class Gossip {
 
 const ofClients = new WeakMap<ClientContext, Gossip>()
 
-/** The gossip of a client, if it needs any. A user's own service gets that of the client that it has called last. */
+/**
+ * The gossip of a client, if it needs any. A user's own `GhostDB` service around clients gets the gossip of the client
+ * that it has called last (`behind`).
+ */
 export const of = (own: ClientContext): Gossip | undefined => {
   const context = own.behind ?? own
   // No partition divides the clients of nodes in this process, or those that never fail over.
@@ -251,15 +265,19 @@ export const beforeRead = (context: ClientContext, readTimeout = Infinity): Effe
 export const beforeLoad = <A, E, R>(context: ClientContext, load: () => Effect.Effect<A, E, R>) => {
   const gossip = of(context)
   if (gossip === undefined || gossip.absent.length === 0) return load()
-  // The load may use an old copy, which only a later exchange can tell.
+  // The load may use a cached value whose report another client withdraws meanwhile. Only a later exchange shows that.
   const loadAndSchedule = () => Effect.onExit(load(), () => Effect.sync(() => gossip.scheduleExchange()))
   const wait = gossip.catchUp()
   return wait === undefined ? loadAndSchedule() : Effect.flatMap(wait, loadAndSchedule)
 }
 
-/** Runs an invalidation, which an exchange must follow. After a pause it waits for one, since the process may exit. */
+/**
+ * Runs an invalidation, which an exchange must follow. If the last exchange is too old, as in a short script, the
+ * caller waits for the new one, since the process may exit next.
+ */
 export const aroundWrite = <A, E, R>(context: ClientContext, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  // A client that is not of nodes has no gossip. A user's own service, which has no scope, may wrap one that has.
+  // A client without nodes, as on Redis, has no gossip. A user's own service, which has no scope, may wrap one that
+  // has.
   context.nodes === undefined && context.scope !== undefined
     ? write
     : Effect.suspend(() => {

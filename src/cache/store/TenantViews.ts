@@ -53,7 +53,10 @@ export class Views<A, R, K> {
     this.root = this.#make(options.rule === "common" ? Owners.everybody : Owners.nobody)
   }
 
-  /** Whether tenants have used the store, and the user has not said that callers outside any namespace do so too. */
+  /**
+   * Whether a caller without a namespace may have forgotten it: tenants have used the store, and its option `namespace`
+   * is not set.
+   */
   expectsNamespace(context: ClientContext): boolean {
     const { lacksNamespaceRule, name } = this.entries
     if (lacksNamespaceRule !== true) return false
@@ -87,9 +90,12 @@ export class Views<A, R, K> {
     const entries = {
       ...this.entries,
       owner,
+      // Unless the store has the option `namespace` or caches a query, a write of a key outside any namespace, as by a
+      // background job, is meant for each tenant's entry of that key too.
       followsOutside: isTenant && Entries.reachesTenants(this.entries),
       settings: Settings.ofOwner(this.entries.settings, owner),
-      // A `clear` outside any namespace ends the entries of all tenants, as an `expireTags` does.
+      // A tenant's entry depends on the store's clear key both in its namespace and outside any. So a `clear` outside
+      // any namespace ends the entries of all tenants, as an `expireTags` does.
       tagKeys: isTenant
         ? Entries.tagKeysWith(this.entries.format, Owners.recorded(owner, clearable))
         : this.entries.tagKeys

@@ -133,7 +133,10 @@ const sorted = (unsorted: Float64Array, replicas: number): readonly [points: Flo
   return [both.map((one) => Math.floor(one / packable)), owners.map((_, i) => both[i]! % packable)]
 }
 
-/** The index of the point a key belongs to, 0 in an empty ring. A key's version lies beside the key. */
+/**
+ * The index of the point a key belongs to, 0 in an empty ring. A key's version, a small entry that each write of the
+ * key removes, must be on the same node, and so is hashed as the key itself.
+ */
 const locate = (points: Float64Array, key: string): number => {
   const hash = orderKey(crc32(KeyVersion.ownerOf(key)))
   let low = 0

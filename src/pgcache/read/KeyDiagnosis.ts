@@ -1,10 +1,12 @@
 /**
- * Finds the argument or the service that keeps a query's keys from repeating, for a warning. It compares the parts of
- * some new keys in a row. A load is a run of the query's function.
+ * Finds the argument or the service that keeps a query's keys from repeating, for a warning. A call's key is made of
+ * **parts**: its arguments, and the services that the query's function reads. This file compares the parts of some
+ * **new** keys in a row, which are keys that have not been seen lately. A **load** is a run of the function.
  *
- * A warm-up has only new keys too, so new keys prove nothing until their results have expired unread. But a part is
- * unlikely to repeat if it is another object each time, or the present time, or makes no difference to the load. The
- * `Account` of new keys then closes at once, so that their misses are no longer cached, but **skipped**.
+ * A query's `Account` of new keys weighs the cost of caching them against their hits. When too many results have
+ * expired unread, it **closes**, and misses of new keys are **skipped**: they run the function without the cache. It
+ * has to wait that long because a warm-up has only new keys too. But a part is unlikely to repeat if it is another
+ * object each time, or the present time, or makes no difference to the load. This file then closes the account at once.
  */
 import type * as Effect from "effect/Effect"
 import * as Hash from "effect/Hash"
@@ -23,7 +25,10 @@ import * as StoreReads from "./StoreReads.ts"
 export const limits = {
   /** A comparison of new keys comes to a conclusion after each so many. */
   compared: 100,
-  /** It goes on up to so many while the query has no hit, or may get an index, since duplicates may be far apart. */
+  /**
+   * It goes on up to so many keys while the query has no hit, or its argument 2 may be the index that `Effect.forEach`
+   * passes, since loads that repeat each other may be far apart.
+   */
   mostCompared: 3000,
   /** The next comparison begins after so many further new keys. */
   interval: 10_000,
@@ -59,7 +64,7 @@ const ofService = (query: object, name: string): Omit<Part, "text"> => {
 }
 
 const partsOf = <A, E, R>({ context, args, query }: Call<A, E, R>): ReadonlyArray<Part> => [
-  // A query with `args` and `reads` has chosen its arguments.
+  // With both the options `args` and `reads`, the user has chosen what is in the key, so no argument is blamed.
   ...(query.hasArgs && query.hasReads ? [] : query.argumentsOf(args)).map((arg, at) => ({
     label: `its argument ${at + 1}`,
     adviceToOmit: "leave that argument out",
@@ -120,6 +125,7 @@ class Comparison {
 
   addLoad<A, E, R>(call: Call<A, E, R>, { innerArguments, recording }: Load, { shared, text }: Content): void {
     const parts = this.addKey(call)
+    // Two loads are duplicates if they send the same statements, and give the same arguments to other cached queries.
     const sent = [...(recording?.statements ?? []).map((one) => [one.text, one.parameters]), ...innerArguments]
     if (sent.length === 0) return
     const own = { parts: parts.map((part) => Hash.string(part.text)), result: undefined }
@@ -187,6 +193,7 @@ export class KeyDiagnosis {
     return this.#refusal && call.tally.warning(call.cache.context, call.query.name, this.#refusal)
   }
 
+  /** Takes a miss of a key that has been seen before, which ends a series of skipped calls with new keys. */
   onRepeat(): void {
     this.#skipped = 0
   }

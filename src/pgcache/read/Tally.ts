@@ -55,6 +55,7 @@ export class Tally {
   readonly #warned = new Set<Refusal.Reason>()
   /** @internal */
   readonly narrowed = new Narrowed()
+  /** Whether a load of the query has been seen to send a statement, which shows that its driver is observed. */
   hasShownStatement = false
 
   constructor(recorder: StoreStats.Recorder) {

@@ -10,7 +10,8 @@
  * carries out what `HandoffState` decides. `FallbackRole` is a peer's role, and README.md has the whole protocol.
  *
  * A **tag version** is a small entry that is replaced when its tag expires, which ends the entries that have recorded
- * the old one. So a hinted tag version is replaced, not dropped.
+ * the old one. So a hinted tag version is replaced, not dropped. `tagLosses` remembers when the node may have lost such
+ * a version, so that a load which finds none can tell whether the tag may have been expired while it ran.
  */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
@@ -132,6 +133,7 @@ export class Handoff {
         return Messages.encodeHints({ ...hints, awaits: this.#awaits, incarnation: this.#incarnation })
       }
       case "Overtake":
+        // A client has written these keys on their own node, so the older copies that this node holds as a peer go.
         for (const [key, age] of message.writes) this.fallback.writtenOnOwner(key, now - age, now)
         return Messages.encodeStandsIn(this.fallback.mayHoldEntries)
       case "Confirm":
@@ -173,8 +175,10 @@ export class Handoff {
   // What the node's commands ask before they run.
 
   /**
-   * Decides whether a command of this package's clients may run. Returns undefined if it may run on the node's own key,
-   * a `FallbackKey` if it is for the unreachable owners in `absent`, or a redirect if it may not run yet.
+   * Decides whether a command of this package's clients may run. `absent` lists the nodes that the client cannot reach,
+   * and in whose place it asks this one. `seen` says when it last heard from each, and `link` is its connection.
+   * Returns undefined if the command may run on the node's own key, a `FallbackKey` (the prefixed key under which the
+   * entry is held for the absent nodes), or a redirect if it may not run yet.
    */
   admit(
     key: string,
@@ -259,13 +263,14 @@ export class Handoff {
   }
 
   /**
-   * Applies the hint that `key` was written on a fallback node: drops its entry or, for a tag version, replaces it with
-   * a new version. A value that was written here after the hint's `time` stays. `renewsVersions` says that the client
-   * extends the lifetime of tag versions, so the new version may expire, unless it is an adapter's generation, whose
-   * lifetime nobody extends. Returns whether an entry was dropped.
+   * Applies the hint that `key` was written on a peer: drops its entry or, for a tag version, replaces it with a new
+   * version. A value that was written here after the hint's `time` stays. `renewsVersions` says that the client extends
+   * the lifetime of tag versions, so the new version may expire. That does not hold for a generation, the version by
+   * which all entries of an adapter are cleared. Returns whether an entry was dropped.
    */
   #invalidate(key: string, time: number | undefined, renewsVersions: boolean, now: number): boolean {
     const { dialect, entries, fences, versions, writes } = this.node
+    // The bare prefix stands for all entries that this node holds in the place of other nodes.
     if (key === fallbackPrefix) {
       this.fallback.dropAll(now)
       return false
@@ -281,13 +286,15 @@ export class Handoff {
       : { _tag: "Delete", key }
     const isSpared = this.#isWrittenAfter(key, time, now)
     const isDone = !isSpared && entries.apply(write, now)
+    // The key's state is now current, so a quarantine need not hide it any longer.
     if (!isSpared) this.quarantine?.verify(key)
     writes.written(key, now)
+    // Like any write, this removes the key's own version, which ends the cached values that were computed from it.
     versions.removeVersionOf(key, key, now, (key) => entries.apply({ _tag: "Delete", key }, now))
     return isDone && write._tag === "Delete"
   }
 
-  /** Drops the entries whose keys are in a fallback node's filter, or all entries if the filter cannot be used. */
+  /** Drops the entries whose keys are in a peer's filter, or all entries if the filter cannot be used. */
   #invalidateMatching(filter: KeyFilter | undefined, now: number): void {
     const { entries, fences, onDrop, writes } = this.node
     if (filter === undefined || this.#filtersInUse === maxFilters) {

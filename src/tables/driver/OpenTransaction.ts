@@ -1,12 +1,15 @@
 /**
- * One open transaction of a database driver that the cache has wrapped. A cached read inside it must see its
- * uncommitted writes, and must not share them with other callers. So this tracks which tables it has written, and which
- * code runs inside it.
+ * One open transaction of a database driver, such as pg, whose calls the cache intercepts. A cached read inside it must
+ * see its uncommitted writes, and must not share them with other callers. So this class records which tables it has
+ * written, and which code runs inside it.
  *
- * That code has a **flag** in its async context. If a statement of the transaction comes from code without the flag,
- * the flag has not reached all of that code, and from then on any caller may be inside (`isOfAll`). A **tracked**
- * transaction is one that the package's `Transactions` module knows of, which handles its reads itself. A **load** is a
- * computation of a cached value.
+ * No fiber's context shows that, so the code that takes the connection or begins the transaction gets a **flag** in its
+ * async context, which its promises and callbacks inherit. If a statement of the transaction comes from code without
+ * the flag, the flag has not reached all of that code, and from then on any caller may be inside (`isOfAll`).
+ *
+ * A **tracked** transaction needs no such guess: it runs through the package's `Transactions` module, so reads know of
+ * it from their fibers' contexts. A **load** is a computation of a cached value, and `Callers.loads()` gives the loads
+ * that the calling code runs inside.
  */
 
 import * as Deferred from "effect/Deferred"
@@ -32,7 +35,7 @@ const isCallerTracked = (): boolean => {
   return fiber !== undefined && Transaction.of(fiber.context)?._tag === "Tracked"
 }
 
-/** Who has taken a connection from its pool. */
+/** What is known of the code that has taken a connection from its pool. */
 export interface Holder {
   readonly isTracked: boolean
   readonly flag?: Flags.Flag | undefined
@@ -40,7 +43,7 @@ export interface Holder {
 
 /**
  * Flags the code that asks a pool for a connection. Most libraries do so before their first `await`, so the body of
- * their transaction inherits the flag. A load gets none, and keeps the hits of its inner reads.
+ * their transaction inherits the flag. Code inside a load gets no flag, so that the load's own cached reads still hit.
  */
 export const flagHolder = (): Holder => ({
   isTracked: isCallerTracked(),
@@ -50,6 +53,10 @@ export const flagHolder = (): Holder => ({
 export class OpenTransaction implements DriverTransactions.Open {
   readonly isTracked: boolean
   isOfAll = false
+  /**
+   * Counts the statements that other callers' loads have sent in it without its flag. A load during which this grows
+   * may have read from the transaction's snapshot, and is not stored.
+   */
   loadStatements = 0
   /** True if a commit that succeeds may still lack some writes, as after an error or the rollback of a savepoint. */
   mayLoseWrites = false
@@ -64,10 +71,12 @@ export class OpenTransaction implements DriverTransactions.Open {
   readonly #flags: Array<Flags.Flag> = []
   /** The flag that this object has made itself, for code that had none. */
   #ownFlag: Flags.Flag | undefined
+  /** The driver that the transaction runs on. */
   readonly #writer: Writer
-  /** The loads that have begun it. Their own writes in it are not another caller's. */
-  readonly #owners = Callers.loads()
+  /** The loads inside which the transaction was begun. For them, its writes are their own, not another caller's. */
+  readonly #ownLoads = Callers.loads()
   #hasWritten = false
+  /** True if all callers' loads use this connection, which has no pool, so that every caller is inside. */
   #isShared = false
   readonly #changed = new ChangedTables()
   readonly #deadlockDetector: Standstill | undefined
@@ -75,17 +84,21 @@ export class OpenTransaction implements DriverTransactions.Open {
   constructor(writer: Writer, deadlockDetector: Standstill | undefined, holder?: Holder) {
     this.#writer = writer
     this.#deadlockDetector = deadlockDetector
-    // A function of `Transactions` sets a flag just before its library begins the transaction.
+    // A helper of `Transactions` sets a flag just before its library begins a transaction. If that flag has no
+    // transaction yet, this is the one.
     const ofHelper = Flags.find(({ isOfHelper, transaction }) => isOfHelper && transaction === undefined)
     this.isTracked = ofHelper !== undefined || holder?.isTracked === true || isCallerTracked()
     for (const flag of [ofHelper, holder?.flag]) if (flag !== undefined) this.#addFlag(flag)
   }
 
+  /** Whether the calling code is surely inside the transaction. */
   get hasCaller(): boolean {
     return this.#isShared || Flags.find(({ transaction }) => transaction === this) !== undefined
   }
 
+  /** Whether a cached result with these tags may look different inside the transaction by now. */
   mayHaveChanged(tags: DriverTransactions.Tags): boolean {
+    // This is undefined if any table may look different.
     const changed = this.#changed.get(this.#hasWritten)
     if (changed === undefined || changed.size === 0) return changed === undefined
     const tables = tags().flatMap((tag) => TableTagPrefix.tableOf(tag) ?? [])
@@ -109,7 +122,7 @@ export class OpenTransaction implements DriverTransactions.Open {
 
   /** The flag for the calling code, if that needs one. */
   #flagOfCaller(): Flags.Flag | undefined {
-    if (this.#owners.length > 0 || this.hasCaller) return undefined
+    if (this.#ownLoads.length > 0 || this.hasCaller) return undefined
     this.#ownFlag ??= this.#addFlag(new Flags.Flag())
     return this.#ownFlag
   }
@@ -155,15 +168,17 @@ export class OpenTransaction implements DriverTransactions.Open {
   onStep(text: string, isShared = false): void {
     this.#hasWritten ||= mayWrite(this.#writer, text)
     if (!this.isTracked) this.#changed.add(text)
-    // A load's own transaction, as for row-level security, concerns no read until it writes.
-    if (!this.isTracked && (this.#hasWritten || this.#owners.length === 0)) {
+    // A statement from code without the flag shows that any caller may be inside. But a transaction that a load has
+    // begun, as for row-level security, concerns no other read until it writes.
+    if (!this.isTracked && (this.#hasWritten || this.#ownLoads.length === 0)) {
       this.#isShared ||= isShared
       this.isOfAll ||= isShared || !this.hasCaller
     }
     if (!this.#hasWritten && !this.isOfAll) return
     for (const load of Callers.loads()) {
-      if (this.#owners.includes(load)) continue
+      if (this.#ownLoads.includes(load)) continue
       if (this.isOfAll && !this.hasCaller) this.loadStatements++
+      // The value of a store's load is then stored only once this transaction has committed.
       if (this.#hasWritten && EnclosingLoads.isOfStore(load)) load.readsIn(this)
     }
   }
@@ -190,7 +205,7 @@ export class OpenTransaction implements DriverTransactions.Open {
     this.open()
     this.onBody?.(true)
     const result = this.run(body)
-    // The `then` of a query of postgres.js would send it.
+    // A query of postgres.js is a promise whose own `then` would send it, so the `then` of `Promise` is used.
     if (result instanceof Promise) Promise.prototype.then.call(result, close, close)
     else if (Object(result).then === undefined) close()
     return result
