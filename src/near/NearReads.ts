@@ -1,7 +1,8 @@
 /**
- * How a near cache reads: it answers from **memory** if the caller may have that, and fetches the other keys. A
- * consistent one first needs a **confirmation**: a round trip which shows that the servers have reported all earlier
- * writes. One that has come already may still **cover** the caller, inside `NearCache.together`.
+ * How a near cache reads: it answers from its **memory** (`tier`) if that is allowed, and fetches the other keys. A
+ * consistent near cache first needs a **confirmation**: a round trip which shows that the servers have reported all
+ * earlier writes. The reads inside `NearCache.together` are a **group** that shares one confirmation. Once that has
+ * come, it **covers** the group's further reads, which need not wait.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -17,7 +18,10 @@ import type { Tier } from "./Tier.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
-/** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
+/**
+ * Whether the near cache handles this key. It holds no volatile key, such as a lock, of which only the current value
+ * matters. Invalid keys of untyped code are left to the client, which rejects them.
+ */
 const mayHold = (key: string): boolean =>
   typeof key === "string" && (ReservedKeys.isTagVersion(key) || !ReservedKeys.isVolatile(key))
 
@@ -86,13 +90,15 @@ export const make = (backend: Backend, tier: Tier): Reads => {
       if (isInLoad(caller)) return read({ ...options, fresh: true })
       const fromServers = () => read({ ...options, skipsMemory: true })
       if (confirmations === undefined || options?.skipsMemory === true) return read(options)
+      // Runs a read without waiting. If the group has no confirmation, one is sent beside the read for the later reads.
       const beside = (read: Effect.Effect<A, E>) => confirmations.beside(caller, options?.readTimeout, read)
       if (confirmations.covers(caller)) return beside(read(options))
-      // A read that needs a server anyway gets all its keys there.
+      // A read that needs a server anyway gets all its keys there. A guess, which is only prefetched, needs no server.
       const now = tier.memory.now()
       if (!keys.every((key) => tier.peek(key, now) !== undefined || options?.isGuess?.(key) === true))
         return beside(fromServers())
       const confirmed = confirmations.confirm(caller, options?.readTimeout)
+      // Most waits cost a group its confirmation, since they may include a write. `reading` exempts this read's wait.
       return Effect.flatMap(confirmed, (isConfirmed) =>
         ReadGroups.reading(caller, isConfirmed ? read(options) : fromServers())
       )
@@ -109,6 +115,8 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     get: (key, options) => whenMemoryAllowed([key], options, (options) => get(key, options)),
     getMany: (keys, options) => {
       const ordinary = whenMemoryAllowed(keys, options, (options) => getMany(keys, options))
+      // A store sets `trustsMemory` to read an entry with its tags' versions. `partial` then fetches only the keys that
+      // memory lacks, while it confirms the others in the same round trip.
       if (partial === undefined || options?.trustsMemory !== true) return ordinary
       return Effect.withFiber((caller) =>
         isInLoad(caller) || !keys.every(mayHold) ? ordinary : partial(caller, keys, options)

@@ -53,7 +53,10 @@ class Audits {
 
 const auditsOf = ClientContext.slot(() => new Audits())
 
-/** Includes the client that the read has reached, since behind a user's wrapper one key may mean several entries. */
+/**
+ * Identifies an audited entry. A user's wrapper of the client may send a read to another key or client, so the id
+ * includes where the read has really gone (`origin`).
+ */
 const entryIdOf = ({ found, key }: Candidate): string => `${found.origin?.name ?? ""}${key}`
 
 const areLoadsFailing = <A, E, R>({ backend: { context }, clock, entries }: Round.Subject<A, E, R>): boolean => {

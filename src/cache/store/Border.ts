@@ -1,11 +1,14 @@
 /**
- * Decides what a write does across the **border** between tenants' namespaces and the keys outside any namespace. One
- * key can have an entry on each side: a session is cached outside before its tenant is known, and the logout then
+ * Decides what a write does across the **border** between tenants' namespaces and the keys **outside** any namespace.
+ * One key can have an entry on each side: a session is cached outside before its tenant is known, and the logout then
  * removes it in the tenant's namespace.
  *
  * A write invalidates the entries on the other side that can be loaded again. It leaves those that were put
- * (**written**), which may be the only copy of a value, and a removal that evidently means such an entry is a defect. A
- * store's `rule` is its option `namespace`, and `views.root` is the store as callers outside namespaces see it.
+ * (**written**), which may be the **only copy** of a value. A removal that finds such an entry on the other side would
+ * silently miss it, so it is **refused** with a defect that asks the user which side is meant.
+ *
+ * A store's `rule` is its option `namespace`, and `views.root` is the store as callers outside see it. `reachesTenants`
+ * says that a write outside is meant for the tenants too, which holds for a store that has no `rule` and is no query's.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -36,10 +39,14 @@ export interface WritePlan {
 
 interface Store<A, R, K> {
   readonly views: Views<A, R, K>
+  /** True if the store's user cannot `put`. */
   readonly onlyLoads: boolean
 }
 
-/** Which entries a load can bring back: all, those flagged as loaded, or the plain JSON that this client has loaded. */
+/**
+ * Which entries a load can bring back: all, if none is put or the user has said that all are in the database
+ * (`areCopies`). Otherwise those whose envelope flags them as loaded, or the plain JSON that this client has loaded.
+ */
 const reloadableOf = <A, R, K>({ onlyLoads, views }: Store<A, R, K>): OutsideEntries.Reloadable => {
   const { areCopies, format } = views.root.entries
   return onlyLoads || areCopies === true ? "all" : format.hasEnvelope ? "flagged" : "plain"
@@ -55,6 +62,7 @@ const skipsOutside = <A, R, K>(store: Store<A, R, K>, client: Backend): boolean 
   return lacksNamespaceRule !== true || isOnlyCopy === true || client.wrapper !== undefined
 }
 
+/** The back end for a tenant's writes. It also invalidates the entry that was loaded under the same key outside. */
 const tenantBackend = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
   skipsOutside(store, client)
     ? client
@@ -74,15 +82,17 @@ const planForTenant = <A, R, K>(
   const outside = { client, entries: store.views.root.entries, removesLoaded: backend !== client }
   const usage = StoreUse.of(client.context, name.text)
   usage.isPutByTenants ||= kind === "put"
-  // Each check costs a request, so a client whose tenants load the store, and nobody else, makes none.
+  // Each check costs a request. So a client makes none if it has seen tenants load the store, and no use outside.
   const mayHaveOutside = usage.isUsedOutside || !usage.isLoadedByTenants
+  // If tenants put values of their own, a removal probably means those, so an entry outside only earns a warning.
   const isRefusable = lacksNamespaceRule === true && kind !== "refresh" && !usage.isPutByTenants && mayHaveOutside
   if (!isRefusable) {
     if (!usage.isUsedOutside || usage.isWarned) return { backend }
     return { backend, withChecks: (call, keys) => Effect.tap(call, () => MissedByTenant.warnIfAny(outside, keys)) }
   }
   const refuse = (keys: ReadonlyArray<string>) => MissedByTenant.refuse(outside, keys)
-  // A removal goes out first, since one that is interrupted must be retried. A write to the database does not begin.
+  // A removal is sent before the check, since one that is interrupted must be retried. A write to the database comes
+  // after the check, so that a refused one never begins.
   return {
     backend,
     withChecks: (call, keys) =>
@@ -107,6 +117,7 @@ const refusing =
         return isMarked ? Effect.die(tenantValueError(store)) : Effect.void
       }
       const check = TenantMarkers.isAnyMarked(client, keys)
+      // A write to the database waits for the check if that is the store's first, or if tenants have put values.
       if (kind === "invalidating" && (usage.hasWrittenValues || !usage.isChecked))
         return Effect.andThen(Effect.flatMap(check, refuse), call)
       // The check goes beside the call, so that a program without tenants waits for no further round trip.
@@ -138,6 +149,10 @@ const planOutside = <A, R, K>({ onlyLoads, views }: Store<A, R, K>, client: Back
 export const backendForOutbox = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
   store.views.root.entries.lacksNamespaceRule === true ? tenantBackend(store, client) : client
 
+/**
+ * Chooses the back end and the checks of a write. `entries.owner` is a tenant, `nobody` for a caller outside, or
+ * `everybody` for entries that all tenants share, which have no border.
+ */
 export const planWrite = <A, R, K>(
   store: Store<A, R, K>,
   client: Backend,
@@ -149,6 +164,6 @@ export const planWrite = <A, R, K>(
   if (entries.owner !== Owners.nobody) return { backend: client }
   StoreUse.of(client.context, entries.name.text).isUsedOutside = true
   if (!Namespaces.isOutsideByChoice(caller.namespace)) return planOutside(store, client, kind)
-  // The caller has chosen `withoutNamespace`, so its write is not meant for the tenants.
+  // The caller has chosen `withoutNamespace`, so it gets a back end that leaves the tenants' entries of its keys valid.
   return { backend: reachesTenants(entries) ? SparedTenants.of(client) : client }
 }

@@ -5,7 +5,8 @@
  * would otherwise undo an `expireTags` that came in between. All of this fails in an outage, even with `failOpen`.
  *
  * To **close** a version is to invalidate the entries that were loaded outside any tenant's namespace, as a tenant's
- * write must. The next load there **opens** it again. A **fallback node** serves a key while its owner is unreachable.
+ * write must. The next load there **opens** it again. A **fallback node** serves a key while its usual node is down.
+ * Tables and cached keys have versions too: a key's is recorded by the entries that were computed from that key.
  */
 
 import * as Clock from "effect/Clock"
@@ -40,13 +41,20 @@ const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<
   return states
 })
 
-/** A fallback node would report a "replace" to the tag's usual node, which would then end the written entries too. */
+/**
+ * How the write of a version is labelled for the server. A fallback node would report a "replace" to the tag's usual
+ * node when that returns, which would end the entries that were put too. So there it is sent as a "load".
+ */
 const kindOf = (state: State): FillKind => (TagState.isOnFallback(state) ? "load" : "replace")
 
-/** Sets generations, and gives the resulting states. It fails like an outage if every attempt is refused. */
+/**
+ * Sets generations, and gives the resulting states. Each attempt takes fences (`Fill.run`), reads the versions again,
+ * and writes them under those fences. It fails like an outage if every attempt is refused.
+ */
 const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
   const all = new Map(first)
   const generationsFor = (key: string, state: State) => change(state, first.get(key) ?? state)
+  /** Reads and rewrites these versions, and gives the keys whose writes the server has refused. */
   const write = Effect.fnUntraced(function* (keys: ReadonlyArray<string>, fill: Fill.Fill) {
     const states = yield* read(backend, keys)
     const now = yield* Clock.currentTimeMillis
@@ -77,7 +85,8 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
     return refused
   })
   const failed: Array<string> = []
-  // Behind a user's wrapper, ask the client that it wraps. Only Redis has `takesLeases`: its fences are leases.
+  // `spreads` is the client behind a user's wrapper. Only Redis has `takesLeases`, which says whether it currently runs
+  // the scripts that make its fences.
   const server = backend.wrapper?.spreads ?? backend
   for (const kind of ["replace", "load"] as const) {
     let remaining = [...first].flatMap(([key, old]) => (kindOf(old) === kind && generationsFor(key, old) ? key : []))
@@ -86,6 +95,7 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
     for (let attempt = 0; attempt < TagVersions.attempts && remaining.length > 0; attempt++) {
       const [keys, targets] = [remaining, remaining.map((key) => ({ key }))]
       remaining = yield* Fill.run(backend, targets, { kind, isExact: false }, (fill) => {
+        // "without": the key's server has no fences at all. "broken": taking the fence has failed, so try again.
         const groups = Object.groupBy(keys, (key) =>
           fill.isFenced(key) ? "fenced" : fill.lacksFences(key) ? "without" : "broken"
         )
@@ -95,11 +105,13 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
         return Effect.map(write(fenced, fill), (refused) => [...refused, ...broken])
       })
     }
-    // A full Redis has no room for a fence, but takes a version. Without its generation, the old values would stay.
+    // A full Redis has no room for a fence, but takes a version. So write without fences (`Fill.resume` takes none),
+    // since without the new generation, the old values would stay.
     if (server.takesLeases?.() === true && remaining.length > 0 && !remaining.some((key) => wereFenced.has(key))) {
       const [keys, targets] = [remaining, remaining.map((key) => ({ key }))]
       remaining = yield* Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
     }
+    // On a server without fences, a lock and a flag make a concurrent `expireTags` repeat its expiry after this write.
     const writeUnderLock = (key: string) =>
       Unfenced.withoutUndoing(
         backend,
@@ -141,7 +153,7 @@ export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: Rea
   )
 })
 
-/** A fallback node does not pass a generation on, so `onFallback` sees to it that the tags' owners get it too. */
+/** A fallback node does not pass a generation on. `onFallback` sees to it that the tags' usual nodes get it too. */
 export const hooksOf = ClientContext.slot(
   (): { onFallback?: (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<void> } => ({})
 )
@@ -153,11 +165,11 @@ export const hooksOf = ClientContext.slot(
 export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
   const outside = [...Generations.outsideOf(keys)]
   if (outside.length === 0) return Effect.void
-  const onFallback = () => outside.filter((key) => DeadOwners.outageOf(backend, key) !== undefined)
+  const keysOnFallback = () => outside.filter((key) => DeadOwners.outageOf(backend, key) !== undefined)
   return Effect.gen(function* () {
-    const before = onFallback()
+    const before = keysOnFallback()
     yield* close(backend, outside)
-    yield* hooksOf(backend.context).onFallback?.(backend, [...before, ...onFallback()]) ?? Effect.void
+    yield* hooksOf(backend.context).onFallback?.(backend, [...before, ...keysOnFallback()]) ?? Effect.void
   })
 }
 
@@ -166,8 +178,8 @@ export const close = (backend: Backend, outside: ReadonlyArray<string>): Effect.
   if (outside.length === 0) return Effect.void
   const closing: Change = (state, first) =>
     TagState.isClosed(state) || isDoneByOther(state, first, "outside") ? undefined : { outside: Generations.closed }
-  // A load gets the version of a table or a key before it reads that, so a missing one needs no generation. A table's
-  // new version would also end all tenants' local values of that table.
+  // A load gets the version of a table or a key before it reads the table or key, so no load depends on a missing
+  // version. Creating a table's version here would also end all tenants' local values of that table.
   const isUsed = ([key, state]: readonly [string, State]) =>
     state._tag === "Version" || !(TableTagPrefix.isKey(key) || KeyVersion.is(key))
   return Effect.asVoid(

@@ -1,6 +1,7 @@
 /**
- * The members that this package's nodes add to replies, in all dialects. Each has a schema of its own, so a member of
- * another type counts as absent, and a reply is checked only for the members that its request has asked for.
+ * The members that this package's nodes add to replies, in all dialects of GhostDB's protocol. Each has a schema of its
+ * own, so a member of another type counts as absent, and a reply is checked only for the members that its request has
+ * asked for.
  *
  * A fence is a token that comes with a miss. The node refuses the loaded value if its key was written since.
  */
@@ -16,7 +17,10 @@ export const refusesFence = Schema.is(Schema.Struct({ Fence: Schema.Literal("") 
 /** A hit says how many milliseconds its entry has left. */
 export const hasTimeLeft = Schema.is(Schema.Struct({ Left: Schema.Number }))
 
-/** The node asks for a step of the handoff before it carries the command out. */
+/**
+ * Before it carries the command out, the node asks for a step of the handoff, by which a node that was away learns
+ * which of its keys were written elsewhere.
+ */
 export const isRedirect = Schema.is(Schema.Struct({ Returned: Schema.String }))
 
 /** The node's `put` replaces the old entry of its key. */

@@ -1,8 +1,14 @@
 /**
  * The loop that empties the outbox: it polls for the change records that triggers write for changed rows, and
- * invalidates their cache entries. One query polls all lanes, which are the queues of the rules (each maps a table's
- * rows to entries). If they have only a few records, one query takes them all, as for a waiting writer. Otherwise each
- * lane that has records gets a fiber of its own, so that one rule's hanging cache does not hold up the others.
+ * **applies** them, which is to invalidate their cache entries. A rule maps a table's rows to entries, and has two
+ * queues, or **lanes**: one of new records, and one of records that were **postponed**, as in an outage.
+ *
+ * One query polls all lanes, from cursors of transaction ids on. If they have only a few records, one more query takes
+ * them all. Otherwise each lane that has records gets a worker fiber, so that one rule's hanging cache does not hold up
+ * the others.
+ *
+ * The loop competes with **writers**: callers who have committed a change, and apply its records themselves before they
+ * return. Taking a record may **lease** it, so that other processes leave it alone for a short time.
  */
 import type * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -72,7 +78,10 @@ export const make = Effect.fnUntraced(function* ({
   const onFailure = (cause: Cause.Cause<unknown>) =>
     health.failed("a poll for changes has failed, and will be retried", cause)
 
-  /** Waits until the workers of earlier rules have finished their batches, or for `retryDelay` in case one hangs. */
+  /**
+   * A transaction's records are applied in the order of the rules. This waits until the workers of the rules before
+   * this lane's have finished their batches, or for `retryDelay` in case one hangs.
+   */
   const afterEarlier = ({ earlier, isPostponed }: Lane) => {
     const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
     return Effect.timeoutOption(
@@ -104,28 +113,30 @@ export const make = Effect.fnUntraced(function* ({
     )
 
   /**
-   * Takes the records of all lanes at once, when they are few, and applies them in the background. It gives the lanes
-   * that still have records. The loop waits for the query, so that it sends no more of them than the database answers.
+   * Takes the records of all lanes at once, when they are few, and applies them in the background. `since` and `before`
+   * bound their transaction ids. It gives the lanes that still have records. The loop waits for the query, so that it
+   * sends no more queries than the database answers.
    */
   const take = Effect.fnUntraced(function* (since: number, before: number, isLeased: boolean) {
     const { rest, taken } = yield* lanes.take({ since, before, isLeased, awaitsReplicas: true })
-    // Leased records are deleted at once, since their writers wait for that.
+    // Leased records are deleted at once, since their writers wait for that. The delete of the others may come later.
     if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchCause(batches.ofPeek(taken, !isLeased), onFailure))
     return rest?.found ?? []
   })
 
   /**
-   * Takes the records that a poll has found, which took `took` milliseconds. A writer needs two round trips to apply
-   * and delete its own records, so it gets that time first. Applying them again would invalidate its new entries.
+   * Takes the records that a poll of `pollMillis` has found. A writer needs two round trips to apply and delete its own
+   * records, so it gets that time first. Applying them again would invalidate the entries that it has loaded since.
    *
-   * A lease keeps the polls of other processes from applying a record too, but writers must then wait for its delete.
-   * On a slow database most writers would, so there a record is leased only if it needs that, as a large one does.
+   * A lease keeps the polls of other processes from applying a record too, but the record's writer must then wait for
+   * its delete. On a slow database most writers would. So there a first query takes records without a lease, and a
+   * second leases only those that are left, such as large ones.
    */
-  const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, took: number) {
-    // A record from another server's dump may name a later transaction.
+  const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, pollMillis: number) {
+    // No transaction from the id `next` on had ended at the poll. But a record from another server's dump may name one.
     const before = found.some(({ position }) => position >= next) ? Cursor.maxXid : next
-    yield* RealTime.sleep(Math.min(2 * took, longestGrace))
-    if (took < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, true))
+    yield* RealTime.sleep(Math.min(2 * pollMillis, longestGrace))
+    if (pollMillis < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, true))
     const rest = yield* take(0, before, false)
     if (rest.length > 0) yield* take(Math.min(...rest.map(({ position }) => position)), before, true)
   })

@@ -22,12 +22,16 @@ export class Catalog {
   readonly inspected: Omit<Inspected, "notes">
   /**
    * The trusted DDL markers (cheap texts that change with any DDL on the tables). Each was followed by a query that
-   * found the catalog versions unchanged, so if it comes again, there has been no DDL. Each backend has its own.
+   * found the catalog versions unchanged, so if it comes again, there has been no DDL. There are many, since each
+   * server process of PostgreSQL gives its own.
    */
   readonly #markers = new Lru<string, true>(1000)
   /** The declarations for which a write may leave no record. */
   readonly broken: ReadonlyArray<Rule>
-  /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
+  /**
+   * The declared columns whose SQL types do not fit their declared **kinds**. A kind is a class of types whose equal
+   * values have the same text, and so the same cache tag. A `where` on such a misfit column stands for all rows.
+   */
   readonly inexact: Array<{ readonly rule: Rule; readonly column: string }> = []
   readonly #rules: ReadonlyArray<Rule>
   /**
@@ -55,6 +59,7 @@ export class Catalog {
         if (working[rule.name]?.includes(column)) columns.add(ColumnKinds.nameOf(column, kind))
         else this.inexact.push({ rule, column })
       }
+      // A table that is given by its name alone declares no columns, so all that its migration has found count.
       for (const column of rule.isNamed ? (working[rule.name] ?? []) : []) columns.add(NamedTable.nameOf(column))
       const versions = rules.flatMap((other, at) =>
         tagOf(other) === tagOf(rule) ? `${other.name} ${stamps?.[at]}` : []

@@ -12,6 +12,8 @@
  * commits, and a call begins at 11. Confirmation 10 may not have seen that write, so the call waits for 12, as do all
  * calls that begin before 12 is sent. That flags the entry, and the call misses.
  *
+ * A miss is **admitted** if it seems worth caching, as when recent loads earned hits. `Miss.skip` runs others uncached.
+ *
  * The steps call each other directly, and make an effect only where they must wait.
  */
 import * as Effect from "effect/Effect"
@@ -110,15 +112,19 @@ const confirm = <A, E, R>(
     first.rerun.isInconclusive ||= !query.isAudited
     return Miss.loadUncached(call, "absent")
   }
-  // Only a load's own fiber shares its confirmation. Any other, such as a batch's, may also work for later callers.
+  // Only a call in the load's own fiber shares the load's confirmation. Another fiber, such as that of a resolver's
+  // batch, may also work for later callers.
   const ownLoad = first?.fiber === fiber && first.isRunning && outer.length === 1 ? first : undefined
+  // `since` is the sequence number at which the call counts as begun: a new one, or in a `together`, its group's.
   const group = ownLoad === undefined ? ReadGroups.groupOf(fiber) : ownLoad.group
   call.since =
     ownLoad?.sinceOfInner(fiber) ?? (group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(group, fiber))
-  // A read in that fiber relies on the load's confirmation if that is new enough, or shares the load's lack of one.
+  // The load's confirmation (`position`, with the number `asOf`) serves if it was sent after the call began. If the
+  // load has none, as in an outage, the call goes without one too.
   if (ownLoad !== undefined && (call.since < ownLoad.asOf || ownLoad.position === undefined))
     return answer(call, ownLoad.position !== undefined, bypass)
   if (cache.auditor?.confirmationMayDeadlock() === true) return Miss.loadUncached(call, "transaction")
+  // `follower.position` is the last confirmation that was applied. A call that is certain to miss may save the wait.
   const mustWait = bypass === undefined && call.since > (follower.position?.sequenceNumber ?? Infinity)
   const reason = mustWait ? knownMissOf(call) : undefined
   if (reason !== undefined) {
@@ -129,6 +135,7 @@ const confirm = <A, E, R>(
   const confirmed = confirmations.after(call.since)
   if (Eager.isSuccess(confirmed)) return answer(call, confirmed.value, bypass)
   return Effect.flatMap(confirmed, (isConfirmed) => {
+    // Most waits make a group begin afresh, since they may include a write. The wait for a confirmation does not.
     group?.excuseWait()
     return answer(call, isConfirmed, bypass)
   })
@@ -141,7 +148,7 @@ const answer = <A, E, R>(call: Call<A, E, R>, isConfirmed: boolean, bypass: Miss
 
 /**
  * Looks into memory, unless the call is unconfirmed. If a table that the entry has joined has changed, it first waits,
- * once, for a key lookup: the query that finds out which of that table's rows the entry depends on.
+ * once, for a key lookup (`DeferredLookups`): the query that finds out which of that table's rows the entry depends on.
  */
 const find = <A, E, R>(
   call: Call<A, E, R>,
@@ -157,6 +164,7 @@ const find = <A, E, R>(
     if (mayLookUpKeys) return Effect.flatMap(DeferredLookups.narrow(call, entry), () => find(call, onMiss, false))
     reason = "invalidated"
   }
+  // How often the query's rows change is one input of `maySkipConfirmation`.
   if (reason === "invalidated") timingOf(call).onChange()
   if (reason !== undefined) return onMiss(call, reason)
   return Effect.flatMapEager(Values.copyForCaller(call, entry.content), (found) =>
@@ -180,6 +188,7 @@ const hit = <A, E, R>(call: Call<A, E, R>, entry: Entry, value: A): Effect.Effec
   const { content, tags, deferred } = entry
   for (const load of call.outer) load.inherit({ tags: tags.keys, joins: deferred?.joins }, content)
   call.hit()
+  // An entry's first hit shows that its load was worthwhile, which keeps the query's misses admitted.
   if (content.loadCost?.isRead === false) admissionOf(call).onRead(content.loadCost)
   return auditor === undefined ? Effect.succeed(value) : Effect.as(auditor.onHit(call, entry), value)
 }
@@ -205,9 +214,11 @@ const knownMissOf = <A, E, R>(call: Call<A, E, R>): MissReason | undefined => {
 
 /**
  * Whether a known miss may load without a confirmation, since its own statements are new enough. Its entry then counts
- * as of the last confirmation, so any record that is still to arrive for its tags ends it. Joining a load, asking a
- * server and auditing all need the confirmation. So does a trial load of a query whose misses are not being cached,
- * since those fetch no records.
+ * as of the last confirmation, so any record that is still to arrive for its tags ends it.
+ *
+ * The confirmation is needed to audit, to join another caller's load, and to ask a cache server for a shared result. It
+ * is also needed if the query's misses are no longer admitted (its `account` is closed) and this one is a trial, since
+ * the skipped misses have fetched no records.
  */
 const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): boolean =>
   reason !== "invalidated" &&
@@ -222,7 +233,10 @@ const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): 
 /** Another copy of this package may have made the load, so its class does not tell. */
 const isOfQuery = (load: EnclosingLoads.Load): load is Load => QueryLoads.is(load)
 
-/** Lets the loads around a read wait for it and still be stored, unless they abandon it, and so lack its tags. */
+/**
+ * A load is not stored if it waits for an unknown input, so this marks an inner query as a known one. If the read is
+ * interrupted, the loads around it lack its tags, and are not stored after all.
+ */
 const asInnerRead = <A, E, R>(outer: ReadonlyArray<Load>, read: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.onInterrupt(Waits.excused(read), () =>
     Effect.sync(() => outer.forEach(({ recording }) => recording?.onUnseen("unseen/abandoned")))

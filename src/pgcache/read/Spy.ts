@@ -9,7 +9,8 @@
  * `Effect.provide` and the like copy that map, and the copy reports nothing. So from the first copy on, each context
  * that is set on a fiber of the load gets such a map too. If a copy does not go to a fiber at once, anything may be
  * read from it, and the whole context counts as read. A **store** is the value of an `AsyncLocalStorage`. A **batch**
- * is a run of a `RequestResolver`, which may serve several loads.
+ * is a run of a `RequestResolver`, which may serve several loads. A **fingerprint** is the text that stands for a
+ * service's value in a key. A load's `recording` has its statements, and is open until the load ends.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -59,7 +60,10 @@ const quiet = (loggers: Loggers): Loggers =>
     return made
   })
 
-/** The keys of the names that loads have asked for. Those for logging, tracing and the like have none. */
+/**
+ * The context key for each service name that loads have asked for, or null for **plumbing**: logging, tracing and the
+ * like, which shape no result.
+ */
 const keys = new Lru<string, Context.Key<never, unknown> | null>(10_000)
 
 const keyUnlessPlumbing = (name: string) => {
@@ -101,6 +105,7 @@ class RecordingMap extends Map<string, unknown> implements Fibers.Lister {
   }
 
   override get(name: string): unknown {
+    // Asking for this pseudo-service is how the package finds the recording map of a context.
     if (name === Fibers.Lister.key) return this
     const found = Context.getOption(this.behind, Services.keyOf(name))
     if (Option.isNone(found)) this.#absent = name
@@ -153,7 +158,10 @@ export class Spy implements Waits.Reader {
   onRead: ((name: string) => void) | undefined
   readonly #caller: Context.Context<never>
   readonly #waits: Waits.Waits
-  /** The fiber and the step in which the services were last copied, until a fiber gets that copy as its context. */
+  /**
+   * The fiber and its operation count (`step`) when the services were last copied, until a fiber gets that copy as its
+   * context.
+   */
   #pendingCopy: { readonly fiber: AnyFiber | undefined; readonly step: number | undefined } | undefined
   /** The names of the services that a batch of this load may have read, whether or not they are in `read`. */
   #batchReads: Set<string> | undefined
@@ -171,10 +179,13 @@ export class Spy implements Waits.Reader {
     return Context.makeUnsafe(new RecordingMap(this, context), { maxDepth: 1000 })
   }
 
-  /** `from` is the caller's context, or a copy in which the load may have replaced that service. */
+  /**
+   * Records the look-up of a service. `from` is the caller's context, or a copy in which the load may have replaced it.
+   */
   onGet(name: string, value: unknown, from: Context.Context<never>): void {
     const { recording } = this.#waits
-    // Its batch may go on for other loads, which need to know what that reads.
+    // After the load's end, a batch that it has begun may go on for other loads, which need to know what the batch
+    // reads.
     if (!recording.isOpen && !recording.hasBegunBatch) return
     const key = keyUnlessPlumbing(name)
     if (name === Random.Random.key) this.readsRandom ||= Waits.recordingOf(Fiber.getCurrent()) === recording
@@ -182,8 +193,9 @@ export class Spy implements Waits.Reader {
     this.serviceReads++
     this.#recordForBatches(name)
     if (this.read.has(name)) return
-    const callers = from === this.#caller ? value : this.#ofCallerQuietly(key)
-    if (callers === undefined || Object.is(callers, value)) this.#record(key)
+    // If the load has replaced its caller's service by its own, the caller's has not shaped the result.
+    const callersValue = from === this.#caller ? value : this.#ofCallerQuietly(key)
+    if (callersValue === undefined || Object.is(callersValue, value)) this.#record(key)
   }
 
   #ofCallerQuietly(key: Context.Key<never, unknown>): unknown {
@@ -211,18 +223,21 @@ export class Spy implements Waits.Reader {
     })
   }
 
+  /** Called when the services are copied or listed. From now on, its fibers' contexts get recording maps too. */
   onCopy(): void {
     this.#hasLateCopy ||= !this.#waits.recording.isOpen
     if (!this.#waits.recording.isOpen) return
     this.serviceReads++
+    // The previous copy has not gone to a fiber, so anything may be read from it unseen.
     if (this.#pendingCopy !== undefined && !this.#isCopying()) this.readAll()
     const fiber = Fiber.getCurrent()
     this.#pendingCopy = { fiber, step: fiber?.currentOpCount }
-    if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.sees(fiber.context))) this.#followOutsider(fiber)
+    if (fiber !== undefined && (Waits.isOfBatch(fiber) || this.sees(fiber.context)))
+      this.#recordContextsOfOutsider(fiber)
     if (this.#waits.onFiber !== undefined) return
-    for (const one of this.#waits.fibers) this.#follow(one)
+    for (const one of this.#waits.fibers) this.#recordContextsOf(one)
     this.#waits.onFiber = shortLived((one) => {
-      this.#follow(one)
+      this.#recordContextsOf(one)
       one.setContext(one.context)
     })
   }
@@ -238,18 +253,23 @@ export class Spy implements Waits.Reader {
     return this.differenceTo(this.#caller)
   }
 
-  /** The name of a service that the load has read, and that is another in this context. */
+  /** The name of a service that the load has read, and that has another fingerprint in this context. */
   differenceTo(context: Context.Context<never>): string | undefined {
     for (const [name, fingerprint] of this.read)
       if (Services.fingerprintOf(context, Services.keyOf(name)) !== fingerprint) return name
     return undefined
   }
 
+  /** Whether the reads from this context are reported to this spy. */
   sees(context: Context.Context<never>): boolean {
     return spyOf(context) === this
   }
 
-  /** Whether the load may use another load's batch, because all services that the batch has read are equal for both. */
+  /**
+   * Whether the load may use the answer of another load's batch, because all stores and services that the batch has
+   * read are equal for both. If so, they count as read by this load too. `own` is the context of the fiber that has
+   * made the request, and `within` runs a function in the batch's async context.
+   */
   join({ context, readers, within }: Waits.BatchContext, own: Context.Context<never>): boolean {
     const other = spyOf(context)
     if (other === undefined) return false
@@ -257,7 +277,7 @@ export class Spy implements Waits.Reader {
     const storages = new Set(
       spies.flatMap((spy) => spy.#readByBatches().flatMap(([name]) => Services.storageOf(name) ?? []))
     )
-    // A load that has ended is told of no further store.
+    // If the batch's load has ended, its reads of stores are no longer recorded, so all stores must be equal.
     const compared = other.#waits.recording.isOpen ? storages : Services.allStorages()
     for (const storage of compared) {
       const fingerprint = () =>
@@ -272,7 +292,8 @@ export class Spy implements Waits.Reader {
   /** Takes on the reads of another load, whose batch has the context `theirs`, unless they would differ in `own`. */
   #joinServices(other: Spy, theirs: Context.Context<never>, own: Context.Context<never>): boolean {
     const { hasLeftBatch, recording } = other.#waits
-    // A batch that is split by its callers gives each part the context of a caller who is still there.
+    // If the other load has given up its request, the batch may run with the next caller's services. That does not
+    // apply to a batch that is split by its callers, where each part has the context of a caller who is still there.
     if (hasLeftBatch && !Context.get(theirs, EnclosingLoads.IsPartOfBatch)) return false
     const hasOwnState = recording.refusal?.reason === "transaction" || recording.refusal?.reason === "session"
     if (hasOwnState || recording.isInOuterTransaction || other.#hasLateCopy) return false
@@ -285,7 +306,8 @@ export class Spy implements Waits.Reader {
     const isOfCaller = ([name, fingerprint]: readonly [string, string]) =>
       Services.fingerprintOf(this.#caller, Services.keyOf(name)) === fingerprint
     if (!quietly(() => provided.every(isSame) && read.every(isOfCaller))) return false
-    // Nothing shows whether the batch has read these, and this load may have them from its caller.
+    // Nothing shows whether the batch has read the `provided` services, and this load may have them from its caller.
+    // Looking them up here records them.
     for (const key of provided) Context.getOrUndefined(own, key)
     for (const [name] of read) if (!this.read.has(name)) this.#record(Services.keyOf(name))
     this.readsRandom ||= other.readsRandom
@@ -315,22 +337,29 @@ export class Spy implements Waits.Reader {
     this.onRead?.(key.key)
   }
 
+  /** Whether the fiber that has made `#pendingCopy` is still in the same operation, as within one `Effect.provide`. */
   #isCopying(): boolean {
     const fiber = Fiber.getCurrent()
     return fiber !== undefined && this.#pendingCopy?.fiber === fiber && this.#pendingCopy.step === fiber.currentOpCount
   }
 
-  /** A fiber from outside may run with the load's context, as for a part of a batch. One load at most follows it. */
-  #followOutsider(fiber: AnyFiber): void {
+  /**
+   * Patches a fiber that is not the load's, and its forks, since it may run with the load's context, as for a part of a
+   * batch. At most one load does so for each fiber.
+   */
+  #recordContextsOfOutsider(fiber: AnyFiber): void {
     const onFork = (fork: AnyFiber) => {
       if (!this.#waits.recording.isOpen) return
-      this.#followOutsider(fork)
+      this.#recordContextsOfOutsider(fork)
       fork.setContext(fork.context)
     }
-    if (!this.#waits.fibers.has(fiber) && Waits.onForks(fiber, onFork)) this.#follow(fiber)
+    if (!this.#waits.fibers.has(fiber) && Waits.onForks(fiber, onFork)) this.#recordContextsOf(fiber)
   }
 
-  #follow(fiber: AnyFiber): void {
+  /**
+   * Patches a fiber's `setContext`, so that each context that it gets during the load is wrapped in a recording map.
+   */
+  #recordContextsOf(fiber: AnyFiber): void {
     const { setContext } = fiber
     fiber.setContext = shortLived((context) => {
       const isSeen = !this.#waits.recording.isOpen || this.sees(context)

@@ -6,6 +6,10 @@
  * 2. The driver's answer is held back, while the outbox reads that record and invalidates the cache.
  * 3. If the outbox shares the application's pool and finds it full, it borrows this waiting connection (`Lender.ts`).
  *    The application's further statements are queued until the loan ends.
+ *
+ * A `Writer` is the wrapped driver, and a connection's **holder** is the caller who has taken it from its pool. A
+ * **completion hook** is called at the driver's answer, and may return a promise that holds that answer back. A commit
+ * stops waiting for a hanging cache if it blocks others, so `BlockedCallers` tells whether it does.
  */
 
 import * as Fiber from "effect/Fiber"
@@ -57,7 +61,8 @@ export interface PoolActivity {
 
 /**
  * Who may be blocked while a write through the pool waits. The write keeps no connection, but its caller may hold one,
- * as in a transaction. No driver tells who owns a checkout or a transaction, so each from before the write counts.
+ * as in a transaction. No driver tells who owns a checkout or a transaction, so each from before the write counts:
+ * `watchEarlier` gives a function that tells whether any of those is still open.
  */
 const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): BlockedCallers => {
   const mayHold = checkouts.watchEarlier()
@@ -77,12 +82,15 @@ const areReadOnly = (writer: Writer, steps: ReadonlyArray<Steps.Step>): boolean 
 export class HookedConnection implements Sender, Lendable {
   readonly #writer: Writer
   readonly #checkout: CheckoutContext | undefined
-  /** Three views of the open transaction: for cached reads in it, for recording loads, and for the commit's wait. */
+  /** Tracks the open transaction for cached reads, which must know whether they run inside it. */
   readonly #steps: TransactionSteps
+  /** The open transaction as loads (computations of cached values) record it with their statements. */
   #slot: TransactionSlot = { transaction: undefined }
+  /** What the open transaction has written, for the wait after its commit. */
   #transaction: TransactionWrites | undefined
   /** Takes the transaction out of the pool's count. */
   #endTransactionCount: (() => void) | undefined
+  /** Keeps an error from overtaking a write whose answer is held back, and any answer from overtaking an error. */
   #order = new Order()
   /** Set while the outbox has borrowed the connection. It queues the user's statements meanwhile. */
   #queued: Array<() => void> | undefined
@@ -112,6 +120,7 @@ export class HookedConnection implements Sender, Lendable {
     return this.#queued !== undefined
   }
 
+  /** Tracks a statement that is being sent, records it for the loads that send it, and gives its completion hook. */
   observe(statement: Statement): CompletionHook | undefined {
     const steps = stepsOf(statement)
     return Observed.follow(this.#writer, this.#slot, statement, steps, this.#hookFor(statement, steps))
@@ -138,7 +147,8 @@ export class HookedConnection implements Sender, Lendable {
     const [before, holder, lender] = [this.#transaction, this.#holder, this.#checkout?.lender]
     const committed = this.#commitsOf(steps)
     const begun = this.#transaction === before ? undefined : this.#transaction
-    // The microtask lets the statement that ends the transaction reach the driver before the outbox's query.
+    // A connection can be lent once its transaction ends, and `serve` hands it to a waiting outbox. The microtask lets
+    // the statement that ends the transaction reach the driver before the outbox's query.
     if (lender !== undefined && before !== undefined && !this.isInTransaction) queueMicrotask(() => lender.serve())
     if (begun === undefined && committed === undefined) return undefined
     const hasTransaction = this.#checkout?.activity?.transactions.watchEarlier()
@@ -194,6 +204,7 @@ export class HookedConnection implements Sender, Lendable {
     })
   }
 
+  /** Lends the connection to the outbox, unless it is in a transaction or is lent already. */
   borrow(): Promise<Lease> | undefined {
     if (this.#checkout === undefined || this.isInTransaction || this.isLent) return undefined
     const { lease, lender } = this.#checkout
@@ -255,6 +266,7 @@ export class HookedConnection implements Sender, Lendable {
         else this.#setTransaction(writes)
         implicit = this.isInTransaction ? undefined : writes
       } else {
+        // A `COMMIT` whose transaction was not seen, such as a prepared one, counts as having written.
         const known = implicit?.hasWritten === true ? implicit : this.#transaction
         if (step.control === "commit") commit(known ?? TransactionWrites.unknown(this.#writer))
         this.#setTransaction(undefined)
@@ -291,8 +303,8 @@ export class HookedConnection implements Sender, Lendable {
 }
 
 /**
- * The sender of a pool, each of whose statements may get another connection. `hasWaited` says that the hook of that
- * connection has waited for the outbox already.
+ * Tracks the statements that are sent through a pool, each of which may get another connection. `hasWaited` says that
+ * the hook of that connection has waited for the outbox already.
  */
 export const ofPool = (writer: Writer, activity: PoolActivity, hasWaited?: () => boolean): Sender =>
   directSender((statement) => {
@@ -320,7 +332,8 @@ export const inCallback = <A>(
   if (Fiber.getCurrent() !== undefined) open.enter()
   const recordings = Callers.recordings()
   const slot = { transaction: new Transaction(recordings) }
-  // The driver's own BEGIN and COMMIT explain the waits before and after the body.
+  // A load is not cached if it waits for anything but the database. So its waits before and after the body are marked
+  // as waits for the driver, which sends its own BEGIN and COMMIT then.
   let endWait = Waits.startDriverWait(recordings)
   open.onBody = shortLived((isRunning) => {
     endWait()

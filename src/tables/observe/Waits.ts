@@ -15,6 +15,9 @@
  *
  * The option `reads` makes up for an unseen wait, since the user names the rows. It does not make up for a batch that
  * may have run with another caller's services or `AsyncLocalStorage` values, so such a result is never cached.
+ *
+ * A load's `Recording` collects its statements and these findings: `onUnseen` for an unseen wait, and `refuseBatch` for
+ * such a batch. A **batch** is one run of a `RequestResolver`, which may answer the requests of several loads.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -40,13 +43,13 @@ export interface BatchContext {
   readonly context: Context.Context<never>
   /** Calls a function in its async context. */
   readonly within: (f: () => string) => string
-  /** The readers of those two callers, which are told of the `AsyncLocalStorage` values that it reads. */
+  /** The readers of those two callers, which are told of the `AsyncLocalStorage` values that the batch reads. */
   readonly readers: ReadonlyArray<Reader | undefined>
 }
 
 /** What records the services that a load reads. */
 export interface Reader {
-  /** Whether a context has the same services as the reader's load. */
+  /** Whether the reads from a context are recorded by this reader. */
   sees(context: Context.Context<never>): boolean
   /** Adds the services that a batch may have read. Gives false if they differ in the requester's context `own`. */
   join(batch: BatchContext, own: Context.Context<never>): boolean
@@ -64,7 +67,9 @@ export class Waits {
   /** Is told of each fiber that starts. */
   onFiber: ((fiber: AnyFiber) => void) | undefined
   reader: Reader | undefined
-  /** True if it has given up a request. Its batch may then run with the services of the next caller. */
+  /**
+   * True if the load has given up a request. That request's batch may then run with the services of the next caller.
+   */
   hasLeftBatch = false
   /** How often a statement, or other excused work, has begun or ended. */
   events = 0
@@ -86,6 +91,7 @@ export class Waits {
     if (this.#promises > 0) this.#checkAfterTicks()
   }
 
+  /** Counts the start (1) or the end (-1) of a fiber's wait for a promise, a callback or a request. */
   onPromise(by: 1 | -1): void {
     this.#promises += by
     if (by > 0) this.#checkAfterTicks()
@@ -96,6 +102,7 @@ export class Waits {
     this.#ticksLeft = maxTicks
   }
 
+  /** Lets the ticks and microtasks run out. A promise that still waits then, with no statement under way, is unseen. */
   readonly #tick = (): void => {
     if (--this.#ticksLeft > 0 && this.#promises > 0) {
       EventLoop.afterMicrotasks(this.#tick)
@@ -169,12 +176,15 @@ const answerOf = ({ blockedAt, waits }: FiberState, fiber: AnyFiber, answerer: A
   }
   // A resolver may run a part of a batch with the services of that part's first caller.
   recording.hasBegunBatch ||= reader?.sees(answerer.context) === true
+  // `other` is the load in whose context the batch runs. If this load has also started the batch, it has seen it all.
   if (other === waits && batch.starter === waits) return "seen"
   const ofBatch = { context: answerer.context, within: batch.within, readers: [other.reader, batch.starter.reader] }
+  // Otherwise, the services and `AsyncLocalStorage` values that the batch has read must equal the requester's.
   if (reader?.join(ofBatch, fiber.context) !== true) return "foreign"
   if (other === waits) return "seen"
   const isRecorded = other.recording.isComplete && other.reader?.sees(answerer.context) === true
   if (!isRecorded || (batch.beganAt ?? Infinity) < blockedAt) return "unseen"
+  // The batch's statements are copied to this load, whose value depends on their rows too.
   recording.join(other.recording, batch)
   return "seen"
 }
@@ -201,6 +211,7 @@ const supervisor: Supervisor.Supervisor = {
     // A batch may go on for its other callers after the load that has begun it.
     if (!(waits instanceof Waits) || (!waits.recording.isOpen && starter?.batch === undefined)) return
     const excuses = starter?.waits === waits ? starter.excuses : 0
+    // A batch's first fiber has no parent, and `starter` is the fiber whose request has set it off. Forks inherit it.
     const beginsBatch = parent === undefined && starter?.excuses === 0 && fiber.getRef(Watched.InBatch)
     const batch = beginsBatch ? startBatch(waits, starter.waits) : starter?.waits === waits ? starter.batch : undefined
     const { events } = waits
@@ -273,7 +284,10 @@ export const isApartFromBatches = (waits: Waits): boolean => {
   return fiber !== undefined && fiberStates.get(fiber)?.waits === waits && !Callers.isInBatch(fiber)
 }
 
-/** Excuses a fiber's waits until the result is called. `isIdle` is for a sleep, which explains no promise around it. */
+/**
+ * Excuses a fiber's waits until the returned function is called. `isIdle` is for a sleep: unlike a statement, a sleep
+ * does not account for a promise that the load awaits meanwhile.
+ */
 export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
   const state = fiberStates.get(fiber)
   if (state?.batch !== undefined && !isIdle) state.batch.beganAt ??= ReadGroups.tick()
