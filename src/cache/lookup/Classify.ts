@@ -7,6 +7,11 @@
  *
  * A call has an `isolation` if it must not use loaded entries: it is in a transaction, or its tenant is in doubt. A
  * **transparent** store, which `GhostDB.store` makes, hides the cache: its reads fail only if their loads do.
+ *
+ * An entry's envelope says whether it was loaded. For plain JSON, which has none, `entries.origins` guesses that from
+ * the store's options (`declared`) and its use so far, and `PlainCopies` has checksums of what this client has loaded.
+ * `areCopies` is the user's word that even written values are in the database, and `isOnlyCopy` that not even loaded
+ * ones are. `unusable` makes the miss for an entry that exists. With `keepsEntry`, the load that follows is not stored.
  */
 
 import * as Effect from "effect/Effect"
@@ -43,6 +48,7 @@ export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, rand
   if (reply._tag === "Found") return (isSuspectInPartition(call, reply) ? afterGossip : ofEntry)(call, reply, random)
   if (reply._tag === "Error") return ofError(call, key, reply.error)
   const { compared, fence, isOutage, origin } = reply
+  // `bypass` is set if the call acts as if the store were empty, and says why.
   const reason = call.bypass ?? (isOutage === true ? "outage" : (call.isolation ?? "absent"))
   return { _tag: "Miss", key, reason, fence, origin, compared }
 }
@@ -133,17 +139,24 @@ const isSurelyLoaded = <A, E, R>({ backend, caller, entries }: Call<A, E, R>, { 
   // A written copy of a row would hide a transaction's write as a loaded one does.
   if (entries.areCopies === true && caller.driverTransaction !== undefined) return true
   if (entries.format.hasEnvelope) return entry.success.isLoaded
+  // `beforeRead` gives a test of whether this JSON comes from a load of this client.
   return entries.origins.declared === true || PlainCopies.beforeRead(backend.context, [key])(key, json)
 }
 
-/** Whether an entry may be older than a write of the caller's transaction. It stays, being right after a rollback. */
+/**
+ * Whether an entry may be older than a write of the caller's transaction. Such an entry is a miss but is not replaced,
+ * since it is right again after a rollback. `shared` has the tags that all entries of a large batch have in common.
+ */
 const mayHideWrite = <A, E, R>(call: Call<A, E, R>, found: Found): boolean => {
   const entry = found.compared?.entry
   const tagKeys = () => [...(entry?.tagKeys ?? []), ...(entry?.shared?.tagKeys ?? [])]
   return Caller.mayMissWrite(call.caller, call.entries, tagKeys) && isSurelyLoaded(call, found)
 }
 
-/** Whether an entry was loaded from data that the caller is changing. A written one is served all the same. */
+/**
+ * Whether an entry was loaded from data that the caller is changing, as inside `invalidating`: `ownWrites` has those
+ * keys and tags. A written entry is served all the same.
+ */
 const isBeingChanged = <A, E, R>(call: Call<A, E, R>, ownWrites: OwnWrites, found: Found): boolean => {
   const { compared, entry, key } = found
   const { areCopies, format, origins } = call.entries
@@ -153,6 +166,8 @@ const isBeingChanged = <A, E, R>(call: Call<A, E, R>, ownWrites: OwnWrites, foun
   )
     return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
+  // `ownerOf` turns the key of a version (the small entry by which outer entries depend on a key) into that key. `side`
+  // makes a tenant's writes count for a reader without a tenant, and the reverse, where they invalidate its entries.
   const isAffected = (keys: ReadonlyArray<string>) =>
     keys.some((one) => Changes.include(ownWrites.changes, KeyVersion.ownerOf(one), ownWrites.side))
   const shared = compared?.entry?.shared
@@ -175,8 +190,9 @@ const isSuspectInPartition = <A, E, R>({ backend: { context }, entries }: Call<A
 }
 
 /**
- * Such an entry is a miss, unless the clients' next exchange about unreachable nodes (gossip) clears it. If this lookup
- * has just found a node dead, the other clients may not reach it either, and then none of them has written there.
+ * An entry that is suspect in a partition is a miss, unless the clients' next exchange about unreachable nodes (gossip)
+ * clears it. If this lookup has just found a node dead, the other clients may not reach it either, and then none of
+ * them has written there.
  */
 const afterGossip = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Judged<A, E, R> => {
   const miss = unusable(found, "outage")
@@ -243,7 +259,8 @@ const ofValue = <A, E, R>(
     )
   }
   const { decoded: slot } = found
-  // A near cache may keep a decoded value in `slot`. If this store's decoder made it, it has the store's type.
+  // A near cache may keep a decoded value in `slot`, whose `store` is the decoder that made it. If that is this store's
+  // decoder, the value has the store's type.
   if (slot?.store === call.entries.decode) return served(call, found, _tag, slot.value as A, reloaded)
   const decoded = decode(call.entries, found, entry)
   if (Eager.isSuccess(decoded)) return served(call, found, _tag, decoded.value, reloaded)
@@ -255,7 +272,11 @@ const ofValue = <A, E, R>(
       )
 }
 
-/** Serves a value. An enclosing load must not store an invalidated one, so there it is only `kept` as a fallback. */
+/**
+ * Serves a value. `previous` is its entry if that needs a reload. If the value was invalidated with `keepStale` and the
+ * call runs inside another load, that load would store it as part of a fresh value. So there it is a miss, and is only
+ * `kept` as a fallback for a reload that fails.
+ */
 const served = <A, E, R>(
   { caller }: Call<A, E, R>,
   found: Found,

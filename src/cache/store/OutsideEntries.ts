@@ -1,8 +1,13 @@
 /**
  * Middleware that makes a tenant's write also invalidate the entry that was loaded under the same key **outside** any
- * namespace. A session is such an entry if it is read before its tenant is known, and it must not survive the logout.
- * An entry that was put (**written**) there is somebody's own data, and stays. So do other tenants' entries of that
- * key.
+ * namespace, by a caller without a tenant. A session is such an entry if it is read before its tenant is known, and it
+ * must not survive the logout. An entry that was put (**written**) there is somebody's own data, and stays. So do other
+ * tenants' entries of that key.
+ *
+ * An entry's envelope, the JSON around its value, has a flag if it was loaded. `writtenIn` gives what is left of a
+ * key's JSON without the loaded parts, and `Sparing.remove` removes only those parts. A `strict` command reports an
+ * outage even on a client that fails open. Without that option, such a client calls `onDropped`, and makes up an
+ * answer.
  */
 
 import * as Effect from "effect/Effect"
@@ -25,10 +30,13 @@ import * as SparedTenants from "./SparedTenants.ts"
 /** Removes the loaded entries of keys, and keeps their running loads from storing. */
 type Remove = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<KeyResult<unknown>>>
 
-/** The `add` of this entry stores nothing, but makes the server refuse the running loads of a free key. */
+/** The `add` of this entry stores nothing. If the key has no entry, it makes the server refuse its running loads. */
 const emptyEntry = (key: string) => ({ key, value: nothing, ttl: 0 })
 
-/** Removes each entry but its written part, which `envelopesOf` finds. Most keys are free, and need only one `add`. */
+/**
+ * Removes what was loaded under each key, and leaves what was written. `envelopesOf` tells the two apart. Most keys
+ * have no entry, and need only one `add`.
+ */
 const removeLoaded = Effect.fnUntraced(function* (
   backend: Backend,
   keys: ReadonlyArray<string>,
@@ -39,7 +47,8 @@ const removeLoaded = Effect.fnUntraced(function* (
   const occupied = [...added].flatMap(([key, one]) => (Result.isSuccess(one) && one.success !== "STORED" ? key : []))
   if (occupied.length === 0) return [...results.values()]
   const due = new Map<string, Sparing.Spare>()
-  // A removal counts as a write, which would undo a `refresh` of a written entry. So such a key is left alone.
+  // A key with only a written entry is left alone. Even a removal that spares the entry counts as a write, and would
+  // keep a running `refresh` of it from storing.
   for (const [key, read] of Batch.zip(occupied, yield* backend.getMany(occupied, { fresh: true }))) {
     const envelopes = envelopesOf(key)
     if (Result.isFailure(read)) results.set(key, read)
@@ -50,7 +59,7 @@ const removeLoaded = Effect.fnUntraced(function* (
   return [...results.values()]
 })
 
-/** Whether a key that is taken may hold a loaded entry, or have a running load. */
+/** Whether a key that has refused the `add` may hold a loaded entry, or have a running load. */
 const mayBeLoaded = (read: Read, { writtenIn }: Sparing.Envelopes): boolean =>
   read._tag === "Miss" || !JsonValue.isSame(writtenIn(read.value), read.value)
 
@@ -84,8 +93,11 @@ const removers: Record<Reloadable, Remove> = { all: deleteAll, flagged: removeFl
 
 const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean): Backend => {
   const strict = FailOpen.strict(sparesTenants ? SparedTenants.of(backend) : backend)
-  const removeThere = removers[reloadable]
-  /** The keys whose nodes are down. A fallback node passes on only plain deletes, so other removals must wait. */
+  const removeReloadable = removers[reloadable]
+  /**
+   * The keys whose nodes are down. The node that stands in for one passes only plain deletes on to it later, so the
+   * other kinds of removal must be retried.
+   */
   const unreachableAmong = (keys: ReadonlyArray<string>): Outages =>
     new Map(
       (reloadable === "all" ? [] : keys).flatMap((key) => {
@@ -96,12 +108,13 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
   /** Removes the entries of keys outside. It gives the outages, and the keys that are `due` for a retry. */
   const removeOutside = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     const before = unreachableAmong(keys)
-    const answers = [...Batch.zip(keys, yield* removeThere(strict, keys))]
+    const answers = [...Batch.zip(keys, yield* removeReloadable(strict, keys))]
     const outages: Outages = new Map(
       answers.flatMap(([key, one]) => (Outage.isOutageResult(one) ? [[key, one.failure] as const] : []))
     )
     return { outages, due: new Map([...before, ...unreachableAmong(keys), ...outages]) }
   })
+  // Queues keys for another removal outside, without hiding the values that the tenant has just stored.
   const retry = BorderRetries.make(backend, (keys) =>
     Effect.map(removeOutside(keys), ({ due }) => withOutages(keys, keys.map(Result.succeed), due))
   )
@@ -129,6 +142,7 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
     })
     if (due.size === 0) return [results, noOutages] as const
     const answers = Batch.zip(keys, results.map(Result.getOrUndefined))
+    // Whether a server has carried out the tenant's write. After `onDropped`, a `NOT_FOUND` may be made up.
     const isDone = (answer?: string) =>
       answer === "STORED" || answer === "REMOVED" || (answer === "NOT_FOUND" && !isDropped)
     yield* retry(pairs.flatMap(({ outside, own }) => (due.has(outside) && isDone(answers.get(own)) ? outside : [])))
@@ -140,7 +154,8 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
     )
     return [results, failed] as const
   })
-  // A write that reported a failure would be retried as a removal, although its value is stored.
+  // If only the removal outside fails, a `put` or `add` records the outage, and still succeeds. Reported as a failure,
+  // it would be retried as a removal, although its value is stored.
   const storing =
     (command: "put" | "add"): Backend["put"] =>
     (entries, options) =>
@@ -159,7 +174,8 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
         }
       )
   return withWrites(backend, {
-    // A repeated removal removes an entry by a strict `add`. Any other `add` replaces nothing, and so removes nothing.
+    // A removal that is sent a second time comes as a strict `add`, and so must reach the key outside too. Any other
+    // `add` replaces nothing, and so removes nothing.
     add: (entries, options) => (options?.strict === true ? storing("add") : backend.add)(entries, options),
     put: storing("put"),
     delete: (keys, options) =>
@@ -179,7 +195,10 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
 /** Removals are grouped by their back end, so each back end has one middleware of each kind. */
 const made = new WeakMap<Backend, Map<string, Backend>>()
 
-/** The back end for a tenant's writes. `sparesTenants` if other tenants' entries depend on the keys outside. */
+/**
+ * The back end for a tenant's writes. Pass `sparesTenants` if tenants' entries end with a write of their key outside.
+ * The removal outside then leaves the other tenants' entries valid.
+ */
 export const wrap = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean): Backend =>
   made
     .getOrInsertComputed(backend, () => new Map())

@@ -76,6 +76,7 @@ interface Remaining {
 
 const unflagOnce = (backend: Backend, keys: Keys, flag: string): Effect.Effect<Remaining> => {
   const [asked, targets] = [[...keys.keys()], Array.from(keys.keys(), (key) => ({ key }))]
+  // `announce` tells this process's write listeners. `Fill.run` takes the fences, and `fill.store` sends them.
   return announce(backend.context, asked, undefined, () =>
     Fill.run(backend, targets, { kind: "replace", isExact: true }, (fill) => rewrite(backend, fill, keys, flag))
   )

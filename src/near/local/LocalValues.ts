@@ -3,6 +3,9 @@
  * to which the servers report each write of a tag. A value is valid while none of its tags has been reported since its
  * load began, and the connection has not broken. So no server stores it. A read first waits for the servers to
  * **confirm** that they have reported all earlier writes.
+ *
+ * The reports arrive on the near cache's **channel**. `TagIndex` applies them to the values that are held, and
+ * `TagWatches` to the loads that are still running, whose values are then not kept.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -29,10 +32,11 @@ import { TagWatches } from "./TagWatches.ts"
 export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
   readonly context: ClientContext
   readonly now: Memory["now"]
-  /** It is undefined without `shareValues`. */
+  /** Makes the place in which an entry keeps its decoded value. It is undefined without the option `shareValues`. */
   readonly slotFor: NearEntries["slotFor"] | undefined
   /** False while the channel may miss another process's write on any server, even on one that counts as dead. */
   readonly isLossless: () => boolean
+  /** Counts misses for the near cache's statistics. */
   readonly missed: (count: number) => void
 }
 
@@ -59,7 +63,10 @@ const bytesOfLocal = 1200
 
 const noRecords: ReadonlyArray<string> = []
 
-/** A value's key in the near cache. It is of a kind that the near cache never holds for a server. */
+/**
+ * A value's key in the near cache. It borrows the prefix of the outbox's keys, which a near cache never holds for a
+ * server, so it collides with no other entry.
+ */
 const memoryKeyOf = <A, R>({ entries }: Use<A, R>, key: string) =>
   ReservedKeys.ofOutbox(`${entries.format.version?.()}\0${key}`)
 
@@ -77,7 +84,8 @@ export const make = (host: Host): LocalValues => {
   const outside = sideWith((tagKeys) => pendingRemovals.among(tagKeys) ?? pendingRemovals.amongOfTenants(tagKeys))
   const sides = [inside, outside]
   const sideOf = <A, R>({ entries }: Use<A, R>) => (entries.owner === Owners.nobody ? outside : inside)
-  // On Redis, a flush is noticed by the loss of a marker entry. A node reports a flush as such.
+  // On Redis, a flush is noticed by the loss of a marker entry, so values are kept only while that entry is known to
+  // exist. A GhostDB node reports a flush as such, and needs no marker.
   const marker = context.channel && new FlushMarker(host.now)
 
   let resets = 0
@@ -114,6 +122,7 @@ export const make = (host: Host): LocalValues => {
 
   const pathOn = (memory: Memory): LocalPath => ({
     enter: ({ backend, entries }, fiber) => {
+      // Memory may answer this fiber at once ("open"), after a confirmation, or not at all ("closed"), as in a load.
       const access = memory.accessOf(fiber)
       if (access === "closed" || !host.isLossless()) return Effect.succeed(false)
       const confirm = () => confirmOn(memory, entries.settings.readTimeout)

@@ -6,6 +6,10 @@
  *
  * To **take** a record is to fetch it for applying, often under a short lease that keeps other processes away. A record
  * that must be applied again is **postponed**, and one that would only fail again is rejected, or set aside.
+ *
+ * A **writer** is a caller that has committed, and waits until its records are applied. A record's **position** in its
+ * queue is the id of the transaction that wrote it, or that postponed it. If several caches share a database, each
+ * queue is owned by one, and the **epoch** is a number in the database that grows whenever a queue changes its owner.
  */
 import * as Effect from "effect/Effect"
 import type { Query, Session } from "../../tables/connection/Session.ts"
@@ -100,7 +104,7 @@ export interface VersionedSnapshot {
   readonly snapshot: Cursor.Snapshot
   /** A value of that snapshot which changes when a migration alters the outbox, or the server restarts. */
   readonly coarseVersion: string
-  /** A number that grows whenever a queue passes to another cache. An outbox without ownership tables has none. */
+  /** An outbox without ownership tables has no epoch. */
   readonly epoch?: string | undefined
 }
 
@@ -274,11 +278,15 @@ export const exceedBatch = (some: ReadonlyArray<Peek.PeekedRecord>): boolean =>
 /** Chooses the records that a writer takes without a lease, by the same rules as the query `lease`. */
 const takeable = (seen: ReadonlyArray<Peek.PeekedRecord>, span: XidRange) => {
   const wanted = seen.filter((record) => isInRange(span, record))
+  // The peek gives `content` only for records that may be taken. One without it blocks its whole transaction.
   const blocked = new Set(wanted.flatMap(({ content, xid }) => (content ? [] : xid)))
   return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !blocked.has(xid))
 }
 
-/** Makes the queries for the outbox in `schema`. `coarseVersion` is the SQL for that of {@link VersionedSnapshot}. */
+/**
+ * Makes the queries for the outbox in `schema`. `coarseVersion` is the SQL for that of {@link VersionedSnapshot}.
+ * `byFunction` runs a query through an optional function in the database, which saves its planning, or else as a text.
+ */
 export const make = (
   query: Session,
   { schema, ownerStatus }: Pick<Installation, "schema" | "ownerStatus">,
@@ -288,6 +296,7 @@ export const make = (
   const records = `${Names.records(schema)} as note`
   const recordColumns = `${keyColumns}, data::text, replicas`
   const snapshotColumns = FrequentQueries.snapshotColumns(coarseVersion)
+  // SQL that reads the epoch, and makes a write change nothing if that has moved: the records may be another cache's.
   const fence = FrequentQueries.fenceOf(schema, ownerStatus.epoch)
   // A record that another process has locked is left to it, so that two processes never wait for each other.
   const unlocked = `note.ctid = any (array(select ctid from ${records} where ${hasGivenKey} for update skip locked))`

@@ -45,6 +45,7 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
   const tables = new Map<string, ReadonlySet<string>>()
   for (const rule of rules) {
     const id = Names.table(rule)
+    // `exact` has the columns whose types in the database are of their declared kinds.
     const { exact = [] } = installation.declared.get(rule.name) ?? {}
     const columns = exact.map((column) => ColumnKinds.nameOf(column, rule.kinds?.get(column)))
     tables.set(id, new Set([...(tables.get(id) ?? []), ...columns]))
@@ -52,6 +53,7 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
   return tables
 }
 
+/** The tables whose triggers work, and whose queue of records neither another table nor another cache uses. */
 const cacheableTablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) =>
   tablesOf(
     rules.filter((rule) => isReliable(rule, installation) && !isNonOwner(rule, installation)),
@@ -127,11 +129,15 @@ export const make = Effect.fnUntraced(function* ({
   yield* advise(rules, installation)
   yield* warnOfChanges(all, installation)
   const { serverInfo } = installation
+  // Tells the stores which database the tables are in, so that two databases on one cache do not mix their entries.
   const checkDatabaseId = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
   const { system, timeline } = serverInfo
   if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(noSystemIdWarning)
-  const unlessSettled = yield* SettledLoss.make(backend, rules, installation, trustsRestarts)
-  let [latest, tables] = [unlessSettled(installation), cacheableTablesOf(rules, installation)]
+  // The database remembers for good that a trigger once failed to record a row, which puts the open transactions in
+  // doubt. This function takes that doubt out of a check's result if the failure was dealt with before this start.
+  const withoutSettledLoss = yield* SettledLoss.make(backend, rules, installation, trustsRestarts)
+  let [latest, tables] = [withoutSettledLoss(installation), cacheableTablesOf(rules, installation)]
+  // Each table's tags and fingerprints: texts that change whenever a change of the table may have left no record.
   const tableStates = tableStatesOf(rules, latest, trustsRestarts)
   const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
   const plainRules = all.filter((rule) => !isTable(rule))
@@ -141,7 +147,7 @@ export const make = Effect.fnUntraced(function* ({
       : yield* RuleFingerprints.make({ backend, health, installation, rules: plainRules, trustsRestarts })
   const onChecked = (found: Installation) =>
     Effect.suspend(() => {
-      const checked = unlessSettled(found)
+      const checked = withoutSettledLoss(found)
       const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
       latest = checked
       tables = cacheableTablesOf(rules, checked)
@@ -151,6 +157,7 @@ export const make = Effect.fnUntraced(function* ({
       )
     })
   return {
+    // Invalidates what has other fingerprints than the cache has stored. `backlog` then applies the waiting records.
     start: (backlog) =>
       Effect.all([ofRules?.start ?? Effect.void, installation.declared.size === 0 ? Effect.void : start(backlog)], {
         concurrency: 2,

@@ -247,6 +247,7 @@ class Migrator {
       connection = own
       return Effect.interruptible(own.run(statement))
     }).pipe(Effect.scoped, Effect.uninterruptible)
+    // `abandon` gives the connection up, and answers "leave" if its query must be left running, as without a pool.
     const giveUp = (fiber: Fiber.Fiber<unknown, unknown>) =>
       Effect.sync(() => {
         if (fiber.pollUnsafe() === undefined && connection?.abandon() !== "leave") fiber.interruptUnsafe()

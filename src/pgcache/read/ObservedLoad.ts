@@ -11,6 +11,11 @@
  * A load that is not stored passes its recording to the loads around it (`outer`: those of the queries that have called
  * it). They may still be stored, as they may have a `ttl` or `reads` that it lacks, or own its transaction.
  * `load.keepPrivate` therefore refuses only this load, whereas `load.refuse` also refuses those around it.
+ *
+ * `query.hasReads`, `hasTtl` and `hasArgs` say whether the query has those options. With `reads`, the user declares its
+ * rows. `load.spy` records the services that it reads. `load.position` is the point in PostgreSQL's log of changes on
+ * which it relies, and is missing in an outage. To **derive** rows is to find them from the statements' `EXPLAIN`
+ * plans.
  */
 
 import type * as Context from "effect/Context"
@@ -46,6 +51,7 @@ const ownTick = Effect.callback<void>((resume) => EventLoop.afterInput(() => res
 const unwrappedPoolWarning =
   "GhostDB PgCache: a query has shown no statement, so only its reads say when it ends; if it asks pg, postgres.js or PGlite, wrap the pool in PgCache.driver, which protects you from a wrong reads, a load from a replica, and a transaction's uncommitted rows"
 
+/** Hands what a load has done to the loads around it. Its own tags then lack those rows (`isPartial`). */
 const passRecordingOut = <A, E, R>({ outer, query }: Call<A, E, R>, load: Load, recording: Recording): void => {
   load.isPartial = recording.statements.length > 0 || recording.readsClock
   for (const other of outer) {
@@ -114,6 +120,7 @@ const addDerivedRows = <A, E, R>(
   const { definitions, lookups, readsSettings, refusal } = derived
   const time = refusalOfTime(derived)
   cache.auditor?.onRowsDerived(load, derived)
+  // `tally` has the query's statistics.
   if (refusal === undefined) call.tally.narrowed.add(derived)
   // The rows of the option `reads` are expired by any change, so a tag that is limited to some columns or filters would
   // only repeat theirs.
@@ -125,21 +132,26 @@ const addDerivedRows = <A, E, R>(
     cache.log &&
     load.tables.has(some.table) &&
     tagsOf(cache.log, some)?.some((tag) => tag.includes("=") && load.tags.has(tag))
+  // `follow` makes the result depend on some rows, and `join` on the joined rows that only a further query would find.
+  // `definitions` are the tags of schema objects, such as views.
   for (const some of query.hasReads && recording.hasBatch ? rows.filter((some) => !isDeclared(some)) : rows)
     load.follow(some)
   for (const lookup of lookups) load.join(lookup)
   for (const tag of definitions) load.tags.add(tag)
+  // A `source` is the pool that ran a statement. A change of its session, as by `SET`, may concern the result.
   for (const { since, source } of recording.statements) {
     const change = source.refusalOf(derived.names, since, readsSettings)
     if (change !== undefined) load.refuse(change)
   }
   const isExcused = refusal?.reason === "unmigrated" && query.hasReads
   if (refusal !== undefined && !isExcused) load.refuse(refusal)
+  // A value that changes with time passes its expiry on to the values that are made of it.
   load.isTimed ||= time !== undefined
   if (time !== undefined && !query.hasTtl) {
     load.keepPrivate(time)
     passRecordingOut(call, load, recording)
   } else if (load.tags.size === 0) load.keepPrivate(Refusal.make("no_statement"))
+  // From now on the pools are watched, since the entry holds only while they would give the same answer.
   if (!load.isPrivate) for (const { source } of recording.statements) cache.sources?.use(source, readsSettings)
   return isExcused
     ? warnOnce(cache.context, `GhostDB PgCache: only reads say when a query ends, because ${refusal.message}`)
@@ -156,23 +168,29 @@ const checkResult = <A, E, R>(
   const hasFailed = Exit.isFailure(exit)
   const { query } = call
   const { refusal, statements } = recording
+  // The name of a service whose data has changed since the load read it, if there is one.
   const changed = load.spy?.end()
   call.refreshKey()
   if (changed !== undefined) load.refuse(Refusal.make("mutated", StoreReads.describe(query, changed)))
   if (!query.hasArgs && !call.hasSameArguments()) load.refuse(Refusal.make("mutated", "an argument"))
-  // Callers may share a failure, which would otherwise reach a database in trouble once for each of them.
+  // `isUnguarded` keeps a result from being stored, but unlike `refuse` lets concurrent callers share it. The failing
+  // statement would otherwise reach a database in trouble once for each of them.
   if (hasFailed && refusal?.reason === "failed_statement") load.isUnguarded = true
   else if (refusal !== undefined) load.refuse(refusal)
+  // The load may have got its answer from another caller's batch, as of a DataLoader, which has read that caller's
+  // `AsyncLocalStorage`.
   if (
     recording.hasUnseenPromise &&
     load.spy &&
     StoreReads.hasForeign(query, recording.beganAt, load.spy.read, call.context)
   )
     load.refuse(Refusal.make("unseen/loader"))
+  // Rows are derived only for a success that can be checked against the log.
   const isDerived = !hasFailed && load.position !== undefined
   if (!isDerived && statements.some(({ text }) => Parsed.of(text).mayWrite)) load.refuse(Refusal.make("writes"))
   const ownRefusal = ownRefusalOf(call, load, recording)
   if (ownRefusal !== undefined) load.keepPrivate(ownRefusal)
+  // The result ends at the first future time in its rows, since the function may have compared that with the clock.
   Deadlines.apply(call, load, recording, exit)
   if (recording.isInOuterTransaction || (load.position === undefined && !query.hasReads)) load.keepPrivate(undefined)
   load.isTimed ||= recording.readsClock
@@ -189,6 +207,7 @@ const watch = <A, E, R>({ query }: Call<A, E, R>, load: Load, waits: Waits.Waits
     load.onRead?.()
   })
   spy.watchStores(query)
+  // If this version of Effect hides which services are read, all of them count as read.
   if (!Spies.works()) spy.readAll()
   return Observe.instrumented(Spies.works() ? spy.around(context) : context)
 }

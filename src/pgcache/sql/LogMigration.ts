@@ -58,7 +58,12 @@ const ensureOfLog = ({ header, signature, source }: LogSql.Routine, isPublic = f
     ${isPublic ? `grant execute on function ${signature} to public` : `revoke all on function ${signature} from public`};
   end if;`
 
-/** The columns of a declaration's row. `moves` and `word` are the arguments of `PartitionMoves.conditionsOf`. */
+/**
+ * The columns of a declaration's row. `signature` names its trigger function, and `settings` has that function's `SET`
+ * clauses. `reading` is the part of the function that reads the changed rows, and `summary` builds the query that sums
+ * up a large statement's rows. `moves` (an id) and `word` (the table's name) go into the conditions of the triggers
+ * that record a row which `MERGE` moves to another partition.
+ */
 const columns = {
   name: "text",
   table_name: "text",
@@ -88,7 +93,7 @@ const rowOf = (names: Names, rule: Rule): Record<keyof typeof columns, string> =
   reading: rule.isNamed ? "null" : dollarQuoted(TriggerFunction.reading(rule))
 })
 
-/** The triggers of the declaration whose columns `field` gives. */
+/** Describes a declaration's triggers to `Triggers`. `field` gives the SQL for a column of the declaration's row. */
 const subjectOf = (names: Names, field: (column: keyof typeof columns) => string): Triggers.Subject => ({
   name: (event) => `${literal(names.triggerPrefix(event))} || ${field("name")}`,
   triggerFunction: field("signature"),
@@ -110,7 +115,7 @@ const ownersWithoutFunction = (signature: string) =>
   `select distinct relowner::regrole as owner from ${Triggers.membersWith("root", "relowner")}
     where not has_function_privilege(relowner, ${signature}, 'execute')`
 
-/** Fails the step of the record `declared` if its function, which runs as its owner, could not use the log. */
+/** Fails the step of the row `declared` if its function, which runs as its owner, could not use the log. */
 const checkRights = (names: Names) => `
   for step in ${ownerWithoutRights(names, "declared.signature")}
   loop
@@ -122,7 +127,10 @@ const checkRights = (names: Names) => `
 const endIfDisabled = `
   if ${Survey.hasDisabledTrigger("to_regprocedure(declared.signature)")} then return; end if;`
 
-/** The rest of a block that installs the function and the triggers of the record `declared`. */
+/**
+ * The rest of a PL/pgSQL block that installs the function and the triggers of the row in the variable `declared`.
+ * `root` is its table, and `guard` is code that may end the block first.
+ */
 const install = (names: Names, guard: string) => `  root := declared.table_name::regclass;${guard}${ensure({
   signature: "declared.signature",
   header: `${literal(TriggerFunction.header)} || declared.settings`,
@@ -147,7 +155,8 @@ const listOf = (names: Names, rules: ReadonlyArray<Rule>) => {
 
 /**
  * The condition that {@link install} would neither change nor refuse anything for the row `declared`, whose function
- * has the text `source`. The rights can be asked for only if the log and the function exist.
+ * has the text `source`. The rights can be asked for only if the log and the function exist. `packs` is true if the
+ * table can have statement triggers, which pack many rows into one record of the log.
  */
 const isCurrent = (names: Names) => {
   const log = [names.log, names.lastLoss, names.lastPrune].map((name) => `to_regclass(${literal(name)})`)
@@ -222,7 +231,10 @@ const stepsOf = (names: Names, rules: ReadonlyArray<Rule>, guard: string) => {
 `
 }
 
-/** Creates what is missing of the log, and then of each declaration's triggers. At last it drops leftover ones. */
+/**
+ * Creates what is missing of the log, and then of each declaration's triggers. At last it drops leftover triggers:
+ * those that a table has kept after it was renamed, swapped out or detached.
+ */
 export const up = (names: Names, rules: ReadonlyArray<Rule>, { sparesDisabled = false } = {}): string => {
   const guard = sparesDisabled ? endIfDisabled : ""
   const log =

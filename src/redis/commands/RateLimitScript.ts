@@ -58,6 +58,14 @@ end
  * A receipt is the stored reply to a sender's last request. If it has a key of its own, a hash tag puts that key in the
  * count's slot. The key is not among `KEYS`, because a Cluster refuses a command with two keys while their slot moves.
  * Where the server refuses that key, the receipt stays in the count's entry.
+ *
+ * The script's paragraphs, after its two functions:
+ *
+ * 1. If clients have written the count, it answers `isForeign`. Their latest count is then sent as `inherited`.
+ * 2. A retry gets its receipt's reply, and is not counted twice. A receipt is `[sender, serial, kept until, reply]`.
+ *    The `pointer` among them only says until when receipts may have keys of their own.
+ * 3. It applies the takes. A count over `maxLead` ms ahead is from a wrong clock, and is first moved to the present.
+ * 4. It stores the receipt, and the count with the next even number.
  */
 export const script = `${arithmetic}
 local function json(count)

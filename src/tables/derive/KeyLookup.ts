@@ -5,6 +5,11 @@
  *
  * It may be deferred until a joined table changes. The cache's entry then holds it in a compact form, as
  * {@link Packed}.
+ *
+ * A **scan** is the read of one table in the statement's plan. Its **equalities** say that a column has one of some
+ * values, which are `known` from the statement, or `lookedUp` in another scan's rows. A `Source` is the application's
+ * pool, on which `Requests` runs the lookup under a deadline. A `cause` is the text that tells the user why a result
+ * depends on all rows of a table, if it does.
  */
 import * as Effect from "effect/Effect"
 import { Lru } from "../../core/runtime/Lru.ts"
@@ -97,7 +102,10 @@ export class Packed {
   }
 }
 
-/** Caches one lookup's answer. Only for a caller that asks PostgreSQL for the latest changes after the lookup. */
+/**
+ * Caches one lookup's answer. That answer may have missed a recent change, so a caller may use a memo only if it asks
+ * PostgreSQL for the latest changes after the lookup.
+ */
 export interface Memo {
   /** The last answer, unless the rows that it was read from are known to have changed. */
   readonly answer: string | undefined
@@ -153,6 +161,7 @@ export class KeyLookup {
     const fallBack = (cause: string) => this.#rowsOf(Scans.withoutLookup(this.#known), cause)
     if (isRefused(this.#scans)) return Effect.succeed(fallBack(Causes.ofRefusal))
     const paused = pausedSteps.getOrInsertComputed(source, makePausedSteps)
+    // Unless a step is paused, only unusable values (an odd spelling, or too many) can leave a join unrestricted.
     let cause = Causes.ofValues
     const query = KeyLookupQuery.make(this.#scans, this.#known, {
       maxPagedRows: this.#maxPagedRows,
@@ -186,8 +195,8 @@ export class KeyLookup {
   }
 
   /**
-   * The rows whose change may change the lookup's answer. Under a `LIMIT`, a scan's `reads` may lack a column that the
-   * lookup uses. It is then dropped, so that an update of any column counts.
+   * The rows whose change may change the lookup's answer. A scan's `reads` has the columns whose updates count. Under a
+   * `LIMIT`, it may lack a column that the lookup uses. It is then dropped, so that an update of any column counts.
    */
   #readFrom(valuesOf: (equality: Scans.Equality) => Scans.ColumnValues): ReadonlyArray<Rows> {
     const sources = Map.groupBy(

@@ -1,8 +1,12 @@
 /**
  * Wraps a client of postgres.js, which is a function for tagged templates, in a proxy, the **hook**. It records the
- * statements of loads (computations of cached values), and holds back a commit's result until the outbox has
- * invalidated the cache. The `lender` gives connections to the outbox's own queries, and borrows that of a waiting
- * writer if the pool is full.
+ * statements of loads (computations of cached values), and holds back a commit's result until the **outbox** has
+ * invalidated the cache, which it does by querying the changes that triggers have recorded. The `lender` gives
+ * connections to those queries, and borrows that of a waiting writer if the pool is full.
+ *
+ * Each statement goes through a `Sender`, which does the recording and the holding back for a pool, a connection or a
+ * transaction. The driver hides a query's text, so the hook keeps the parts that it was written from, its `Source`.
+ * Version 3 also hides whether its pool is full, so `Traffic` counts the queries and checkouts that occupy it.
  */
 import * as Predicate from "effect/Predicate"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
@@ -69,8 +73,8 @@ const sourceOfHelper = (first: unknown, values: ReadonlyArray<unknown>): Source.
 }
 
 /**
- * Wraps a client, a reserved connection or a transaction in a proxy whose queries take `route`. `more` has further
- * members to replace, such as `begin` or `release`. `guard` gets each query first.
+ * Wraps a client, a reserved connection or a transaction in a proxy whose queries go through the sender in `route`.
+ * `more` has further members to replace, such as `begin` or `release`. `guard` gets each query first.
  */
 const hook = <A extends Sql>(
   sql: A,
@@ -101,7 +105,10 @@ const hook = <A extends Sql>(
   return Facade.make(sql, { unsafe: hookUnsafe("unsafe"), file: hookUnsafe("file"), batch, identifier, ...more }, trap)
 }
 
-/** Runs a savepoint, and tells the caller's loads that they wait for the driver before and after its body. */
+/**
+ * Runs a savepoint, and tells the caller's loads that they wait for the driver before and after its body. A load that
+ * waits for something unknown would not be cached.
+ */
 const aroundSavepoint = (begin: (run: (body: () => unknown) => unknown) => Promise<unknown>): Promise<unknown> => {
   const recordings = Callers.recordings()
   if (recordings.length === 0) return begin((body) => body())
@@ -135,6 +142,7 @@ const withHookedBody = (
     const nested =
       (name: string) =>
       (...inner: Array<unknown>) => {
+        // The driver sends the `SAVEPOINT` past the hook, so a stand-in is recorded, and completed at once.
         sender.observe({ text: "savepoint nested", parameters: [] })?.(false)
         const original = aroundSavepoint((run) =>
           Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender, open, run))
@@ -204,6 +212,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   })
   const beginCheckout = () => {
     const endCheckout = traffic.checkouts.begin()
+    // The pool may be full now, so the outbox's waiting queries are given any connection that writers have offered.
     lender.serve()
     return endCheckout
   }
@@ -223,7 +232,8 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     return cancellable(ended, original)
   }
 
-  // Only postgres.js 3 needs this. Version 4 has `batch`, and Bun's client has no `transform`.
+  // postgres.js 3 ends the process if a reserved connection that has closed is queried or released, so `guard` and
+  // `isClosed` watch for that. The test leaves out version 4, which has `batch`, and Bun's client, without `transform`.
   const watchReservation = "transform" in options && !("batch" in client) ? Internals.reservations(options) : undefined
   const hookReserved = (sql: Reserved, endCheckout: () => void, checkedOutBy: Holder) => {
     const { guard = <A>(query: A) => query, isClosed } = watchReservation?.() ?? {}
@@ -245,6 +255,8 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
   const reserve = (...parts: Array<unknown>) => {
     const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
+    // `flagHolder` flags the caller's async context, so that the cache can tell which code may be in this connection's
+    // transaction.
     const [checkedOutBy, endWait] = [flagHolder(), Waits.startDriverWait(Callers.recordings())]
     const reserved = original.then(
       (sql) => {
@@ -275,6 +287,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     writer,
     connections: singleConnection === undefined ? "unknown" : "one",
     typeOf: ParameterTypes.ofPostgresJs,
+    // Completes a warning: the statements whose writes can be lost if the outbox shares this client.
     atRisk: "a COPY, or of a transaction that sql.file begins"
   }
 }
