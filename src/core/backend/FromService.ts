@@ -54,6 +54,7 @@ interface CombinedFence extends Fence.Fence {
 interface Adapted {
   readonly service: GhostDBService
   readonly context: ClientContext.ClientContext
+  /** The back end of the client whose members the service has copied, as in `{ ...db, get }`. */
   readonly spreads: Backend | undefined
   /** True if the service keeps its values in a client of this package, and false if it keeps them by itself. */
   hasClient: boolean
@@ -136,6 +137,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
   return announcingWrites(backend, ({ origin }) => isElsewhere(origin))
 }
 
+/** The back end that runs a wrapper's command: the client's, or a near cache that answers in its place. */
 const backendFor = (options: Options | undefined, backend: Backend): Backend =>
   options?.beneathWrapper?.(backend) ?? backend
 
@@ -157,6 +159,7 @@ const runWrite = <A, E>(
 ): Effect.Effect<A, E> =>
   Effect.suspend(() => {
     const { context } = adapted
+    // A `fill` stores a loaded value. It changes no data, so it is announced to nobody.
     let isAnnounced = options?.fill !== undefined
     let hasKeptKey = false
     let lacksFences: boolean | undefined

@@ -3,8 +3,10 @@
  * it reads, those of the queries inside it, and the time at which it expires. It also holds the reason, if any, not to
  * store or share it.
  *
- * The loads **around** it are those of the queries that have called it. A **confirmation** is a query that reads new
- * changes from PostgreSQL's log table, and has a sequence number.
+ * The loads **around** it are those of the queries that have called it. Triggers write each change into a **log** table
+ * in PostgreSQL, and a **confirmation** is a query that reads the new changes from there. Confirmations and reads take
+ * **sequence numbers** from one counter, and a read may use a cached result only after a confirmation with a higher
+ * number. A load is **observed** if the SQL statements that it sends are recorded, to derive its tags from them.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -44,14 +46,20 @@ export class Load implements QueryLoads.QueryLoad {
   readonly _tag = "QueryLoad"
   /** The confirmation on which it relies. Without one, as in an outage, its value is not stored. */
   readonly position: Position | undefined
-  /** That confirmation's sequence number. The load's own start would be too late, since it may use inner hits. */
+  /**
+   * That confirmation's sequence number. Any later change counts against the result. The load's own start would be too
+   * late, since the load may use cached results of inner queries that are only as new as the confirmation.
+   */
   readonly asOf: number
-  /** If its call has skipped the confirmation: that call's sequence number. Inner queries need a later confirmation. */
+  /**
+   * A call that is sure to miss may load without waiting for a confirmation. This is then the call's sequence number,
+   * so that the queries inside the load still wait for a later confirmation.
+   */
   unconfirmedSince: number | undefined
-  /** False if the callers who held its services have left, so that it may have used a closed service. */
+  /** The load runs with its callers' services. This is false once those callers have left, and may have closed them. */
   hasOwner: () => boolean = always
   readonly tags = new Set<string>()
-  /** The tables that it has joined, whose rows its tags lack. */
+  /** The joins of its statements. `tags` lacks the joined rows, since only a further query can tell which they are. */
   joins: ReadonlyArray<Join> = []
   /** The quoted names of the tables that it has named itself. */
   readonly tables = new Set<string>()
@@ -61,22 +69,30 @@ export class Load implements QueryLoads.QueryLoad {
   lacksTriggers = false
   /** Why its result is neither stored nor shared, if that is so and has a reason of its own. */
   refusal: Refusal.Refusal | undefined
-  /** True if its tags lack rows that it has read, because it has passed its statements to the loads around it. */
+  /**
+   * True if no tags were derived from its statements, as when it has failed. The statements are passed to the loads
+   * around it instead.
+   */
   isPartial = false
   /** Whether its value changes with time, and so ends the values that are made of it. */
   isTimed = false
   /** The earliest expiry among the values that it has used, in milliseconds since 1970. */
   expiresAt = Infinity
-  /** When it began, if it is observed, and the first timestamp in its rows that had not passed by then. */
+  /** When it began, if it is observed. */
   began: Moment | undefined
+  /**
+   * The first timestamp in its rows that had not passed when it began. The function may have compared that timestamp
+   * with the clock, as for an offer's end, so the result expires then.
+   */
   nextTime: Moment | undefined
-  /** The latest timestamp in its rows that had passed shortly before it began. */
+  /** The latest timestamp in its rows that had just passed. For a load around it, that may still have been ahead. */
   lastTime: number | undefined
   /** The arguments of the queries that it has called. */
   readonly innerArguments: Array<unknown> = []
   readonly #hasTtl: boolean
-  /** What it has sent and read. They are undefined unless it is observed. */
+  /** The statements that it has sent, if it is observed. */
   recording: Recording | undefined
+  /** Records which of its caller's services it reads, since their values become part of the cache key. */
   spy: Spy | undefined
   /** Gives the copy of its result, if that was begun while it was observed. */
   copy: Effect.Effect<unknown, unknown, unknown> | undefined
@@ -87,13 +103,13 @@ export class Load implements QueryLoads.QueryLoad {
   /** True if it has used another query. */
   hasInner = false
   fiber: Fiber.Fiber<unknown, unknown> | undefined
-  /** The queries in its own fiber share a confirmation until it waits, as in `together`. */
+  /** Notices when the load's fiber waits, and so may have written. Until then, inner queries share a confirmation. */
   group: ReadGroups.Group | undefined
   #beganAt = 0
   isRunning = false
   /** True if only its own caller may have its result. */
   isPrivate = false
-  // Stores expect the next two members in any load around them.
+  // A `GhostDB.store` that is read inside this load expects these two members, which its own loads have.
   hasDeclared = false
   readonly holder: Holder
 
@@ -119,7 +135,10 @@ export class Load implements QueryLoads.QueryLoad {
     for (const rows of declared) this.follow(rows)
   }
 
-  /** The sequence number of a read in its own fiber. Until the load has waited, that is the one of its own call. */
+  /**
+   * The sequence number for an inner query in the load's own fiber. Until the load has waited, the query counts as
+   * begun with the load's call, just before the confirmation `asOf`, and so needs no confirmation of its own.
+   */
   sinceOfInner(fiber: Fiber.Fiber<unknown, unknown>): number {
     const since = this.group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(this.group, fiber)
     return since === this.#beganAt ? (this.unconfirmedSince ?? this.asOf - 1) : since
@@ -129,7 +148,7 @@ export class Load implements QueryLoads.QueryLoad {
     this.isRunning = false
   }
 
-  /** Makes its result depend on these rows. */
+  /** Makes its result depend on these rows. It is not cached if their table is not listed in the layer's options. */
   follow(rows: Omit<Rows, "_tag">): void {
     if (!this.isRunning || this.log === undefined) return
     const { table } = rows
@@ -138,7 +157,10 @@ export class Load implements QueryLoads.QueryLoad {
     if (!this.log.tables.has(table)) this.refuse(Refusal.make("unlisted", table))
   }
 
-  /** Takes on the tables whose joined rows only a further query, the key lookup, would tell. */
+  /**
+   * Records a join. Only a further query, the key lookup, can tell which rows were joined. Until that has run, the join
+   * has the tags of all rows that it may have read (`fallbackRows`).
+   */
   join(lookup: KeyLookup): void {
     if (!this.isRunning || this.log === undefined) return
     const tags = new Set<string>()
@@ -194,7 +216,8 @@ export class Load implements QueryLoads.QueryLoad {
   /** Keeps its value from being stored or shared, and so all values that are made of it. */
   refuse(refusal: Refusal.Refusal): void {
     if (!this.isRunning || this.log === undefined) return
-    // It replaces a reason from `keepPrivate`, which the `ttl` or `reads` of an outer load might have excused.
+    // This reason replaces one from `keepPrivate`. An outer query with the option `ttl` or `reads` might be cached
+    // despite that one, but not despite this.
     if (!this.isUnguarded || this.refusal === undefined) this.refusal = refusal
     this.isUnguarded = true
     this.isPrivate = true

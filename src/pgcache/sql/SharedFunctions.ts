@@ -1,12 +1,16 @@
 /**
  * The SQL functions by which all of `PgCache`'s triggers make a record of changed rows, which the SQL calls a `note`,
- * and write it into the log table. If that fails, they record a **loss** in a sequence instead. They have the rights
- * and the settings of their caller, so anybody may call them. A variable's type names its schema, since a session's
- * first call resolves it for all later ones. They wait only briefly for a lock, and leave `lastval()` alone.
+ * and write it into the log table. Each process reads that log to invalidate its cached results. If the write fails,
+ * they record a **loss** instead: they put the current time into a sequence.
  *
- * A write inside an exception block is a subtransaction, and more than 64 of those slow the whole server down. So only
- * a transaction's first record is written there. That proves that the log works, and its lock keeps it so. A setting,
- * the flag, says how far the transaction is:
+ * The functions have the rights and the settings of their caller, so anybody may call them. A variable's type names its
+ * schema, since a session's first call resolves the type for all later ones. The functions wait only briefly for a
+ * lock, and leave `lastval()` alone.
+ *
+ * A trigger calls them in an exception block, so that a broken log does not fail the user's write. But a write in such
+ * a block is a subtransaction, and more than 64 of those slow the whole server down. So only a transaction's first
+ * record is written in the block. Its success proves that the log works, and its lock on the log keeps it so. A
+ * setting, the flag, says how far the transaction is:
  *
  * | flag      | meaning                                                                                       |
  * | --------- | --------------------------------------------------------------------------------------------- |
@@ -31,10 +35,10 @@ import { limits, microseconds, type Routine, writeSignature } from "./LogSql.ts"
 export const tableTimeout = "250ms"
 const stallTimeout = "5s"
 
-/** The SQLSTATE by which a first attempt asks for a summary. */
+/** The SQLSTATE by which {@link write} asks the trigger to sum the rows up, since they are too many to list. */
 export const tooManyRows = "P0003"
 
-/** The statement that writes a record begins with this, which the inspection looks for. */
+/** The start of the statement that writes a record. The check of installed functions looks for it in their source. */
 export const insertInto = ({ log }: Names): string => `insert into ${log} (rule, data)`
 
 const setFlag = ({ flag }: Names, state: string) => `set_config('${flag}', '${state}', true)`
@@ -45,13 +49,18 @@ const waitFor = (timeout: string) => `ignored := set_config('lock_timeout', '${t
 export const recordLoss = (names: Names): string =>
   `${waitFor(stallTimeout)} perform setval(${literal(names.lastLoss)}, ${microseconds()}), ${setFlag(names, "lost")};`
 
-/** The name of a column in a record, as an expression of its own name. */
+/** SQL for a column's key in a record, such as `digest(id)`. `column` is SQL that gives the column's name. */
 const notedName = (column: string) => `'${NamedTable.nameOf(`' || ${column} || '`)}'`
 
 /**
- * Sets `note` for `changes`. A row of a table with declared columns is the object that the record has. That of a table
- * given only by its name is an array with the values of `columns`. An error of class 22 or 54 is one of the values, or
- * of their size. The subquery around `changes` hides its length, which would make PostgreSQL plan each call anew.
+ * The part of {@link write} that sets `note` from the rows in `changes`. If the user has declared the table's columns,
+ * each row is an object that goes into the record as it is. If the table is given only by its name, each row is an
+ * array with the values of `columns`, and the record gets their hashes. `kept` tells the columns that an update has
+ * left unchanged.
+ *
+ * An SQLSTATE of class 22 or 54 in `step` means that the first attempt has failed on the values or their size, so the
+ * record says only that unknown rows have changed. The subquery around `changes` hides its length, which would make
+ * PostgreSQL plan each call anew.
  */
 const makeNote = () => {
   const isReadable = "(step ~ '^(22|54)') is not true"
@@ -85,14 +94,18 @@ const makeNote = () => {
 }
 
 /**
- * Makes a record, and writes it if it is the transaction's first. Otherwise it returns the record, and its caller gives
- * that back outside the exception block, with the step `further`. In a second attempt, the step is the SQLSTATE of the
- * first. A `note` beside too many `changes` is their summary.
+ * The function that makes a record and writes it. A trigger calls it up to three times, with these values of `step`:
+ *
+ * 1. Null, in an exception block. It writes the record if that is the transaction's first, and otherwise returns it.
+ * 2. The SQLSTATE, if the first call has failed (`55P03` is a lock timeout). It tries again. After {@link tooManyRows},
+ *    the trigger passes a summary of the rows in `note`.
+ * 3. `further`, outside the block, with the record that an earlier call has returned in `note`. It only inserts that.
  */
 const write = (names: Names): Routine => {
   const { log } = names
   const state = `coalesce(current_setting('${names.flag}', true), '')`
   const isReplica = "current_setting('session_replication_role') = 'replica'"
+  // True if some process has deleted old records from the log within the last `limits.unpruned` transactions.
   const isPruned = `abs(txid_current() - coalesce(pg_sequence_last_value(${literal(names.lastPrune)}), 0)) <= ${limits.unpruned}`
   return {
     signature: writeSignature(names),

@@ -1,8 +1,13 @@
 /**
  * Asks PostgreSQL for a statement's generic plan, which holds for all parameters and shows which rows it reads, and
- * caches what follows from it. The key is the statement's normalized text (`Shape.ts`). After DDL, a plan is kept if
- * all that it uses is unchanged (`Basis.ts`). A failure is cached for a short time as a refusal, a reason not to cache
- * results.
+ * caches what follows from it (a `Plan`). The key is the statement's **shape**: its text, normalized so that `IN` lists
+ * of any length look alike. A failure is cached for a short time as a **refusal**, a reason not to cache results.
+ *
+ * A statement's **reach** is every table, view and function that it may use, even where the plan hides them, as inside
+ * a function. Its **basis** is a hash of their definitions. After DDL, a plan is kept if its basis is unchanged.
+ *
+ * `EXPLAIN` runs on the statement's own pool (its `source`), inside the **plan function**: a PL/pgSQL function that the
+ * migration installs, and that rolls back all that it does.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -98,7 +103,10 @@ const uncheckedNulls = `select string_agg(case typtype when 'd' then format('(nu
   from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at) join pg_type on oid = type
   where name = '${PlanFunction.prepared}'`
 
-/** The oids of the placeholders' types. An `IN` list has two placeholders, whose types differ if its members' do. */
+/**
+ * The oids of the placeholders' types. A slot is the range of parameters that one placeholder of the shape stands for.
+ * An `IN` list has two placeholders with the same slot, and the second gets another type if a member has one.
+ */
 const typesOf = ({ slots }: Shape.Shape, { parameters, source }: Statement) =>
   slots.map(([first, last], at) => {
     const type = source.typeOf(parameters[first])
@@ -148,7 +156,9 @@ let lastPlannerId = 0
 /** Plans for one state of the catalog, and of the columns that the triggers record. */
 export class Planner {
   readonly catalog: Catalog
+  /** The tables that the user has given to the layer, whose triggers record their changes. */
   readonly #listed: Listed
+  /** Runs queries on the application's pools, and lets a caller stop waiting for them at a deadline. */
   readonly #requests: Requests
   readonly #id = ++lastPlannerId
   readonly #basisOf: (reach: Reach.Reach) => string
@@ -210,10 +220,15 @@ export class Planner {
       const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
       return cache(Plan.refused(refusal, Reach.of(this.catalog, text)))
     }
+    // A key lookup is a further query that finds which rows a join has read. Plans avoid it if each miss would run it.
     const avoidsLookups = this.#requests.looksUpEachLoad
-    const needsTests = !avoidsLookups && !this.catalog.answer.printsTests
-    const explained = Roots.of(text, needsTests, (some) => this.#explain(statement, some, types))
+    // Before PostgreSQL 17, a plan may not print the comparison of an `IN` or `EXISTS` subquery (`printsTests`).
+    // `Roots.of` then also explains an equivalent statement that shows it, and `Plan.better` chooses between the plans.
+    const needsComparisons = !avoidsLookups && !this.catalog.answer.printsTests
+    const explained = Roots.of(text, needsComparisons, (some) => this.#explain(statement, some, types))
     const prepare = (some: string) => this.#call(statement, some, types, [])
+    // A literal such as 'today' may be a time, so that the result changes without a write. `hasOnlyTexts` asks
+    // PostgreSQL whether all such literals are mere texts.
     const planned = Effect.match(Effect.zip(explained, NamedTimes.hasOnlyTexts(text, prepare)), {
       onFailure: ({ code, message }) => {
         // Errors of syntax or access (42), unsupported features (0A) and data (22) do not pass by themselves.
@@ -225,7 +240,8 @@ export class Planner {
       onSuccess: ([{ facts, prefixes, roots }, hasOnlyTexts]) => {
         for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
         const { schemas, server, version, ...rest } = JSON.parse(facts)
-        // The pause is short, since the pool may soon lead to the layer's server again, as after a failover.
+        // The pool leads to another server than the layer watches. The pause is short, since that may soon change, as
+        // after a failover.
         if (server !== this.catalog.answer.server)
           return cache(Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
         // The statement may call a function that this catalog lacks.
@@ -251,7 +267,10 @@ export class Planner {
     return fiber
   }
 
-  /** Prepares a text and runs some queries. Dummy types fill the numbers below the shape's first placeholder. */
+  /**
+   * Has the plan function prepare a text and run some queries. A shape's placeholders begin at `$1001`, to differ from
+   * a plan's own `$0`, `$1` and so on, so dummy types fill the lower numbers.
+   */
   #call({ settings, source }: Statement, text: string, oids: ReadonlyArray<number>, queries: ReadonlyArray<string>) {
     const types = [...Array<number>(Shape.firstPlaceholder - 1).fill(int4), ...oids.map((type) => type || unknownType)]
     return PlanFunction.call(this.#requests.planFunction, source, { settings, statement: { text, types }, queries })

@@ -7,7 +7,9 @@
  *   `COMMIT`. While one is open, the fiber's wait is **excused**: known to be for the database (see `Waits.ts`).
  * - A patch of the client's compiler sees the statements outside loads too, such as a `SET` that changes a connection.
  *
- * If a hook is replaced or stops working, the load has an unexplained wait, and its result is not cached.
+ * A load that waits for anything unexplained may have read data whose changes nobody reports, so its result is not
+ * cached. That also happens if a hook is replaced or stops working. A `Recording` is one load's list of statements. A
+ * `Source` stands for a client, and tracks the session state of its connections, on which results may depend.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

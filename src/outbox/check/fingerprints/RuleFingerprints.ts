@@ -3,8 +3,11 @@
  * maps a changed row to any keys or tags, so there is nothing to invalidate all its entries by. The outbox therefore
  * begins a fault epoch: it raises a number, after which every value that was loaded under a lower one is loaded again.
  *
- * Each rule has a fingerprint in the cache, since no process may have seen the loss. It names the state of the database
- * and the fault epoch that accounts for it, so the other processes adopt that epoch and begin none.
+ * Changes may be missed while no process runs. So each rule has a **fingerprint** in the cache: a hash of what would
+ * show a missed change, such as the server's identity and the time of the last trigger failure. A process that computes
+ * another hash begins an epoch, and stores it with the new hash. The other processes adopt that epoch, and begin none.
+ *
+ * An `Installation` is what one periodic check has found in the database.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -68,13 +71,19 @@ export interface Settings {
 export const make = Effect.fnUntraced(function* ({ backend, health, installation, rules, trustsRestarts }: Settings) {
   const clock = yield* Clock.Clock
   const contexts = rules.map(({ client }) => (client === undefined ? backend : Service.backendOf(client)).context)
-  const clients = [...new Set(contexts)].flatMap((context) => NodeKeeper.use(context) ?? [])
+  // The fault epochs of each cache client that the rules invalidate.
+  const epochsOfClients = [...new Set(contexts)].flatMap((context) => NodeKeeper.use(context) ?? [])
   const keys = rules.map(({ name }) => ReservedKeys.ofOutbox(`rule/${name}`))
   /**
-   * The time of a trigger's failure that the fingerprints already accounted for at the start. No transaction that is
-   * still open can be the one whose change was missed, so none counts as `inDoubt` for it.
+   * A trigger's failure (`lastLoss`) does not name its transaction, which may commit the missed change later. So all
+   * transactions that were open when the failure was found are `inDoubt`: those with ids `below` a bound. Their `open`
+   * count is in the hash, which thus changes whenever one ends.
+   *
+   * This is the time of a failure for which the stored fingerprints had no such transactions left when this process
+   * started. The failed transaction has ended then, so those that are open now do not count.
    */
   let settledLoss: number | undefined
+  /** Each rule's hash. `history` changes when the database may have lost commits, as by a restore. */
   const statesOf = (found: Installation) => {
     const { below, open } = (found.lastLoss?.at === settledLoss ? undefined : found.inDoubt) ?? {}
     const history = historyOf(found, trustsRestarts)
@@ -89,7 +98,7 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
   let pending: { readonly step: "compare" | "expect" | "begin" } | undefined
   let resumeHits: ReadonlyArray<() => void> = []
   const schedule = (step: "compare" | "expect" | "begin") => {
-    if (pending === undefined) resumeHits = clients.map((faultEpochs) => faultEpochs.hideLocally(Ledger.everything))
+    if (pending === undefined) resumeHits = epochsOfClients.map((epochs) => epochs.hideLocally(Ledger.everything))
     pending = { step: pending?.step === "begin" ? "begin" : step }
   }
   const finish = () => {
@@ -99,6 +108,7 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
   yield* Effect.addFinalizer(() => Effect.sync(finish))
 
   let isStarting = true
+  /** Compares the stored fingerprints with the latest check, and begins a fault epoch if changes may be missed. */
   const reconcile = Effect.gen(function* () {
     const [task, found] = [pending, latest]
     const reads = yield* Effect.fromResult(Result.all(yield* backend.getMany(keys, { fresh: true })))
@@ -119,12 +129,14 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
     const isMissed =
       task !== undefined &&
       (task.step === "begin" || outdated.some((is) => is === true || (is === undefined && task.step === "expect")))
+    // The new epoch must exceed all others, so the clients first learn of those that other processes have begun.
     if (isMissed)
-      for (const faultEpochs of clients) yield* faultEpochs.catchUp(clock.currentTimeMillisUnsafe()) ?? Effect.void
+      for (const epochs of epochsOfClients) yield* epochs.catchUp(clock.currentTimeMillisUnsafe()) ?? Effect.void
     const known = Math.max(0, ...stored.map((fingerprint) => fingerprint?.era ?? 0))
-    const after = Math.max(known, ...clients.map(({ latest }) => latest))
+    const after = Math.max(known, ...epochsOfClients.map(({ latest }) => latest))
     const era = isMissed ? Ledger.epochAfter(after, clock.currentTimeMillisUnsafe()) : known
-    for (const faultEpochs of clients) faultEpochs.adopt(new Map([[Ledger.everything, era]]))
+    // The epoch applies to all keys (`everything`), since a rule may have named any.
+    for (const epochs of epochsOfClients) epochs.adopt(new Map([[Ledger.everything, era]]))
     if (isMissed) yield* health.warn(message, rules.map(({ name }) => name).join(", "))
     const entries = [...Batch.zip(keys, states)].flatMap(([key, state], at) =>
       isMissed || stored[at] === undefined ? { key, value: { state, recovery, era }, ttl: Ttl.forever } : []
@@ -145,8 +157,10 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
           )
     )
   )
+  // A change record that is rejected, because it would only fail again, is a missed change too.
   health.onRejected(() => Later.open(hasRejected))
   const pause = Effect.sleep(interval)
+  // The loops retry a failed comparison, begin an epoch after a rejected record, and compare periodically.
   const loops: ReadonlyArray<Effect.Effect<unknown>> = [
     Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
     Effect.all([hasRejected.await, hasRejected.close, Effect.sync(() => schedule("begin")), settle, pause]),
@@ -166,6 +180,8 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
           statesOf(found).join() === statesOf(before).join() &&
           (recovery === undefined || recovery === recoveryOf(before, trustsRestarts)[0])
         if (isSame && change !== "rewound") return Effect.void
+        // "in place": the earlier database was gone when this one came, so another process's new epoch will do. Else
+        // this process may have cached old rows even after that epoch began, or commits were lost ("rewound").
         schedule(change === "in place" ? "expect" : "begin")
         return Effect.asVoid(settle)
       })
