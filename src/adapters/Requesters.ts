@@ -1,6 +1,8 @@
 /**
- * Finds out who made each request in a resolver's batch. Effect runs a batch with the context of
- * the first caller, and the other callers' contexts are available only in the entries of their requests.
+ * Finds out who made each request in a resolver's batch. Effect runs a batch with the context of the first caller, and
+ * each other caller's context is only in its `Request.Entry`. But the cache must serve each caller by its own
+ * **namespace** (its tenant's keys) and transaction, and pass tags on to its own **loads**: the computations of cached
+ * values that it runs inside. An **audit** runs a load again, to check a cached value.
  */
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
@@ -19,7 +21,10 @@ import * as EnclosingLoads from "../cache/tags/EnclosingLoads.ts"
 import * as CallerIdentity from "../core/runtime/CallerIdentity.ts"
 import * as ResolverBatch from "./ResolverBatch.ts"
 
-/** What stores know of the caller that has made a request. */
+/**
+ * What stores know of the caller that has made a request. It may be in the database driver's `driverTransaction`, and
+ * surely is if `isInside`. `changes` are the running writes that it has wrapped in `invalidating`.
+ */
 export interface Requester
   extends Pick<Caller.Caller, "changes" | "driverTransaction" | "isInside" | "loads" | "namespace" | "transaction"> {
   /** The cache loads that the caller runs inside. */
@@ -55,9 +60,10 @@ const known = new WeakMap<object, Requester>()
 export const of = <Req extends Request.Any>(entry: Request.Entry<Req>): Requester => {
   const requester = known.get(entry)
   if (requester !== undefined) return requester
+  // Tells the supervisor that guards against mixed batches that this resolver knows its callers.
   Watched.announceRequest()
   const read = Effect.withFiber((fiber) => Effect.succeed(ofFiber(fiber)))
-  // `runSync` would add a scheduler to the context, which is a sign of a batch.
+  // `runSync` would add a scheduler to the context, by which this package recognizes the fiber of a batch.
   const exit = Effect.runForkWith(entry.context)(read).pollUnsafe()
   if (exit?._tag !== "Success") throw new Error("the fork has not ended")
   known.set(entry, exit.value)
@@ -74,6 +80,7 @@ export const splitting = <Req extends Request.Any>(
   RequestResolver.makeWith<Req>({
     ...self,
     preCheck: (entry) => {
+      // Describes the caller now, while its fiber still runs.
       of(entry)
       return self.preCheck?.(entry) ?? true
     },
@@ -111,7 +118,7 @@ const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => 
 
 /**
  * Copies a request's entry for the resolver inside `splitting`. Completing the copy calls `onComplete`, and then
- * completes the original.
+ * completes the original. Its context names the caller's driver transaction, which the batch's async context may lack.
  */
 const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: () => void): Request.Entry<Req> => {
   const copy = Request.makeEntry<Req>({
@@ -151,7 +158,8 @@ export const withContext = <A, E, R>(
 ): Effect.Effect<A, E> =>
   Effect.updateContext(part, (ofBatch: Context.Context<never>) => {
     const span = Context.getOrUndefined(ofBatch, Tracer.ParentSpan)
-    // A merge would copy the context, and `PgCache` would then count all its services as read.
+    // Once loads are also tracked by async context, a flag must say that this part's async context is the first
+    // caller's. Services are added singly: a merge would copy the context, and `PgCache` would count them all as read.
     const own = EnclosingLoads.hasCarried() ? Context.add(context, EnclosingLoads.IsPartOfBatch, true) : context
     return span === undefined ? own : Context.add(own, Tracer.ParentSpan, span)
   })

@@ -56,12 +56,11 @@ class Sources {
   /** Recomputes `until` from the reports, and sends it to the near caches with the written `keys` (`null` for all). */
   update(keys: ReadonlyArray<string> | null): void {
     const wasCovered = this.until !== undefined
-    // A live node has old values while a fallback node has not yet handed over the writes that it took in that node's
-    // place. Near caches hold nothing meanwhile, because only reads that reach the nodes make a client bring it up to
-    // date.
-    const isBehind = (node: string) => this.nodes.get(node)?._tag === "Told"
+    // A node that reports its writes (`Told`) still has old values while a fallback node owes it writes. Near caches
+    // hold nothing meanwhile, because only reads that reach the nodes make a client bring that node up to date.
+    const isReporting = (node: string) => this.nodes.get(node)?._tag === "Told"
     const ends = this.reports.flatMap((report) =>
-      report?._tag === "Told" && !report.owed.some(isBehind) ? [report.until] : []
+      report?._tag === "Told" && !report.owed.some(isReporting) ? [report.until] : []
     )
     const isCovered = ends.length > 0 && ends.length === this.nodes.size
     this.until = isCovered ? Math.min(...ends) : undefined
@@ -97,7 +96,7 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Invalidations, never, Scope.Scope> {
   const { admin, connect } = backend
   const limits = { attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }
-  const lines = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
+  const connections = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
   const clock = yield* Clock.Clock
   const pollers = new Map<string, NodeWrites.NodeWrites>()
   const sources = new Sources(() => {
@@ -128,8 +127,8 @@ export const make = Effect.fnUntraced(function* (
       sources.nodes.set(node, report)
       update(report._tag === "Told" ? report.keys : [])
     }
-    if (lines === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
-    const writes = NodeWrites.make(lines, node, clock, {
+    if (connections === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
+    const writes = NodeWrites.make(connections, node, clock, {
       check: Effect.ignore(admin.nodeSize(node)),
       report,
       allConfirm: () => subscribers.allConfirm

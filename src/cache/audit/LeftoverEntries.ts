@@ -36,7 +36,8 @@ const limits = { lookup: 2000, loads: 10_000 }
 
 /**
  * Remembers a call's load under its keys, so that the end of a test can run it again. It will run with the call's
- * services, tenant and asynchronous context.
+ * services, tenant and asynchronous context. `subject` describes the call and its store. The remembered `check` reports
+ * the outdated entries after a test, and `confirm` gives the keys that are still right before the next.
  */
 export const remember = <A, E, R>(
   client: Audited.Audited,
@@ -71,8 +72,8 @@ export const remember = <A, E, R>(
 
 /**
  * Whether an entry is invalidated only through declared tables, so that no writer can forget to invalidate it. That is
- * not so if it has any other tag, if the program has written a key of its store, or if the store need not declare all
- * its tables.
+ * not so if it has any other tag, if the program has written a key of its store, or if the store has the audit option
+ * `tables: false`, and so need not declare all its tables.
  */
 const isInvalidatedByTables = <A, E, R>(
   { written }: Audited.Audited,

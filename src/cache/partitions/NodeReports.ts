@@ -67,9 +67,9 @@ export class NodeReports {
   readonly forwarding: Forwarding
   private readonly host: Host
   readonly #peers = new Map<string, Peer>()
-  /** The reports under which this client uses fallback nodes. */
+  /** By node, the report, made by any client, that this client relies on while it uses fallback nodes for that node. */
   readonly #adopted = new Map<string, Membership.Absence>()
-  /** The absent nodes whose reports another client has withdrawn. */
+  /** The nodes that this client cannot reach, although another client has reached them and withdrawn the report. */
   readonly #contested = new Set<string>()
   /** When the last exchange stopped waiting for answers. */
   #readUntil = -Infinity
@@ -81,15 +81,17 @@ export class NodeReports {
 
   /** Reads the nodes' records, acts on them, and stores what they lack. */
   readonly exchange: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
+    // If other clients cannot reach a node that this one has written to, their fallback nodes must hear of the writes.
+    // They are taken before the read, so that it finds every report that was made before them.
     const writes = this.forwarding.take()
     const reached = yield* this.#read()
     if (reached.size === 0 || (this.record === Membership.blank && this.host.absent().length === 0)) return
     yield* this.forwarding.send(writes, this.record, reached.keys())
     yield* this.#dropLapsedReports([...reached.values()])
-    const found = this.record.absences.flatMap(
+    const refuted = this.record.absences.flatMap(
       ({ node }) => (reached.has(node) && Membership.reportOf(this.record, node)) || []
     )
-    yield* Effect.forEach(found, (report) => this.#withdraw(report), { concurrency: "unbounded", discard: true })
+    yield* Effect.forEach(refuted, (report) => this.#withdraw(report), { concurrency: "unbounded", discard: true })
     for (const node of this.host.absent()) this.#adoptReport(node)
     yield* Effect.forEach(reached, ([node, peer]) => this.#write(node, peer), {
       concurrency: "unbounded",
@@ -170,7 +172,11 @@ export class NodeReports {
     return new Map([...this.#peers].filter(([, { answeredAt }]) => answeredAt >= startedAt || answeredAt > lateFrom))
   })
 
-  /** Lets go of the reports that no longer cover this client: those that are withdrawn, or that no node holds. */
+  /**
+   * Stops relying on a report if its node is back, if it was withdrawn, or if no reached node stores it. Each report
+   * and withdrawal raises a node's `round`, so an equal round means the same report. If the node is still unreachable,
+   * a lost report is made anew. A first withdrawal has the node pinged, and a second one shows a partition.
+   */
   #dropLapsedReports = Effect.fnUntraced(function* (this: NodeReports, reached: ReadonlyArray<Peer>) {
     const { absent, clock, nodes, onPartition } = this.host
     for (const node of this.#contested) if (!absent().includes(node)) this.#contested.delete(node)
@@ -204,12 +210,14 @@ export class NodeReports {
       const isUnused = (Membership.reportOf(this.record, node)?.since ?? Infinity) <= report.since
       const hasHints = takesHints && death === undefined && fences !== false
       const delivered = hasHints ? this.host.nodes.deliver(node, report.node) : Effect.undefined
+      // A node's hints are complete only if it has kept hints for at least as long as the report has stood.
       return [Effect.map(delivered, (keptFor) => isUnused || (keptFor !== undefined && keptFor >= age))]
     })
     this.repairing.add(report.node)
     const delivered = yield* Effect.all(deliveries, { concurrency: "unbounded" })
     this.repairing.delete(report.node)
-    // A client with another list may have left hints on a node that this one lacks.
+    // A client with another list of nodes may have left hints on a node that this client does not know. If any hint may
+    // be missing, the withdrawal tells all clients to distrust what was loaded on the reported node before now.
     const hasAllWrites = !delivered.includes(false) && (report.lists ?? []).every((list) => list === this.#listChecksum)
     this.#merge(Membership.withdrawal(report, hasAllWrites, this.#wallTime))
   })
@@ -219,6 +227,7 @@ export class NodeReports {
     this.#merge(Membership.report(this.record, node, this.#wallTime))
   }
 
+  /** Relies on the report on an unreachable node, making one if none stands, and adds this client's list to it. */
   #adoptReport(node: string): void {
     if (Membership.reportOf(this.record, node) === undefined) this.#report(node)
     const report = Membership.reportOf(this.record, node)

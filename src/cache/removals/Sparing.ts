@@ -5,11 +5,13 @@
  *
  * A **fence** is a server's token that any write of its key voids, so a put with a fence and a TTL of 0 is a
  * conditional removal. An entry is read under a fence, and removed under it unless it is spared. Nothing stays in the
- * entry's place, where a later `delete` would take it for a value. A `Fill` takes and uses fences.
+ * entry's place, where a later `delete` would take it for a value. A `Fill` holds the fences of some keys, and stores
+ * under them. A **wrapper** is a service that a user has written around the client.
  *
- * An **envelope** records when its value was put. Plain JSON does not even show whether it was loaded, so it needs a
- * **watch**: a fence which only a put or an add voids. So a key that was empty under a watch holds a loaded value or
- * none for as long as the watch holds.
+ * An **envelope** is an entry with metadata, such as when its value was put, or **written** as opposed to loaded. One
+ * key may hold an envelope for each version of a schema. Plain JSON does not even show whether it was loaded, so it
+ * needs a **watch**: a fence which only a put or an add voids. So a key that was empty under a watch holds a loaded
+ * value or none for as long as the watch holds.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -32,20 +34,20 @@ export interface Envelopes {
   readonly writtenIn: (json: Json) => Json | undefined
   /** When the last entry under a key expires, in milliseconds since 1970. */
   readonly expiryOf: (json: Json) => number
-  /** An entry that every reader takes for a miss. A service that a user has written may store it for a second. */
+  /** The value of a put with a TTL of 0. Readers take it for a miss, since a wrapper may store it for a second. */
   readonly nothing: Json
 }
 
 /** Which written value a removal leaves under a key or a tag. */
 export interface Spare {
   /**
-   * It was written after this time of `WriteClock`. That is 0 if the original removal has ended all earlier values, or
-   * {@link allWritten}.
+   * A value is spared if it was written after this time of `WriteClock`. The time is 0 if the original removal has
+   * already ended all earlier values. It may also be {@link allWritten}.
    */
   readonly since: number
   /** Without this, a key holds plain JSON, and only this client's own put is spared, unless there is a `fence`. */
   readonly envelopes: Envelopes | undefined
-  /** The key was empty under this fence of {@link watch}. */
+  /** A watch, taken by {@link watch} after the original removal. While it holds, nobody has put a value. */
   readonly fence?: Fence | undefined
 }
 
@@ -65,14 +67,17 @@ export const common = (one: Spare | undefined, other: Spare | undefined): Spare 
     ? undefined
     : { since: Math.max(one.since, other.since), envelopes: one.envelopes, fence: one.fence && other.fence }
 
-/** Whether a removal that spares `one` makes one that spares `other` needless. Not by a fence, which may be void. */
+/**
+ * Whether a removal that spares `one` ends all that a removal which spares `other` would. Never if `one` has a fence:
+ * that may be void, and then nothing is removed.
+ */
 export const covers = (one: Spare | undefined, other: Spare | undefined): boolean =>
   one === undefined || (other !== undefined && one.fence === undefined && one.since >= other.since)
 
 /** How often a key is read while others write it. Then it is removed, unless all written values are spared. */
 const attempts = 3
 
-/** With these options, a removal that a stand-in node passes on to the key's owner leaves a value that was put. */
+/** A node may take a removal for an unreachable one, and pass it on later. With these options, that spares a put. */
 const onlyLoadsOptions = { strict: true, purpose: "sparing" } as const
 
 type Results = Map<string, KeyResult<unknown>>
@@ -102,17 +107,19 @@ const removeOnce = Effect.fnUntraced(function* (
       mixed.add(key)
       due.push({ key, value: spared, ttl: ttlForServer(Math.max(end - now, hit.timeLeft ?? 0)) })
     } else if (Result.isFailure(read) || spared !== undefined) results.set(key, read)
+    // Without a fence, a wrapper would get a real `delete`, which could end a value that was put since the read.
     else if (hit === undefined && spare.since === allWritten && !fill.isFenced(key) && backend.wrapper !== undefined)
       results.set(key, read)
     else due.push({ key, value: spare.envelopes?.nothing, ttl: 0 })
   }
   const conditional = due.filter(({ key }) => fill.isFenced(key) || mixed.has(key))
   const holdsWrites = mixed.size > 0
-  // A retry must still end the written values from before its first attempt.
+  // A retry (`since` above 0) must also end the values that were put before its first attempt, not only loaded ones.
   const isRetry = conditional.some(({ key }) => (spares.get(key)?.since ?? Infinity) > 0)
   const options = isRetry ? { strict: true } : onlyLoadsOptions
   const stored = conditional.length === 0 ? [] : yield* fill.store(conditional, options, { holdsWrites })
-  // Without a fence, only `add` is conditional. A wrapper may count or forward removals, so it gets a real `delete`.
+  // An empty key may have a running load. Without a fence, an `add` with a TTL of 0 ends that, and fails if the key was
+  // written meanwhile. A wrapper may count or forward removals, so it gets a real `delete` instead.
   const empty = due.filter(({ key }) => notFound.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
   const added = empty.length === 0 ? [] : yield* backend.add(empty, { strict: true })
   const answers = new Map([
@@ -123,6 +130,9 @@ const removeOnce = Effect.fnUntraced(function* (
     )
   ])
   const [toReread, toDelete]: [Array<string>, Array<string>] = [[], []]
+  // A key is done if its write went through, or if it is mixed and was not refused. It is read again if it was written
+  // meanwhile: the fence was refused, the `add` found a value, or this process wrote it, so that the fill left it out.
+  // Any other key gets a plain `delete`.
   for (const { key } of due) {
     const answer = answers.get(key)
     const written = answer && Result.getOrUndefined(answer)
@@ -165,7 +175,10 @@ export const watch = Effect.fnUntraced(function* (backend: Backend, keys: Readon
   return fenced.filter((_, at) => isEmpty[at])
 })
 
-/** Removes the keys whose fences still hold, by a value that has expired when it is stored. */
+/**
+ * Removes the keys whose watches still hold, by a put with a TTL of 0. `announce` first tells the client's listeners of
+ * the write, and `Fill.resume` uses the given fences, where `Fill.run` would take new ones.
+ */
 const removeUnwritten = (backend: Backend, watched: ReadonlyArray<Fill.Target>) => {
   const [keys, entries] = [watched.map(({ key }) => key), watched.map(({ key }) => ({ key, value: null, ttl: 0 }))]
   return announce(backend.context, keys, undefined, () =>

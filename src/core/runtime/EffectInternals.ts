@@ -78,8 +78,8 @@ let batchRunnerSource: string | undefined
 const hookedDelays = new WeakSet<object>()
 
 /**
- * Whether a fiber waits out the delay of a batch. If so, the first `f` for it is called when the delay is over, before
- * the resolver runs. {@link showsBatches} must hold.
+ * Whether a fiber waits out the delay of a batch. If so, `f` is called when the delay is over, before the resolver
+ * runs, unless an earlier call has already set an `f` for that batch. {@link showsBatches} must hold.
  */
 export const afterDelayOfBatch = <F extends object>(fiber: F, f: (fiber: F) => void): boolean => {
   const step = lastStepOf(fiber)

@@ -29,14 +29,18 @@ export interface Settings {
   readonly targets: ReadonlyArray<Target>
   readonly watch: CatalogWatch
   readonly health: Health
+  /** Makes this process's reads of a table miss while committed records of that table are not applied. */
   readonly stuck: StuckRecords.StuckRecords
   /** If this is true, applied records are not deleted, so that they are applied again when the replicas have them. */
   readonly hasReplicas: boolean
   /** Tells the loop that drains the outbox that it has records to retry. */
   readonly requestRetry: Effect.Effect<unknown>
-  /** Runs after a write that has left no record. With `ignoredColumns`, it waits for earlier writers' records. */
+  /**
+   * Runs after a write that has left no record. With `ignoredColumns`, an update may leave none because an earlier one
+   * has written the same value, so this waits for the earlier writers' records.
+   */
   readonly withoutRecords: Effect.Effect<unknown>
-  /** The ordinary wait for the records of the transactions from this id on. */
+  /** Waits, as other writers do, until the records in the table are applied for the transactions from this id on. */
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
 }
 
@@ -137,7 +141,7 @@ export const start = Effect.fnUntraced(function* (
     return outage === undefined
   })
 
-  const onUnapplied = (xid: string, isCommitted: boolean, queues?: ReadonlyArray<string>) =>
+  const markStuck = (xid: string, isCommitted: boolean, queues?: ReadonlyArray<string>) =>
     isCommitted ? Effect.sync(() => stuck.add(StuckRecords.rangeOf([xid]), queues)) : Effect.void
 
   /** Applies an ended transaction's records. They stay in the table if its `COMMIT` failed, as it may yet commit. */
@@ -146,23 +150,26 @@ export const start = Effect.fnUntraced(function* (
     xid: string,
     isCommitted: boolean
   ) {
+    // The database is awake, so the periodic checks of the outbox's installation may run.
     yield* watch.used
     const hasMoved = watch.candidateSchemas.some((schema) => schema !== watch.current().schema && lists.get(schema))
     if (hasMoved) yield* watch.checkIfChanged
     const list = lists.get(watch.current().schema)
     if (!list) return isCommitted ? yield* withoutRecords : undefined
     if (list.startsWith(tooMany)) return yield* Outboxes.afterWrite(waitFrom(Number(xid)), isCommitted)
+    // Rules are applied in order, since values may be computed from those of earlier rules. After an outage, the rest
+    // run concurrently (`isInOrder` is false), and their records stay, to be applied again in order.
     yield* inOrder(yield* prepare(changesOf(list, targets)), ([change, applying], isInOrder) =>
       settle(change, applying, isInOrder && isCommitted && !hasReplicas).pipe(
         Effect.catchCause(giveUp),
-        Effect.tap((isDone) => (isDone ? Effect.void : onUnapplied(xid, isCommitted, [change.target.rule.name])))
+        Effect.tap((isDone) => (isDone ? Effect.void : markStuck(xid, isCommitted, [change.target.rule.name])))
       )
     )
   })
 
   const applyOwn: CommitListener["apply"] = (lists, xid, isCommitted) =>
     applyLists(lists, xid, isCommitted).pipe(
-      Effect.catchCause((cause) => Effect.andThen(giveUp(cause), onUnapplied(xid, isCommitted))),
+      Effect.catchCause((cause) => Effect.andThen(giveUp(cause), markStuck(xid, isCommitted))),
       Effect.asVoid
     )
   const stepFor = yield* listen(sql, { candidateSchemas: watch.candidateSchemas, apply: applyOwn })

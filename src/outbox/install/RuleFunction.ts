@@ -1,8 +1,8 @@
 /**
  * The SQL of the trigger function that writes change records: the changed rows' columns, from which `Outbox.layer`
- * works out the cache entries to invalidate. A rule names the table and those columns. Its source is a stored format,
- * and calls a record a `note`. It runs inside the user's write, so it catches its own errors, waits only briefly for a
- * lock, reads no shared table, and leaves `lastval()` alone.
+ * works out the cache entries to invalidate. A rule names the table and those columns. The function's source is a
+ * stored format, and calls a record a `note`. It runs inside the user's write, so it catches its own errors, waits only
+ * briefly for a lock, reads no shared table, and leaves `lastval()` alone.
  */
 
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
@@ -46,6 +46,7 @@ const formats =
 /** The types whose text depends on no setting. A function with only such columns saves the cost of `formats`. */
 const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpchar", "uuid", "bool"]
 
+/** The id of the transaction's first record. Later ones count down from it, as a sequence would change `lastval()`. */
 const firstId = Names.firstId("txid_current()")
 
 /**

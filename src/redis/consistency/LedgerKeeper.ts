@@ -177,7 +177,10 @@ export class LedgerKeeper implements Keeper {
     else master.get(key, onReply)
   }
 
-  /** Whether a master may lack removals that the ledger does not account for. */
+  /**
+   * Whether a master may lack removals that the ledger does not account for. A history `hasCompleteStart` unless it
+   * began with a snapshot or with a replica's data, and has a `parent` if it began with a promotion.
+   */
   #mayLackRemovals(master: Server, { history, seenAt }: Visit, copy: Ledger.Copy): boolean {
     if (history === undefined || history.isReplica) return false
     const before = this.#predecessors.get(master)

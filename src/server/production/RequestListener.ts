@@ -167,7 +167,8 @@ const receive = (
   { expected, earlyReply, reset }: Receiving,
   done: (problem: NodeReply | undefined) => void
 ): void => {
-  const { all } = body
+  // `memory` counts the bytes of all partly received requests. `body.take()` empties the body, and frees its share.
+  const { all: memory } = body
   let bytes = 0
   let problem = earlyReply
   request.on("data", (chunk: Buffer) => {
@@ -176,8 +177,8 @@ const receive = (
     // Once the reply is decided, the request's body is still read but not kept, so that the connection can be reused.
     if (problem !== undefined) return
     body.add(chunk, expected)
-    if (all.bytes <= all.limit || body.length <= maxHeadLength) return
-    all.refused++
+    if (memory.bytes <= memory.limit || body.length <= maxHeadLength) return
+    memory.refused++
     problem = noRoom
     body.take()
   })

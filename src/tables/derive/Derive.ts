@@ -220,6 +220,7 @@ const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): De
         for (const some of Scans.rowsOf(scan, valuesOf, Causes.ofRefusal)) rows.push(some)
     }
     narrowings.push(scans)
+    // These are the listed tables that it may read without a scan in the plan, as inside a function.
     for (const some of plan.hidden) rows.push(some)
     if (isLookedUp) lookups.push(KeyLookup.of(requests, scans, known, statement, plan.columns))
   }

@@ -1,8 +1,12 @@
 /**
  * Wraps a `Pool` or a `Client` of node-postgres in a proxy, the **hook**. It records the statements of loads
  * (computations of cached values), and holds back a commit's result until the outbox has invalidated the cache (see
- * `HookedConnection.ts`). `Outbox.layer` or `PgCache.layer` ("a layer") may also lease its connections, for its own
- * queries.
+ * `HookedConnection.ts`).
+ *
+ * `Outbox.layer` or `PgCache.layer` ("a layer") gets connections for its own queries from the driver's **lender**. If
+ * writers hold all connections while their commits wait for those queries, none is left. So the lender then borrows a
+ * waiting writer's connection, whose own statements queue during that **loan**. `usage.isWrapped` is true once the
+ * application has asked for the proxy, and so uses the driver too. `onLayer` is called when a layer starts on it.
  */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
@@ -95,11 +99,13 @@ const listeningTo = (client: Client) => {
 
 /**
  * Wraps a client for the pool's `query`, which fails at the client's first `error` event, even during the wait of a
- * committed write. So that listener is replaced: a statement that is still running fails by itself.
+ * committed write for the outbox. So the pool's listener is replaced by one that ignores errors. A statement that is
+ * still running fails without it.
  */
 const forQuery = (client: PoolClient): PoolClient =>
   Facade.make(client, { once: () => client.on("error", ignore), removeListener: () => client.off("error", ignore) })
 
+/** Hooks a single client. The application holds its connection for ever, so a layer can only borrow it. */
 export const ofClient = (client: Client, usage: Usage): Hooked => {
   const lender = new Lender()
   const writer: Writer = { driver: client, address: () => addressOf(client) }
@@ -114,7 +120,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
       Query.isCallback(callback)
         ? client.connect((...parts: Array<unknown>) => callback(...parts.map(toProxy)))
         : client.connect()?.then(toProxy),
-    // It must not overtake the statements that are queued during a loan.
+    // `end` must not overtake the statements that are queued during a loan.
     end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
   })
   WrappedClients.add(proxy, connection)
@@ -154,8 +160,12 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       })
   })
 
+  /** Tracks each connection's session changes, such as a `SET` or a transaction left open, which stop caching. */
   const sessions = new PgSessions(writer)
-  /** Hooks a client, and gives the function to call at each of its checkouts. */
+  /**
+   * Hooks a client's `query` in place. It gives the function to call at each checkout, and `isOn`, which says whether
+   * the last checkout was through the proxy. Otherwise the client's statements pass untouched.
+   */
   const hook = (client: PoolClient) => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
@@ -178,9 +188,11 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       begin()
       hookedRelease = client.release = shortLived((...parts: Array<unknown>) => {
         if (releasedBy === undefined) return releaseBy("user", parts)
+        // A user's second release throws, as without the hook, unless the connection is on loan.
         return releasedBy === "user" && !connection.isLent ? Reflect.apply(current, client, parts) : undefined
       })
-      // pg destroys a client that is released with `true`. A full pool can then open a connection for the outbox.
+      // If a borrowed connection proves to be gone, it is released with `true`, which makes pg destroy it. A full pool
+      // can then open a connection for the outbox.
       discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))
     }
     return { onCheckout, isOn }
@@ -200,6 +212,8 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   pool.prependListener?.("release", (error, client) => void (error || sessions.onRelease(client)))
   pool.prependListener?.("remove", (client) => sessions.onRemove(client))
   const connect = (callback?: Query.Callback) => {
+    // The caller's async context gets a flag, by which the cache knows the code that runs in this connection's
+    // transaction. Its loads are marked as waiting for the driver, since an unexplained wait keeps a load uncached.
     const [checkedOutBy, endWait] = [flagHolder(), Waits.startDriverWait(Callers.recordings())]
     const checkOut = (client: PoolClient): PoolClient => {
       endWait()
@@ -222,7 +236,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   const direct = Query.hook(pool, ofPool(writer, activity), "pool", () => lastClient)
   /**
    * Runs the pool's `query` with a `connect` that the application has put on the proxy, as to set a tenant. That may
-   * give any client, so the statement waits here unless its client has a hook.
+   * give any client, so a write waits for the outbox here, unless its client has a hook that has done so.
    */
   const throughConnect = (parts: Array<unknown>) => {
     let hasWaited = false
@@ -232,8 +246,8 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
         use(error, client && forQuery(client), done)
       })
     const query = pool.query.bind(Object.create(proxy, { connect: { value: connectForQuery } }))
-    const once = ofPool(writer, activity, () => hasWaited)
-    return Query.hook({ query }, once, "pool", () => lastClient)(...parts)
+    const sender = ofPool(writer, activity, () => hasWaited)
+    return Query.hook({ query }, sender, "pool", () => lastClient)(...parts)
   }
   const members: Facade.Members = {
     connect,
