@@ -32,7 +32,8 @@ const isAmbiguousUnion = SchemaNodes.memoized((ast) => {
   if (SchemaNodes.accepts(ast, undefined) && SchemaNodes.accepts(ast, null)) return true
   const literals = all.map(SchemaNodes.shape).flatMap((shape) => (shape._tag === "Literal" ? [shape.literal] : []))
   const others = all.filter((member) => SchemaNodes.shape(member)._tag !== "Literal")
-  // A bigint, a date and the like are stored as texts, which may equal a literal.
+  // A bigint is stored as a text, and so may be a type without described parts (`isWhole`), such as a date. Such a text
+  // may equal a literal.
   const texts = [literals.some(Predicate.isString), literals.some(Predicate.isBigInt), others.some(SchemaNodes.isWhole)]
   if (texts.filter(Boolean).length > 1) return true
   if (others.length < 2) return false
@@ -98,8 +99,9 @@ const lossyFields = SchemaNodes.memoized((ast) => {
 })
 
 /**
- * The path of the first part of `value` that has changed in `copy`, which its JSON was decoded to. A schema that
- * `runsEffects` may decode a text or a number for its reader, so only a union is blamed if one becomes another.
+ * The path of the first part of `value` that has changed in `copy`, which its JSON was decoded to. `runsEffects` says
+ * that decoding has run effects, and so may give each caller another text or number. A primitive that becomes another
+ * of the same type then counts as changed only inside an ambiguous union.
  */
 export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffects: boolean): Path | undefined => {
   // This follows all members of a union at once, because trying one after the other takes exponential time in a
@@ -153,13 +155,16 @@ export const find = (ast: SchemaAST.AST, value: unknown, copy: unknown, runsEffe
   ): Path | undefined => {
     const accepted = (part: unknown) => members.filter((member) => SchemaNodes.accepts(member, part))
     if (!ValueKinds.isObject(value) || !ValueKinds.isObject(copy)) {
-      // A lost part that does not fit belongs to no member which could have been meant. `Void` keeps nothing.
+      // A part that the copy lacks is a loss only if a member accepts its value. Otherwise its type comes from a member
+      // of an enclosing union that cannot have been meant. `Void` accepts any value, but is not meant to keep it.
       if (copy === undefined) return accepted(value).some(({ _tag }) => _tag !== "Void") ? [] : undefined
       return runsEffects && lossKind !== "union" && typeof value === typeof copy ? undefined : []
     }
     const isOnly = members.length === 1
+    // A type that does not describe its parts, such as `Unknown`, projects nothing away, so any difference counts.
     if (members.some((member) => SchemaNodes.isWhole(member) && (isOnly || SchemaNodes.accepts(member, value))))
       return Difference.findExactly(value, copy)
+    // Another class is a change only if it makes the copy belong to other members of the union.
     if (!isOnly && Object.getPrototypeOf(value) !== Object.getPrototypeOf(copy)) {
       if (new Set(accepted(value)).symmetricDifference(new Set(accepted(copy))).size > 0) return []
     }
@@ -194,8 +199,11 @@ const partsOf = (members: Types, value: object) => {
     if (shape._tag === "List" && Array.isArray(value)) {
       for (const [at, item] of value.entries()) add(at, item, SchemaNodes.typeOfItem(shape, at, value.length))
     }
+    // A container, such as an `Option` or a `Map`, has its values numbered. `map` gives undefined for another type.
     let count = 0
     if (shape._tag === "Declared" && shape.map(value, (type, part) => add(count++, part, type)) === undefined) continue
+    // In a union, a struct is skipped if the object lacks one of its fields or has a wrong primitive there
+    // (`distance`).
     if (count > 0 || struct === undefined || (members.length > 1 && SchemaNodes.distance(struct, value) > 0)) continue
     for (const [name, type] of SchemaNodes.properties(struct, value)) add(name, Reflect.get(value, name), type)
   }

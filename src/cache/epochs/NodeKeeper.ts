@@ -54,10 +54,12 @@ const sampleOf = (nodes: ReadonlyArray<string>) => {
   return Array.from({ length: size }, (_, at) => nodes[Math.floor((at * nodes.length) / size)] ?? "")
 }
 
+/** The latest epoch of a scope. A scope that the ledger does not list has the epoch of the scope for all keys. */
 const epochOf = (ledger: Ledger.Ledger, scope: string) => ledger.get(scope) ?? ledger.get(Ledger.everything) ?? 0
 
 class NodeKeeper implements Keeper {
   readonly faultEpochs: FaultEpochs
+  /** True if work may end with its request, as on Cloudflare Workers. No sync is scheduled for later then. */
   readonly isolatesCallers: boolean
   readonly #context: ClientContext
   readonly #nodes: Nodes
@@ -93,6 +95,7 @@ class NodeKeeper implements Keeper {
     nodes.state.onChange(() => this.#onNodesChanged())
     nodes.names.listeners.add((node) => this.#onNameFault(node))
     for (const node of nodes.names.shared) this.#onNameFault(node)
+    // Volatile keys are the package's own bookkeeping, such as locks and the ledger. Writing them makes no holder.
     context.writeListeners.push({
       beforeWrite: (keys) => void (keys.every(ReservedKeys.isVolatile) || this.#onWrite()),
       beforeFlush: () => {
@@ -111,11 +114,15 @@ class NodeKeeper implements Keeper {
     return Placement.nodesOf(this.#own).length > 1 ? maxAges.ring : maxAges.single
   }
 
+  /** Whether a key is in a scope: for a placement, whether that puts the key on another node than this client does. */
   covers(scope: string, key: string): boolean {
     if (!Placement.is(scope)) return true
     return this.#own !== none && scope !== this.#own && this.#ownerIn(scope, key) !== this.#ownerIn(this.#own, key)
   }
 
+  /**
+   * Calls `onRead` once the nodes' copies are merged, so that reads may go on. The nodes are updated in the background.
+   */
   sync(onRead: () => void): void {
     this.#skipsSyncs &&= !this.#lacksHints && !this.faultEpochs.hasReportedFaults && this.faultEpochs.latest === 0
     if (this.#skipsSyncs || this.#context.tasks.isClosed) onRead()
@@ -135,7 +142,10 @@ class NodeKeeper implements Keeper {
     return Ring.owner(ring, key)
   }
 
-  /** Updates the placements, and reports the faults that their change implies. */
+  /**
+   * Updates the placements after a change of the nodes. `reportFault` has the next sync begin an epoch for a scope, and
+   * `expire` only makes reads wait for a new sync, which finds out whether anybody has written by another placement.
+   */
   #onNodesChanged(): void {
     const { failover, state } = this.#nodes
     const { nodes, ring } = state.current
@@ -154,13 +164,15 @@ class NodeKeeper implements Keeper {
     if (this.#own !== none && before !== none && this.#own !== before) {
       // A write that is on its way may take the new placement.
       if (this.#clock.currentTimeMillisUnsafe() < this.#wroteAt + this.#context.deadline) this.#written.add(this.#own)
-      // Processes that do not keep the ledger may have written by the former list too.
+      // A new list of nodes is a fault even if the former placement is not the holder, since processes that do not keep
+      // the ledger may have written by it.
       if (this.#listed !== listedBefore)
         for (const scope of this.#missedBy(before, [])) this.faultEpochs.reportFault(scope)
       else this.faultEpochs.expire()
     } else if (this.#lacksHints && !lackedHints) this.faultEpochs.expire()
     if (!this.#lacksHints) return
-    // A Go server of version 1 starts from a snapshot, which may be an hour old.
+    // A Go server of version 1 starts from a snapshot, which may be an hour old. The scope for the keys of one node is
+    // the placement without that node, since exactly those keys are elsewhere in it.
     for (const { death, dialect, node } of states) {
       const hasRestarted = death === undefined && isDown(statesBefore.find((one) => one.node === node))
       if (hasRestarted && dialect === "v1") this.faultEpochs.reportFault(Placement.without(this.#own, [node]))
@@ -168,8 +180,9 @@ class NodeKeeper implements Keeper {
   }
 
   /**
-   * The scopes that writes by another placement have missed. A node that has left the list takes its hints with it, so
-   * the keys of the nodes that are dead or have `failed` then count too.
+   * The scopes that need an epoch because clients have written by another placement. A node that has left the list
+   * takes along the hints that it kept for others, so the keys of the nodes that are dead or have `failed` then count
+   * too.
    */
   #missedBy(placement: string, failed: ReadonlyArray<string>): ReadonlyArray<string> {
     const listed = Placement.nodesOf(this.#listed)
@@ -239,16 +252,19 @@ class NodeKeeper implements Keeper {
     const own = this.#own
     const copies = [...answers.values()].filter((copy) => copy !== undefined)
     for (const { ledger } of copies) faultEpochs.merge(ledger)
-    // A process that only loads stores the first copy too, or a client of just one of its nodes would name no holder.
+    // If no node has a copy yet, even a process that has only loaded becomes the holder. Otherwise a client that lists
+    // just one of these nodes would find no copy there, and so would never record that it has written.
     if (copies.length === 0 && !this.#isSingleNode(own)) this.#written.add(own)
-    // A copy that has missed its holder's epoch is outdated, as on a node that refuses writes.
+    // A copy's holder is ignored if the merged ledger has a later epoch for it than that copy. The copy is then
+    // outdated, as on a node that refuses writes, and its holder's epoch has already begun.
     const holders = copies.flatMap(({ holder, ledger }) =>
       Placement.is(holder) && epochOf(ledger, holder) === epochOf(faultEpochs.ledger, holder) ? holder : []
     )
     const writers =
       own === none ? [] : [...holders.map((one) => (this.#isSingleNode(one) ? own : one)), ...this.#written]
-    const others = new Set(writers.filter((placement) => placement !== own))
-    faultEpochs.settle(...[...others].flatMap((placement) => this.#missedBy(placement, failed)))
+    const otherPlacements = new Set(writers.filter((placement) => placement !== own))
+    // This begins an epoch for each other placement by which somebody has written, and for all reported faults.
+    faultEpochs.settle(...[...otherPlacements].flatMap((placement) => this.#missedBy(placement, failed)))
     this.#written.clear()
     this.#holder = writers.includes(own) ? own : none
     const next = { ledger: faultEpochs.ledger, holder: this.#holder }

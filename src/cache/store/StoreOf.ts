@@ -74,9 +74,10 @@ export type Invalidating<Self = never> = <A, E, R>(write: Effect.Effect<A, E, R>
 
 /**
  * The values of one schema in the cache. `E` is the error type of decoding, `R` the requirements of the schema, and `G`
- * the errors that the store's options add to `getOrElse`. `K` is the type of its keys, and `KE` the error for an
- * invalid key, which reports the key with the store's prefix. `OE` is the error of a `get` in an outage. `Self` is
- * `GhostDB`, or `never` if the store is {@link StoreOf.bound}.
+ * the errors that the store's options add to `getOrElse`. `X` is its option `expiry`, and `W` says whether writes take
+ * only instances of a class. `K` is the type of its keys, and `KE` the error for an invalid key, which reports the key
+ * with the store's prefix. `OE` is the error of a `get` in an outage. `Self` is `GhostDB`, or `never` if the store is
+ * {@link StoreOf.bound}.
  *
  * @category models
  * @since 0.1.0
@@ -175,8 +176,8 @@ export interface StoreOf<
    * - A read of the key inside the write loads it again, unless its value was put.
    * - An outage of the cache is no error. The removal is logged, and retried in the background.
    * - A client that closes stops a fiber that begins a write.
-   * - Several `invalidating` calls in one pipeline remove their keys in order. In a tracked transaction, the removals
-   *   wait for its end.
+   * - Several `invalidating` calls in one pipeline remove their keys in order. In a transaction that is tracked by
+   *   the `Transactions` module, the removals wait for its end.
    *
    * @example
    * import { Effect, Schema } from "effect"

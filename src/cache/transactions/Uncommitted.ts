@@ -51,7 +51,11 @@ const committed = perProcess("Uncommitted/committed", () => new Lru<string, true
 /** The flags that wait only for drivers' transactions. Code after such a commit may run before it is recorded. */
 const awaited = perProcess("Uncommitted/awaited", () => new Map<string, ReadonlyArray<DriverTransactions.Open>>())
 
-/** The drivers' transactions that the caller may be in. If it is unknown whose code is in `driver`, all such count. */
+/**
+ * The drivers' transactions that the caller may be in. With `isOfAll`, nothing tells a transaction's code from other
+ * code, so any caller may be inside. Unless this caller surely is (`hasCaller`), each open transaction of that kind
+ * counts.
+ */
 const candidatesOf = (driver: Around["driver"]): ReadonlyArray<DriverTransactions.Open> => {
   if (driver === undefined) return []
   if (!driver.isOfAll || driver.hasCaller) return [driver]

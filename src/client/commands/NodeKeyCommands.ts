@@ -77,17 +77,22 @@ export const commands = (
 
   const write = <A>(env: Environment, command: ManyCommand<A>, options: WriteOptions | undefined): Results<A> => {
     const isLoaded = command.operation === "put" && options?.fill === "load"
-    // The repeat of a loaded value changes nothing that its fence does not refuse, and a write to memory is never
-    // repeated or late. Neither needs an idempotency key, unless a gateway passes on that of its client.
+    // An idempotency key keeps a retried or late write from being applied twice. A loaded value needs none, since its
+    // fence refuses it after any other write. Nor does a write to memory, which is never repeated or late. But a
+    // gateway passes on the idempotency key of its client.
     if ((isLoaded || env.isMemory) && options?.idempotencyKey === undefined) return run(env, command)
     const idempotent = (env: Environment) =>
       withIdempotencyKeys(env, command, options?.idempotencyKey, (own) => run(env, own))
-    // Only a write that replaces a value must later be reported to the key's node (its owner), if that is unreachable.
-    // An `add`, or the storing of a loaded value, does not make the owner's entry outdated.
+    // If the key's node is unreachable, `leavingHints` has the next node record that the key's value there is outdated.
+    // An `add`, or the storing of a loaded value, outdates nothing, and so needs no such hint.
     return isLoaded || command.operation === "add" ? idempotent(env) : leavingHints(env, command.keys, idempotent)
   }
 
-  /** Flags a fence so that its write voids other loads' fences. Only a node takes a `purpose`, and not a gateway. */
+  /**
+   * Flags a fence so that its write voids other loads' fences. A `purpose` says whether the write stores a user's value
+   * or removes a loaded one, so that a node can compare it with the writes that another took in an outage. A gateway
+   * takes none.
+   */
   const flaggedAsWrite = (key: string, fence: Fence.Fence, purpose: Fence.Purpose | undefined) => {
     if (purpose === undefined) return Fence.forWrite(fence)
     const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
@@ -116,7 +121,10 @@ export const commands = (
       return write(envOf(options), command, options)
     })
 
-  /** {@link send}, but with `keepsVersions`, entries without a fence get one that only carries that flag. */
+  /**
+   * {@link send}, for all puts and adds. `keepsVersions` asks the node not to remove the keys' versions. That flag
+   * travels in a fence, so entries without a fence get one that carries nothing else.
+   */
   const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) => {
     if (options?.keepsVersions !== true || entries.some(({ fence }) => fence !== undefined))
       return send(operation, entries, options)
@@ -180,6 +188,7 @@ export const commands = (
       ),
     fences: (keys, isExact, options) => fences(envOf(options), forkWrite)(keys, isExact, options),
     release: release(env, forkWrite),
+    // Whether each key is still unwritten since its fence was taken. A `get` that carries the fence asks only that.
     holds: (fenced, options) =>
       Effect.map(
         run<Read>(onLeader(envOf(options)), {
@@ -201,12 +210,14 @@ export const commands = (
     const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
     return typeof to === "string" || to.fences !== true
   }
+  // A node without fences also leaves a written key's version in place, so one test answers both questions.
   return { ...all, leavesVersion: mayLackFences, mayLackFences }
 }
 
 /**
  * Gets the fences of keys, asking each node for all its keys together. A key whose node does not answer gets
- * `Fence.broken`, which no write passes. With `isWatch`, only a `put` or an `add` without a fence voids a fence.
+ * `Fence.broken`, which no write passes. With `isWatch`, only a `put` or an `add` without a fence voids a fence. With
+ * `isExact`, entries carry their own expiry, so the server may keep an old entry until the load is over.
  */
 const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
   const { cluster, settings } = env

@@ -1,10 +1,9 @@
 /**
- * Works out from the query plans of a load's SQL statements which rows it has read (a derivation), and adds them to
- * those that it has declared with `Outbox.reads`. So a forgotten table or a wrong `where` leaves no old value in the
- * cache. A load that cannot be observed or planned depends only on what it has declared, and one that declares no table
- * is left to its other invalidations. A load is not stored if it got an answer from a `RequestResolver`'s batch whose
- * statements it could not observe. An audit, which checks loads for undeclared reads, gets the findings too. A load is
- * a run of a store's function.
+ * A **load** is a run of a store's function. This file works out from the query plans of its SQL statements which rows
+ * it has read (a **derivation**), and adds them to those that it has declared with `Outbox.reads`. So a forgotten table
+ * or a wrong `where` leaves no old value in the cache. A load that cannot be observed or planned depends only on what
+ * it has declared, and one that declares no table is left to its other invalidations. An audit, which checks loads for
+ * undeclared reads, gets the findings too.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -32,6 +31,7 @@ const outboxesOf = perOwner<ClientContext, Set<() => Derive.Finish>>("Outbox/der
 /** A derivation that is refused for one of these reasons still knows which tables were read. */
 const refusalsWithKnownTables = ["unlisted", "changed", "writes", "locks"]
 
+/** What an audit is told of a derivation. `doubt` says why the statements may have read further tables. */
 const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): DerivedRows.Found => ({
   tables: [...new Set(rows.map(({ table }) => table))],
   unlisted: unlisted.filter((name) => !/^(?:pg_catalog|information_schema)\./.test(name)),
@@ -45,6 +45,7 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
   Effect.suspend(() => {
     const { context } = load.backend
     const isAudited = Audited.auditedOf(context) !== undefined
+    // Rows are recorded as tags, so deriving them is useless if the store's entries have no room for tags.
     if (!isAudited && !(addsRows && load.holder.holdsTags)) return effect
     const [recording, finishers] = [new Recording([]), Array.from(outboxesOf(context), (begin) => begin())]
     return Effect.flatMap(Effect.exit(Observe.statements(load, recording, effect)), (exit) => {
@@ -58,8 +59,11 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
         all === undefined ? Effect.forEach(finishers, (finish) => finish(statements, covered)) : Effect.succeed(all)
       )
       const ask = Effect.map(derived, (all) => all.map(foundOf))
+      // The audit calls `ask` if it wants the derivation, which reuses the one below if that has run.
       if (isAudited)
         DerivedRows.seen.set(load, { declared, hasStatements: statements.length > 0, isInTransaction, ask })
+      // A `RequestResolver`'s batch has answered the load, and may have run with another caller's services. The rows
+      // behind that answer are unknown, so the value is neither stored nor shared (`isUnguarded`).
       if (addsRows && declared.length > 0 && recording.hasForeignAnswer) load.isUnguarded = true
       const isInterrupted = Exit.hasInterrupts(exit)
       if (!addsRows || declared.length === 0 || statements.length === 0 || isInTransaction || isInterrupted) return exit
@@ -105,21 +109,27 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     queueTime: 100,
     looksUpEachLoad: true
   })
+  // This tells the transactions of drivers in `Outbox.driver` which tables their statements may write.
   yield* deriver.followWrites
   let hasCatalog = false
   const refresh = () => {
     refreshedAt = RealTime.now()
     recorded = columns()
     const now = JSON.stringify(Array.from(recorded, ([table, names]) => [table, ...names]))
+    // If the triggers record other columns than before, the statements on those tables are planned again.
     if (now !== columnsText) deriver.checkPlans()
     columnsText = now
     const done = Effect.map(deriver.refresh, () => {
       hasCatalog = true
+      // This only empties the deriver's list of changed definitions, which nothing here needs.
       deriver.takeOutdated()
     })
     return AsyncContext.outside(() => run(Effect.ignore(done)))
   }
   let last: ReturnType<typeof refresh> | undefined
+  /**
+   * Is called when a load begins. It gives the function that derives the load's rows from its statements at the end.
+   */
   const begin = (): Derive.Finish => {
     const finish = deriver.begin()
     return (statements, covered) => {
@@ -138,6 +148,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   yield* Effect.acquireRelease(
     Effect.sync(() => {
       all.add(begin)
+      // From now on, the statements of a resolver's batch count for every load that the batch answers.
       SharedBatches.follow()
       DerivedRows.observers.set(cache, observer)
     }),

@@ -73,7 +73,10 @@ export class Follower {
     this.#drops = new Drops(declarations, memory, meter)
   }
 
-  /** Sends a confirmation and applies its answer. A failure changes nothing, so the next one covers the gap. */
+  /**
+   * Sends a confirmation and applies its answer. A failure changes nothing, so the next one covers the gap. If the
+   * check of all definitions is due, it first reads their marker, and reads the definitions only if that is new.
+   */
   advance(sequenceNumber: number): Session.Query<Answer> {
     const [sentAt, { catalog, deriver }] = [RealTime.now(), this]
     if (sentAt - this.#checkedAt < this.checkInterval) return this.#advance(sequenceNumber, sentAt, false)
@@ -81,10 +84,13 @@ export class Follower {
     if (catalog === undefined || version === undefined || !this.mayWatch || this.#checkedAt === -Infinity)
       return this.#advance(sequenceNumber, sentAt, true)
     return Effect.flatMap(this.queries.markerOfAll(), (marker) => {
-      // A definition may return to an earlier state, so a marker is trusted only together with the deriver's version.
+      // `catalog` remembers (trusts) the markers under which a full check has found nothing changed. A definition may
+      // return to an earlier state, so this marker counts only together with the version of the catalog that the
+      // deriver has read.
       const checked = `${version} ${marker}`
       if (catalog.trusts(checked)) {
         this.#checkedAt = sentAt
+        // The deriver's catalog is still current, so it need not read that again.
         deriver.renew(sentAt)
         return this.#advance(sequenceNumber, sentAt, false)
       }
@@ -100,8 +106,9 @@ export class Follower {
     return Effect.matchEffect(this.#ask(checksAll), {
       onSuccess: (answer) => this.#finish(answer, sequenceNumber, sentAt, checksAll),
       onFailure: (error) => {
-        // The next attempt skips `markerOfAll`: its function may be gone, and an answer to it would make the session
-        // drop the server's timeout.
+        // The next attempt skips `markerOfAll`, since the SQL function that it calls may be gone. Also, after a query
+        // without an answer, the session sets a timeout on the server until a query is answered. `markerOfAll` may
+        // succeed while the log is locked, and the confirmation after it would then wait without that timeout.
         this.#checkedAt = -Infinity
         if (!mayBeCausedByRecord(error)) return Effect.fail(error)
         // Such a record would fail each later confirmation too. So this asks for no records, which drops all entries.
@@ -112,6 +119,7 @@ export class Follower {
     })
   }
 
+  /** Sends the cheapest confirmation that will do. `members` are the tables that the DDL marker covers. */
   #ask(checksAll: boolean): Session.Query<Answer | Inspected> {
     const [{ catalog, queries }, lastSnapshot] = [this, this.position?.snapshot.text]
     if (catalog === undefined || lastSnapshot === undefined) return queries.inspect(lastSnapshot)
@@ -121,6 +129,7 @@ export class Follower {
       if (answer !== undefined && !catalog.hasSameEpoch(answer)) return queries.inspect(lastSnapshot)
       // A new marker may be younger than its answer's snapshot, so the versions need a query of their own.
       if (!catalog.trusts(marker)) return this.#compare(catalog, lastSnapshot, marker)
+      // Without an answer, nothing has been committed since the last snapshot. `notes` are the change records.
       return Effect.succeed(answer ?? { epoch, snapshot: lastSnapshot, notes: [], due: false })
     })
   }
@@ -134,6 +143,7 @@ export class Follower {
     })
   }
 
+  /** Applies an answer. After a full check or an inspection, the deriver first reads the definitions again. */
   #finish(
     answer: Answer | Inspected,
     sequenceNumber: number,
@@ -160,11 +170,13 @@ export class Follower {
     if ("mayWatch" in answer) this.mayWatch = answer.mayWatch
     if (isInspection(answer)) {
       this.catalog = new Catalog(this.declarations, answer)
+      // In the same epoch, only the statements on changed tables are planned again. Otherwise all statements are.
       if (before?.hasSameEpoch(answer)) this.deriver.checkPlans()
       else this.deriver.forgetPlans()
     }
     const changed = this.#tagsOf(answer.notes ?? [])
     for (const [tag, { rows, xids }] of changed) this.memory.expire(tag, xids, position, rows)
+    // Entries also have tags for the definitions, such as views and functions, that their statements use.
     const outdated = this.deriver.takeOutdated()
     const isRedefined = outdated.some((tag) => this.memory.has(tag))
     for (const tag of outdated) this.memory.expire(tag, [], position)
@@ -179,12 +191,16 @@ export class Follower {
   epochOf(tags: ReadonlyArray<string>, catalog = this.catalog): string | undefined {
     const isCurrent = tags.every((tag) => !isDefinition(tag) || this.deriver.isCurrent(tag))
     const epoch = isCurrent ? catalog?.epochOf(tags.filter((tag) => !isDefinition(tag))) : undefined
-    // A tag's condition limits which changes expire it. A process that knows no conditions would hear of no change of
-    // such a tag, so it must not accept the entry.
+    // A tag may have a condition, such as the columns that its query has read, so that only some changes of its rows
+    // expire it. A process that knows no conditions would hear of no change of such a tag, so it must not accept the
+    // entry.
     return epoch !== undefined && tags.some((tag) => plainOf(tag) !== tag) ? `${epoch} conditions` : epoch
   }
 
-  /** The plain tags that some change records expire. Those of other declarations concern no entry here. */
+  /**
+   * The tags, without conditions, that some change records expire. Records of tables that only other layers declare
+   * concern no entry here. A row's `kept` has the columns that its update has certainly not changed.
+   */
   #tagsOf(records: ReadonlyArray<ChangeRecord>): ReadonlyMap<string, Changed> {
     const changed = new Map<string, Changed>()
     for (const [rule, xid, data] of records) {

@@ -4,8 +4,11 @@
  *
  * A **flight** is such a shared load. It runs in a fiber of its own, with the context of its first caller, its
  * **leader**. Each other caller **joins** the flights that may serve it. Whenever a flight ends, all callers of the key
- * wake up, and each takes a result, looks into memory again, or goes on waiting. `LoadTiming.ts` has the times. These
- * are the races:
+ * wake up, and each takes a result, looks into memory again, or goes on waiting. `LoadTiming.ts` has the times.
+ *
+ * A **confirmation** is a query for new changes. Calls and confirmations are numbered by one counter, and `since` is a
+ * call's number. A call is **confirmed** once a later confirmation has been applied. It may take a result that relies
+ * on a later confirmation, or whose tags were unchanged as of its own. These are the races:
  *
  * - **The leader leaves.** A leads, B joins, and A times out. If B has each service that the load has read, those are
  *   still open, and the load goes on for B. Otherwise it could fail on a closed service, or return a fallback. So it is
@@ -17,9 +20,8 @@
  *   alone, since it runs no more of A's code. B comes later, waits for its end, and then looks into memory.
  * - **The result cannot be cached**, as when the load writes. Each caller then runs its own, and later ones do not
  *   wait in the first place.
- * - **A write overtakes the load.** A leads, B joins, a write commits, and C's confirmation (its query for new
- *   changes) brings that. A and B began before that, and take the result. C cannot, so it begins a second load beside
- *   the first, which D shares.
+ * - **A write overtakes the load.** A leads, B joins, a write commits, and C's confirmation reports it. A and B began
+ *   before that, and take the result. C cannot, so it begins a second load beside the first, which D shares.
  * - **The load hangs.** A leads, and B and C join. When the flight is overdue, B begins a second, which C joins too.
  *   Both take whichever result comes first, since the first load may just be slow. If both have a pool that D lacks,
  *   they may be waiting for the connection that D holds. So D begins a third, and that pool is then not common to all.
@@ -66,6 +68,7 @@ interface KeyState {
 /** What the others know of a caller. */
 interface Waiter {
   readonly call: { readonly since: number; readonly context: Context.Context<never>; hasOwner(): boolean }
+  /** Its services, and its values in `AsyncLocalStorage` (its "stores"), which a load that it leads borrows. */
   readonly resources: CallerResources
   /** The flights that it waits for, each with the tags that were unchanged when it joined. */
   readonly joined: ReadonlyMap<Flight, Tags>
@@ -132,7 +135,10 @@ export class Caller<A, E, R> implements Waiter {
   #reason: MissReason
   /** How many of the flights that it has joined have failed. */
   #failures = 0
-  /** True if it could not take a refused result or a second failure. It then waits for no further flight. */
+  /**
+   * True if a flight's result was only for its leader, or if this caller could not take a second failure. It then waits
+   * for no further flight.
+   */
   #hasWaitedInVain = false
   /** The key's `endCount` when this caller last looked at the flights that it has joined. */
   #seenEndCount: number
@@ -163,6 +169,8 @@ export class Caller<A, E, R> implements Waiter {
   decide(): Effect.Effect<A, E, R> {
     const { call, joined } = this
     const { expectedTags, running } = this.#key
+    // It also loads at once if it is a known miss that awaits no confirmation, or if the query's results have
+    // repeatedly been unfit for sharing.
     if (running.length === 0 || call.skipsConfirmation || this.#hasWaitedInVain || !admissionOf(call).isShareable)
       return this.#lead()
     const [now, frame, deadline] = [
@@ -174,9 +182,12 @@ export class Caller<A, E, R> implements Waiter {
     if (now >= deadline) return Miss.loadUncached(call, this.#reason)
     const isOverdue = running.some(({ dueAt }) => dueAt <= now)
     if (isOverdue && this.resources.lackWhatAllHave(running.map(({ resources }) => resources))) return this.#lead()
+    // A flight that is itself waiting for a load around this call cannot be awaited, as that would be a deadlock.
     const others = running.filter((flight) => !Frames.waitsFor(flight, frame))
     let until = now
     for (const flight of others) {
+      // The leader has its value, and the flight is only deriving the tags. The caller awaits that, to look into
+      // memory.
       if (flight.hasAnswered && call.isConfirmed) {
         until = Math.max(until, flight.dueAt)
         continue
@@ -186,9 +197,11 @@ export class Caller<A, E, R> implements Waiter {
       joined.set(flight, tags)
       until = Math.max(until, flight.dueAt)
     }
+    // No flight can serve it. The loads of a key are spaced out, so it may still have to wait for its turn.
     if (until === now && others.length === running.length) until = timingOf(call).nextStart(running, now)
     if (until <= now) return this.#lead()
-    // A resolver gives up on this wait after a while, since the flights may be waiting for its own batch.
+    // A call inside a `RequestResolver` gives up on this wait after a while, since the flights may be waiting for that
+    // resolver's batch. It gives up sooner inside a load of the same query.
     const isRecursive = call.outer.some(({ holder }) => holder.name === call.query.name)
     const waited = Resolvers.waitUnlessAsked(this.#wait(others, Math.min(until, deadline) - now), isRecursive)
     return Effect.flatMap(waited, (hasWaited) => (hasWaited ? this.#lookAgain() : this.#lead()))
@@ -207,6 +220,7 @@ export class Caller<A, E, R> implements Waiter {
       this.#resume = shortLived(() => {
         stop()
         resume(Effect.void)
+        // Reads in `PgCache.together` share a confirmation until their fiber has waited. This makes that wait count.
         ReadGroups.endTurn()
       })
       const timer = millis === undefined ? undefined : setTimeout(this.#resume, Math.ceil(millis))
@@ -219,9 +233,13 @@ export class Caller<A, E, R> implements Waiter {
     if (this.#seenEndCount !== this.#key.endCount) this.#resume?.()
   }
 
+  /**
+   * After a wait: takes the result of its own flight or of a joined one, or else looks into memory and decides anew.
+   */
   #lookAgain(): Effect.Effect<A, E, R> {
     const { call, joined } = this
-    // A flight without a load has only asked a cache server. Reads in `together` still share their confirmation then.
+    // A flight without a load has only asked a cache server, and so has written nothing. `reading` therefore lets the
+    // caller's further reads in `together` go on sharing their confirmation, in spite of the wait.
     if (this.#exit !== undefined) return this.#ownFlight?.load ? this.#exit : ReadGroups.reading(call.fiber, this.#exit)
     this.#seenEndCount = this.#key.endCount
     for (const [flight, tags] of joined) {
@@ -251,6 +269,7 @@ export class Caller<A, E, R> implements Waiter {
     return ++this.#failures > 1 && this.#ownFlight === undefined
   }
 
+  /** Answers with another caller's result, unless this caller may be in a transaction whose writes that would hide. */
   #take({ loadCost }: Flight, outcome: Outcome): Effect.Effect<A, E, R> {
     const [{ call }, { result }] = [this, outcome]
     if (DriverTransactions.mayHide(call.fiber, () => knownTags(outcome))) {
@@ -261,6 +280,7 @@ export class Caller<A, E, R> implements Waiter {
     const taken = (answer: Effect.Effect<A, E>) => {
       for (const load of call.outer) load.inherit(outcome, "failure" in result ? undefined : result)
       if (this.#ownFlight === undefined) call.missed(this.#reason, "Shared")
+      // The result has saved a load, which counts in favor of caching this query.
       admissionOf(call).onRead(loadCost)
       return answer
     }
@@ -271,10 +291,12 @@ export class Caller<A, E, R> implements Waiter {
     )
   }
 
+  /** Starts a flight for this call, and waits for it. From `dueAt` on, the flight is overdue, and counts as hung. */
   #lead(): Effect.Effect<A, E, R> {
     const [{ call }, key, timing, now] = [this, this.#key, timingOf(this.call), RealTime.now()]
     const dueAt = now + Math.min(timing.patience(key.running, now), call.cache.timeout)
     const flight = new Flight(call.reliesOnConfirmation, this.resources, now, dueAt, () => this.hasOwner())
+    // The load calls this to give its leader the value before the tags are derived.
     flight.answer = shortLived((value) => {
       if (this.#hasLeft || flight.hasEnded) return
       flight.hasAnswered = true
@@ -286,7 +308,8 @@ export class Caller<A, E, R> implements Waiter {
     this.#ownFlight = flight
     key.running = [...key.running, flight]
     timing.onStart(call.isConfirmed, now)
-    // A `together` begins afresh now if it has waited, since the wait for a server will not count.
+    // Inside `together`, earlier waits must still cost a new confirmation. `sinceOf` records them now, since
+    // `#lookAgain` excuses the wait for a cache server, and would excuse them with it.
     if (call.cache.servers !== undefined) ReadGroups.sinceOf(call.fiber)
     const work = Effect.withFiber((fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<A, E, R> => {
       if (flight.hasEnded) return Effect.interrupt
@@ -322,7 +345,10 @@ export class Caller<A, E, R> implements Waiter {
     if (!isUsed && keys.get(this.#memoryKey) === key) keys.delete(this.#memoryKey)
   }
 
-  /** Whether a waiting caller still holds every service that its load has read. Otherwise the result is not used. */
+  /**
+   * Whether a waiting caller still holds every service that this caller's load has read. Otherwise the result is not
+   * used. The load's `spy` records those services, and `differenceTo` names one that is another in a given context.
+   */
   hasOwner(): boolean {
     const own = this.#ownFlight
     if (own === undefined || own.hasEnded) return !this.#hasAbandonedFlight
@@ -358,7 +384,7 @@ export class Caller<A, E, R> implements Waiter {
     this.#forgetKey()
     for (const flight of joined.keys()) departedLeaders.get(flight)?.checkOwner()
     if (own === undefined || own.hasEnded) return Effect.void
-    // The loads around the call may make a value of its timeout.
+    // A load around the call may catch the call's timeout and cache a fallback, so it inherits what was read so far.
     if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load)
     this.#hasLeft = true
     departedLeaders.set(own, this)
