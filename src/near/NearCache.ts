@@ -1,7 +1,9 @@
 /**
  * A near cache: a bounded cache in this process, in front of `get`. A **channel** reports other processes' writes to
  * it. A consistent one answers a read only after a **confirmation**: a round trip which shows that all earlier writes
- * have been reported. It also holds tag **versions**, the small entries that show whether a tag has been expired.
+ * have been reported. It also holds tag **versions**, the small entries that show whether a tag has been expired, and
+ * **local values**: the results of queries with `local: true`, which no server stores, and which end when a write of
+ * one of their tags is reported.
  */
 
 import * as Cause from "effect/Cause"
@@ -189,7 +191,8 @@ const makeTier = (
       else if (holdFor > 0) holdEntry(key, new Miss(), settings.absenceLifetime)
       return
     }
-    // A tag version that is read again keeps its record if it is unchanged. A changed one needs its time left.
+    // A tag version that memory had may be read again without its TTL. If it is unchanged, it keeps its expiry. A
+    // changed one cannot be held without a TTL.
     if (wasHeld) {
       const before = entries.find(key, now())
       if (before?._tag === "Hit" && JsonValue.isSame(before.value, read.value)) return entries.renew(key)
@@ -228,7 +231,10 @@ const makeTier = (
     entries.drop(key)
     local?.written(String(key), isOwnWrite)
   }
-  /** Drops the version that entries made from this key depend on. A write removes it, but not all channels say so. */
+  /**
+   * Drops the key's own version, a small entry that values computed from the key depend on. A write of the key removes
+   * it on the server, but not all channels report that.
+   */
   const dropVersion = (key: string) => {
     const version = KeyVersion.of(key)
     requests.write(version)
@@ -325,14 +331,15 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     admin: { ...admin, flush },
     isNear: true,
     sharesValues: settings.shareValues,
-    // `spreads` is cleared, so that nobody takes the client beneath a user's own service for this back end: the near
-    // cache may answer differently.
+    // If the back end is a user's own service, such as `{ ...client, get }`, `spreads` is that client. It moves to
+    // `beneath`, so that nobody expects the same answers from it as from the near cache.
     wrapper: backend.wrapper && { spreads: undefined, beneath: backend.wrapper.spreads ?? backend.wrapper.beneath }
   })
   const [{ local }, memory] = [tier, near.memory]
   if (local !== undefined && memory !== undefined) {
     LocalPath.provide(memory, local.pathOn(memory))
-    // When a tag's expiry stops being pending, its local values end: another process may have sent it, unreported yet.
+    // When a tag's expiry no longer waits for a retry, the tag's local values end. Another process may have sent that
+    // expiry, and the channel may not have reported it yet.
     yield* PendingRemovals.onRelease(context, local.written)
   }
   return { near, nearCache: tier.nearCache }
@@ -395,6 +402,7 @@ const connect = (
     ),
     {
       keys: (written: ReadonlyArray<string>) => {
+        // No near cache holds volatile keys, such as locks, so their writes are not published.
         const shared = written.filter((key) => !ReservedKeys.isVolatile(key))
         const tags = shared.flatMap((key) => ReservedKeys.tagOf(key) ?? [])
         const keys = shared.filter((key) => ReservedKeys.tagOf(key) === undefined)

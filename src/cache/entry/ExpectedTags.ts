@@ -3,12 +3,13 @@
  * entry on the server that shows whether it was expired. Reading those together with the entry saves a hit its second
  * round trip. Only the tags that the entry really has decide whether it is valid.
  *
- * - A **named** tag comes from the options, or is a tenant's key outside namespaces. If its version has not come with
- *   the lookup, a load reads or makes it before it begins.
- * - A **guessed** tag comes from the patterns of the store's entries, or from the key's last entry. Nobody waits for
- *   its version.
+ * - A **named** tag comes from the options. If its version has not come with the lookup, a load reads or makes it
+ *   before it begins.
+ * - A **guessed** tag comes from the key's last entry, or from a **pattern** that the store's entries have shown, such
+ *   as "the key `7` has the tag `user:7`". Nobody waits for its version.
  *
- * Guesses cover the tags of `dependsOn`, of declared tables, of inner entries, and those that are made of the value.
+ * Guesses cover the tags that only a load reveals: those of `dependsOn`, of the database tables and other entries that
+ * it reads, and those that are made of the value.
  */
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
@@ -77,8 +78,12 @@ export const named = <A, R>(
   return entries.tagKeys(fixedTags.length === 0 && ofKey.length < 2 ? ofKey : [...new Set([...fixedTags, ...ofKey])])
 }
 
-/** Whether a tenant's entry may depend on the same key outside namespaces. Values that were only put do not. */
-const mayFollowOutside = <A, R>({ backend, entries }: StoreCall<A, R>): boolean => {
+/**
+ * Whether a tenant's entry probably ends when a caller without a tenant, such as a job, writes the same key. Such an
+ * entry records a version of that key, which counts as a named tag. Only loaded entries do, so none is expected if the
+ * client has seen values that tenants have put (`hasWrittenValues`), and no such loaded entry (`hasFollowers`).
+ */
+const mayDependOnTenantlessKey = <A, R>({ backend, entries }: StoreCall<A, R>): boolean => {
   if (!loadsFollowOutside(entries)) return false
   const { hasFollowers, hasWrittenValues } = StoreUse.of(backend.context, entries.name.text)
   return hasFollowers || !hasWrittenValues
@@ -87,7 +92,7 @@ const mayFollowOutside = <A, R>({ backend, entries }: StoreCall<A, R>): boolean 
 export const of = <A, R>(call: StoreCall<A, R>, key: string): Expected => {
   const { asked, entries, settings } = call
   const ofOptions = named(entries, settings, settings.tagsOfKey && asked.idOf(key))
-  const own = mayFollowOutside(call) ? [...ofOptions, ReservedKeys.versionWithoutNamespace(key)] : ofOptions
+  const own = mayDependOnTenantlessKey(call) ? [...ofOptions, ReservedKeys.versionWithoutNamespace(key)] : ofOptions
   const guessed = guess(call, key)
   return own.length === 0 && guessed.length === 0 ? nothing : { named: own, guessed }
 }
@@ -97,6 +102,7 @@ const patternsOf = <A, R>(call: StoreCall<A, R>, key: string): TagPatterns | und
   return patterns.size === 0 ? undefined : patterns.use(familyOf(call, key))
 }
 
+/** What fills the gaps of a pattern: the user's key, and the entry's tenant (`owner`). */
 const subjectOf = <A, R>({ asked, entries }: StoreCall<A, R>, key: string): Subject => ({
   id: asked.idOf(key),
   owner: entries.owner,
@@ -124,7 +130,10 @@ export const union = (all: ReadonlyArray<Expected>): Expected => {
 const mayGuess = <A, R>({ backend, entries }: StoreCall<A, R>) =>
   backend.wrapper === undefined && entries.format.hasEnvelope
 
-/** Learns from a key's entry, which has turned out to record the versions with the keys `actual`. */
+/**
+ * Improves later guesses from an entry's real tags, whose versions have the keys `actual`. A right guess confirms the
+ * store's patterns. After a wrong one, the patterns learn the tags that were not named, and the key remembers them.
+ */
 export const learn = <A, R>(
   call: StoreCall<A, R>,
   key: string,

@@ -4,8 +4,12 @@
  *
  * A **flight** is a lookup or load that callers share. `since` says when a caller came to it: it has started it
  * (`"start"`), or has joined `"during"` or `"after"` its work, and may then know of a write that the work has missed.
- * It is `"unsure"` if the flight may be about another tenant's entry. A **kept** value was invalidated with
- * `keepStale`, and may be served until it is reloaded. A caller who `hasGivenUp` joins no further loads.
+ * It is `"earlier"` if the call began before the flight, and `"unsure"` if the flight may be about another tenant's
+ * entry. A flight's `role` is `"first"`, unless it is a **takeover**: a background load in place of an interrupted or
+ * hung one.
+ *
+ * A **kept** value was invalidated with `keepStale`, and may be served until it is reloaded. A caller who `hasGivenUp`
+ * joins no further loads. A call may run inside other entries' loads, which inherit a result's tags, its `ingredient`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -73,11 +77,13 @@ export const afterVerdict = <A, E, R>(reader: Reader<A, E, R>, key: string, verd
   if (verdict._tag === "Miss") {
     if (verdict.error !== undefined) return failure(reader, key, Cause.fail(verdict.error))
     if (verdict.kept === undefined) return Effect.succeed({ _tag: "Load", missing: verdict })
+    // Reloads pause after one has failed, to spare a source that is in trouble.
     if (ReloadPauses.isPaused(reader, verdict)) return fallBack(reader, verdict.kept)
     reader.kept = (reader.kept ?? new Map()).set(key, verdict.kept)
     return Effect.succeed({ _tag: "Load", missing: { ...verdict, isReload: true } })
   }
-  // A value with `previous` is due for a reload. A caller waits for that only with a stale value, and a soft timeout.
+  // A value with `previous` is due for a reload, unless a load has replaced it since it was read. The caller waits for
+  // the reload only if the value is stale, and at most until the soft timeout.
   const { found, previous, value } = verdict
   if (previous === undefined || found.isReplaced === true) return answer(Exit.succeed(value))
   const old = { ...unusable(found, reasonOfOld(found)), previous }
@@ -120,6 +126,7 @@ export const afterLoad = <A, E, R>(
   EnclosingLoads.use(reader.caller.loads, result.ingredient)
   reader.addNotStoredReason(result.notStored)
   if (result._tag === "Absent") return noValue
+  // A kept value hides a failure, unless the call's option `failure` names that failure, and has `replacesStale`.
   if (result._tag === "Failed")
     return replacesStale(reader, result) ? answer(Exit.failCause(result.cause)) : failure(reader, key, result.cause)
   if (result.outage !== undefined && reader.settings.onOutage === "fail")
@@ -137,7 +144,7 @@ const withValue = <A, E, R>(reader: Reader<A, E, R>, key: string, loaded: Loaded
   const { json, notStored, pristine, value } = loaded
   const deliver = (delivered: A) => {
     reader.answeredBy = loaded
-    // This caller may name other tags than the caller that has loaded the value.
+    // This caller may name other tags than the caller that has loaded the value. The loads around it inherit those too.
     if (!isOwn) {
       reader.pending?.loaded(() => [
         ...new Set(reader.tagKeysOf(key, [value])).difference(new Set(loaded.ingredient?.tagKeys()))
@@ -147,6 +154,7 @@ const withValue = <A, E, R>(reader: Reader<A, E, R>, key: string, loaded: Loaded
     return answer<A, E>(Exit.succeed(delivered))
   }
   if (isOwn && !entries.isTransparent) {
+    // The caller may change its value, so those who waited decode `json`, or else copy `pristine`, a copy made now.
     if (json === undefined) loaded.pristine = entries.project(value).value
     return deliver(value)
   }
@@ -245,8 +253,8 @@ const askAgain = <A, E, R>(
 
 /**
  * Whether the key may have been written after the flight's work began, and before this caller began. A load checks for
- * such a write only on behalf of the callers in `lateCallers`, so a caller who has left that set cannot trust the
- * result.
+ * such a write only on behalf of `lateCallers`, those who joined during its work and still wait, so a caller who has
+ * left that set cannot trust the result.
  */
 const isOutdated = <A, E, R>(reader: Reader<A, E, R>, { flight, since }: Joined): boolean => {
   const { kind, lateCallers, state } = flight
@@ -285,7 +293,7 @@ const isUnusable = <A, E, R>(reader: Reader<A, E, R>, one: Joined, result: LoadR
 
 /**
  * Whether this caller's own effect or loader could have given the outcome of a shared load, so that the caller may use
- * it. {@link Culprit} explains which failures can be shared.
+ * it. A failure's `of` says what has failed, and {@link Culprit} explains which failures can be shared.
  */
 const fits = <A, E, R>({ isOwnFailure, method }: Source<A, E, R>, outcome: Outcome<A, E>): boolean => {
   if (outcome._tag !== "Failed") return outcome._tag === "Loaded" || method === "getOrElseMany"

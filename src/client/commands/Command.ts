@@ -142,6 +142,7 @@ export const prepare = (
   ) {
     cluster.recordFallbackWrite(key, to.node)
   }
+  // A node that stands in for the key's dead owner (its node on the hash ring) is told whose key this is.
   return cluster.withAbsentOwners(protocol, to, key)
 }
 

@@ -58,13 +58,13 @@ export interface ClientContext {
   faultEpochs?: FaultEpochs | undefined
   /** Access to each single node, bypassing the hash ring. It is absent for Redis. */
   readonly nodes?: Nodes | undefined
-  /** For a user's service that copies no client: the context of the client of nodes that it has called last. */
+  /** Only in a {@link standalone} context: the context of the client of nodes that the user's service called last. */
   behind?: ClientContext | undefined
   /** True if the log may show the text of keys and tags. */
   readonly keysInLogs?: boolean | undefined
   readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean
   readonly registry: Registry.Registry
-  /** Each copy of the package that loads values through this client adds one. */
+  /** Each copy of the package that loads values through this client adds a listener. */
   readonly writeListeners: Array<WriteListener>
   /** The listeners for the stores' events. Each consumer of `GhostDB.cacheEvents` adds one. */
   readonly eventListeners: Set<(event: CacheEvent) => void>

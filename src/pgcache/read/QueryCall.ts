@@ -35,7 +35,7 @@ export interface Auditor {
     load: Load,
     effect: Effect.Effect<A, E, R>
   ) => Effect.Effect<A, E, R>
-  /** Gets what the plans of a load's statements have shown, before the load takes that on. */
+  /** Gets what the plans of a load's statements have shown, before the load records those rows. */
   readonly onRowsDerived: (load: Load, derived: Derived) => void
   readonly onStored: <A, E, R>(call: Call<A, E, R>, content: Content) => void
   readonly onHit: <A, E, R>(call: Call<A, E, R>, entry: Entry) => Effect.Effect<void, never, R>
@@ -123,7 +123,10 @@ export class Call<A, E, R> {
     this.#recorder = StoreStats.of(cache.context, query.entries.name)
   }
 
-  /** The key in memory: `key`, after a prefix for the caller's services. It changes when a load reads a new service. */
+  /**
+   * The key in memory: `key`, after a prefix for the caller's instances of the Effect services that the query's loads
+   * have read. It changes when a load reads a new service.
+   */
   get memoryKey(): string {
     if (this.#serviceCount !== this.query.services.known.length) this.refreshKey()
     return this.#memoryKey
@@ -136,7 +139,8 @@ export class Call<A, E, R> {
   /** Recomputes its key in memory from the services as they are now. */
   refreshKey(): void {
     const { memoryKeyPrefix, sameName, services } = this.query
-    // A unique name's entries may come from the servers. Once it has a duplicate, they may be the other function's.
+    // While only one query has this name, its entries may come from the servers. Once a second has it, those entries
+    // may be the other function's, so the key gets a prefix that leaves them behind.
     const own =
       memoryKeyPrefix === "" && this.cache.servers !== undefined && sameName.count > 1 ? "%#1:" : memoryKeyPrefix
     this.#memoryKey = services.prefixOf(this.context) + own + this.key

@@ -186,7 +186,8 @@ export class Receipts {
       once: idempotent(script),
       sentOn: new WeakSet()
     }))
-    // A script that followed its `NOSCRIPT` could be overtaken by a later write, so each connection gets it in full.
+    // Each connection first gets the script's text, and not its hash. A write that had to be sent again after a
+    // `NOSCRIPT` could be overtaken by a later write.
     const isFirstOnConnection = connection !== undefined && !sentOn.has(connection)
     if (isFirstOnConnection) sentOn.add(connection)
     once[isFirstOnConnection ? "runInFull" : "run"](

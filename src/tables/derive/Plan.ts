@@ -3,9 +3,10 @@
  * `select name from users where id = $1`, that is the column `name` of the rows whose `id` is the first parameter, and
  * the definition of `users`. A scan is **narrowed** if equalities describe its rows in this way.
  *
- * A `Reach` has all that the statement's words may name, also through views and functions. Only **listed** tables,
- * those given to `PgCache.layer` or `Outbox.layer`, have triggers. Reading another is a **refusal**: a reason not to
- * cache.
+ * A `Reach` has the `words` of the statement's text, and all that they may name, also through views and functions. Only
+ * **listed** tables, those given to `PgCache.layer` or `Outbox.layer`, have triggers. Reading another is a **refusal**:
+ * a reason not to cache. A table may be listed by several **declarations**, each with the columns that its triggers
+ * record, and those whose updates it ignores.
  */
 
 import { type Catalog, constraintsOf } from "../catalog/Catalog.ts"
@@ -41,7 +42,7 @@ export interface Plan {
   /** The listed tables that PostgreSQL has optimized out, as a unique index allows for an unused left join. */
   readonly omitted: ReadonlyArray<Rows>
   readonly unlisted: ReadonlyArray<string>
-  /** The words that name its relations, functions and domains, and the constraints on which it may rely. */
+  /** The names of what DDL could change under it: its relations, functions, domains, and constraints it may rely on. */
   readonly definitions: ReadonlyArray<string>
   /** What reads the present time, if anything does, such as `now()`. */
   readonly time: string | undefined
@@ -121,11 +122,13 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
     return (complete.length > 0 ? complete : all).toSorted((one, other) => rank(other) - rank(one))
   }
 
-  // An alias with a list of columns renames them, and the plan has the new names. It may add a number to the alias.
+  // An alias such as `t (a, b)` renames columns, and the plan has the new names. Such an alias is among `reach.calls`,
+  // the words before a parenthesis. The plan may add a number to it.
   const isRenamed = ({ Alias = "" }: Node) =>
     [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
   const { printsTests } = catalog.answer
   const [usedBy, readsAll] = [UsedColumns.make(root, reach, printsTests), ReadColumns.areUnknown(catalog, reach)]
+  // For each scan of a listed table: its declarations, and the columns that it reads, unless any may matter.
   const [scans, reads] = [new Map<Scan, ReadonlyArray<Table>>(), new Map<Scan, Scans.Reads>()]
   for (const [at, { node, path }] of nodes.entries()) {
     const { "Relation Name": name, Schema: schema = "" } = node
@@ -156,6 +159,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   )
   const tree = nodes.map(({ node }) => node)
   const omitted = Omitted.of(catalog, reach, text, tree, secured)
+  // What is needed to read the plan's conditions. An equality may not be exact under a collation that calls different
+  // texts equal (`hasLooseTexts`), or if a printed cast hides a cast to a domain (`hasHiddenCasts`).
   const scope = {
     scanOf: (alias: string) => byAlias.get(alias),
     kinds,
@@ -176,6 +181,8 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   )
   const isRecorded = (column: Column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined
   const isSecured = ({ relation }: Scan) => secured.includes(relation.oid)
+  // Describes each scan's rows by its equalities on columns that triggers record, and drops duplicates, as those of
+  // partitions. Join keys may come from the columns of the result in `output`.
   const narrow = (output: ReadonlyArray<string>) =>
     Merged.of(Scans.of(scans, { avoidsLookups, conditions, isRecorded, isSecured, output, scope }, listed, reads))
 

@@ -53,12 +53,15 @@ const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
   const { isStream, route, rowsSeen, source } = state
   const { sender } = route
   const written = statementOf(source)
+  // The text of a template is rebuilt from its parts. Only the result shows the text that the driver has really sent.
   const sentWith = source.isRawSql ? undefined : (result: unknown) => Source.sentOf(result, written.parameters)
+  // Records the statement, and may give a hook that holds the result back. Most reads outside a transaction get none.
   const observe = () => sender.observe({ ...written, sentWith, isStream, rowsSeen })
   const run = () => {
     byDriver?.()
     return new Promise((resolve, reject) => callDriver(query, "then", [resolve, reject]))
   }
+  // The outbox has borrowed the connection to read what has changed, so the query waits until it is returned.
   if (sender.isLent) {
     state.sent = whenFree(sender, () => {
       const completionHook = observe()
@@ -156,6 +159,7 @@ const prototypeOver = (base: object): object => {
   return made
 }
 
+/** Hooks a query that the driver has just made. `source` has the parts that it was written from. */
 export const follow = (query: object, source: Source.Source, route: Route): object => {
   const base = Object.getPrototypeOf(query)
   Object.setPrototypeOf(query, prototypes.getOrInsertComputed(base, prototypeOver))[key] = {

@@ -112,8 +112,8 @@ const keepsEntries = (earlier: TableState, later: TableState) =>
   later.isReliable && later.fingerprints.every((fingerprint) => matches(fingerprint, valueIn(earlier, fingerprint)))
 
 /**
- * Removes `accepts` from the fingerprints that this process has seen change. Only their exact new values in the cache
- * show that another process has dealt with that change.
+ * A fingerprint's `accepts` lets it match other values in the cache too. This removes it from the fingerprints that
+ * this process has seen change: only their exact new values show that another process has dealt with that change.
  */
 const withExactChanges = (earlier: TableState, later: TableState): TableState => ({
   ...later,
@@ -174,6 +174,8 @@ export const make = Effect.fnUntraced(function* ({
     return Effect.flatMap(backend.put([...entries.values()]), (answers) => Effect.fromResult(Result.all(answers)))
   }
 
+  // The cache itself can bring old values back, so a table also has fingerprints for Redis's restarts from a snapshot,
+  // and for the hash ring of GhostDB's nodes.
   const restartFingerprintsOf = ({ tags: [tag = ""] }: TableState) => CacheFingerprints.ofRestarts(backend.context, tag)
   const ringFingerprintsOf = ({ tags: [tag = ""] }: TableState) => CacheFingerprints.ofRing(backend.context, tag)
   const fingerprintsOf = (some: ReadonlyArray<TableState>) =>
