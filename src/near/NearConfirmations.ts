@@ -1,10 +1,12 @@
 /**
- * Makes a near cache consistent. Memory answers a read only after the servers have confirmed that they have reported
- * every write from before that read. Writers do nothing for it, and no clocks are compared.
+ * Makes a near cache consistent. Servers report writes through a **channel**. Memory answers a read only after they
+ * have confirmed that they have reported every write from before that read. Writers do nothing for it, and no clocks
+ * are compared.
  *
  * Reads and requests for a confirmation take sequence numbers from one counter, `ReadGroups.tick`, and a confirmation
- * serves all reads with lower numbers. The reads in one `NearCache.together` are a **read group**, and share a number.
- * `Rounds.ts` decides when a request is sent.
+ * serves all reads with lower numbers. The reads in one `NearCache.together` are a **read group**, and share a number
+ * until their fiber waits for something other than a read, which `ReadGroups.reading` marks. A **round** is one request
+ * to all servers, and `Rounds.ts` decides when it is sent.
  */
 
 import * as Clock from "effect/Clock"
@@ -90,6 +92,7 @@ export const make = Effect.fnUntraced(function* (
     for (const { resume, since } of all) {
       if (since >= sequenceNumber) continue
       resume()
+      // If the next reader wakes this one, that must count as a wait, which gives its read group a new number.
       ReadGroups.endTurn()
     }
   }

@@ -3,9 +3,10 @@
  * under one key, so that a `put` or a `delete` by any process ends them all: with a key for each, other processes would
  * go on reading the value that the write has replaced. A **written** version comes from a `put`, not from a load.
  *
- * An entry with `expiry: "exact"` has the versions in its member `"versions"`, as such entries by name. The outer entry
- * belongs to stores without a version. If such stores have stored nothing, it is a failure that has expired, which
- * every release takes for a miss.
+ * The JSON under a key is `{ ...outer, versions: { v1: entry, v2: entry } }`. Each entry, and `outer` too, is an
+ * **envelope**: a value with its expiry, in the format `exact`. `outer` belongs to stores without a version. If those
+ * have stored nothing, it is the constant `nothing`, an expired failure that every release of this package reads as a
+ * miss.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -61,22 +62,29 @@ const formatOf = (version: () => string, otherwise?: (json: Json) => StoredEntry
   }
 }
 
-/** An automatic version has 32 bits in base 36. One in 90,000 is too short to match, as users' names often are. */
+/**
+ * Tells the names of `version: "auto"`, 32-bit hashes in base 36, from names that users chose, which are often shorter.
+ * One hash in 90,000 has fewer than four characters, and is mistaken for a user's name.
+ */
 const automaticName = /^[\da-z]{4,7}$/
 
-/** How many versions were stored under a key after this one. Servers keep no order of members. */
+/** How many versions were stored under a key after this one. It is a member, since servers may reorder JSON members. */
 const rankOf = (entry: Json): number => Number(membersOf(entry).rank ?? 0)
 
 /**
- * The version under a key that may have been written. A `put` leaves one version, and loads add theirs. So of several
- * that are not flagged as loaded, all but the oldest were loaded by a release that flagged none.
+ * The version under a key that may come from a `put`: the oldest that is not flagged as loaded. Older releases of this
+ * package flag no loads, so there can be several. But a `put` removes all other versions, so any that were stored later
+ * were loaded.
  */
 const writtenVersion = (json: Json) =>
   entriesIn(json)
     .filter(([, entry]) => holdsWritten(entry))
     .sort(([, one], [, other]) => rankOf(other) - rankOf(one))[0]
 
-/** The value that was written under another automatic version, which its reader takes if it decodes without loss. */
+/**
+ * The value that was put under another automatic version. No load may be able to bring it back, so the reader takes it
+ * if its own schema decodes it without loss.
+ */
 const writtenIn = (json: Json): StoredEntry | undefined => {
   const written = writtenVersion(json)
   if (written === undefined || !automaticName.test(written[0])) return undefined
@@ -87,7 +95,7 @@ const writtenIn = (json: Json): StoredEntry | undefined => {
 /** The format of a store whose user has named its version. */
 export const fixed = (name: string): Format => formatOf(() => name)
 
-/** The format of a store with `version: "auto"`. If it `onlyLoads`, none of its values lives only in the cache. */
+/** The format of a store with `version: "auto"`. If it `onlyLoads`, nobody puts, so it never reads other versions. */
 export const automatic = (ast: SchemaAST.AST, onlyLoads: boolean): Format =>
   formatOf(() => SchemaKey.version(ast), onlyLoads ? undefined : writtenIn)
 
@@ -124,9 +132,9 @@ interface Write {
 }
 
 /**
- * Adds to each new entry the other schema versions that are stored under its key. Those versions are read again, unless
- * the lookup found none, because the fence (the token for a conditional write) guards only what is read after it was
- * handed out.
+ * Adds to each new entry the other schema versions that are stored under its key. If the lookup found some, they are
+ * read again: the store is conditional on a token (a fence), which only detects writes after it was handed out, so
+ * versions from the earlier lookup could bring back a value that was deleted in between.
  */
 const withOtherVersions = Effect.fnUntraced(function* (
   backend: Backend,
@@ -135,6 +143,7 @@ const withOtherVersions = Effect.fnUntraced(function* (
   writes: ReadonlyArray<Write>,
   staleFor: number
 ) {
+  // A version that expired before this time cannot even be served as stale, and is dropped.
   const oldest = (yield* Clock.currentTimeMillis) - staleFor
   const keys = writes.flatMap(({ found, key }) =>
     othersIn(found?.json ?? null, version, oldest).length > 0 ? key : []
@@ -147,6 +156,7 @@ const withOtherVersions = Effect.fnUntraced(function* (
     const json = found?._tag === "Success" && found.success._tag === "Hit" ? found.success.value : null
     const others = othersIn(json, version, oldest)
     if (others.length === 0) return write
+    // Siblings are the versions of one schema for different orders of a function's arguments: see `ofOrder`.
     dropsOrder ||= others.filter(([name]) => ArgumentOrder.isSibling(name, version)).length > maxOthers
     const ranked = keptOf(json, others).map(
       ([name, entry], at) => [name, { ...membersOf(entry), rank: at + 1 }] as const
@@ -160,9 +170,9 @@ const withOtherVersions = Effect.fnUntraced(function* (
 })
 
 /**
- * Stores loaded values through `fill`, and keeps the other schema versions under their keys if the store has a version.
- * A value that is too large together with the other versions is stored without them, which costs the processes that use
- * those versions a miss, unless one of them was written.
+ * Stores loaded values through `fill`, the load's conditional write, and keeps the other schema versions under their
+ * keys. If a value is too large together with the other versions, it is stored alone, which costs their processes a
+ * miss. But if one of them was written, they stay, and the value is not stored.
  */
 export const store = (
   backend: Backend,

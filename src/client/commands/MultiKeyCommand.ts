@@ -181,6 +181,7 @@ class Batch<A> implements GroupOwner {
         this.#settle(index, Result.fail(breakerError))
         continue
       }
+      // A string says why there is no node: "no leader", "no node", or "gone" if the key's only possible node is dead.
       if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
         const noNodeError = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
         // These keys need the slow path of a single command. Of the keys with the same route only one takes it, and the
@@ -201,6 +202,7 @@ class Batch<A> implements GroupOwner {
       }
       const write: ToRequest<A> | undefined =
         command.access === "write" ? (protocol) => command.toRequest(protocol, index) : undefined
+      // `prepare` also does the attempt's bookkeeping, such as noting a write to a node that stands in for a dead one.
       const protocol = prepare(env, to.dialect, key, to, time, write)
       if (protocol === undefined) {
         this.#settle(index, Result.fail(new KeyError({ key, reason: "Empty" })))
@@ -223,6 +225,7 @@ class Batch<A> implements GroupOwner {
     const { indices, protocol, size, to } = group
     const request = (at: number) => this.command.toRequest(protocol, indices[at] ?? 0)
     const first = request(0)
+    // GhostDB's Go servers keep the old entry beside a new one, so a `delete` may have to go before each `put`.
     if (to.replaces !== true && first.command === "put") {
       group.earlier = shortLived((at) => earlierRequests(env, request(at), this.#key(indices[at] ?? 0), to))
     }
@@ -311,7 +314,10 @@ class Batch<A> implements GroupOwner {
     this.#grace.start(now(this.env))
   }
 
-  /** After an interruption or a defect, hands the requests in flight and the unjudged failures to `Abandoned`. */
+  /**
+   * After an interruption or a defect, hands the requests in flight and the unreported failures to `abandoned`, which
+   * follows them up, so that a dead node is still noticed.
+   */
   #abandon(): void {
     const { abandoned, cluster } = this.env
     this.#grace?.end()

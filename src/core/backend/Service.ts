@@ -48,7 +48,8 @@ export const make = (backend: Backend): GhostDBService => {
     const stored = intercepted((via) => {
       JsonLosses.check(key, value)
       const written = via.store(backend, command, { key, value, ttl })
-      // The caller of a wrapper decides itself what becomes of the old value, which a load must leave.
+      // A failed `put` removes the old value. But if a store has sent it through a wrapper, the store decides that: the
+      // `put` may come from a load, whose failure must leave the old value.
       return command === "put" && via === Interception.direct ? replacing(backend, [key], written) : written
     })
     const result = Effect.map(Batch.only(stored), toStoreResult)
@@ -73,6 +74,7 @@ const read = (backend: Backend, key: string, fiber: Fiber.Fiber<unknown, unknown
       intercepted((via) => via.get(backend, key)),
       toAnswer
     )
+  // A near cache may have the answer in memory.
   const held = backend.peek?.(key, fiber)
   return held === undefined ? Effect.flatMap(backend.get(key), toAnswer) : toAnswer(held)
 }
@@ -90,8 +92,9 @@ export const get = (
 }
 
 /**
- * Runs a command through the interceptor that `FromService` has left in the fiber, if there is one. The command itself
- * runs without it, since what middleware sends to other services is not part of the wrapper's call.
+ * Runs a command through the fiber's interceptor, if there is one. A wrapper passes on only a key, a value and a TTL,
+ * so the adapter that calls it leaves an interceptor, which adds a store's other options again. The command itself runs
+ * without the interceptor, since what middleware sends to other services is not part of the wrapper's call.
  */
 const intercepted = <A, E>(command: (via: Interception.Interceptor) => Effect.Effect<A, E>): Effect.Effect<A, E> =>
   Effect.flatMap(Interception.current, (via) =>

@@ -4,8 +4,9 @@
  * **That only decides what a call costs, and never which value it gets.** A valid entry is always used. A **load** is a
  * run of the function whose result may be cached, and its `LoadCost` is what it is charged to an account.
  *
- * New keys and repeated ones each have an {@link Account}, which closes when their loads are wasted. A miss is admitted
- * if one of these holds:
+ * New keys, repeated keys and **bursts** (concurrent calls of one key) each have an {@link Account}. Loads are charged
+ * to it, and results that are read again pay it back. It **closes** when too many results have ended unread. A
+ * **private** result is one that only its own caller may have. A miss is admitted if one of these holds:
  *
  * 1. A recent result of its key was read. So hot keys keep their hits beside any number of others.
  * 2. Its account is open. If only that of new keys has closed, a key is stored when it comes again.
@@ -91,7 +92,7 @@ export class Admission {
 
   /** Whether anything but its own entry needs to know what a call reads. */
   #mustObserve<A, E, R>({ cache, outer, query }: Call<A, E, R>): boolean {
-    // If a cached query has made this call, that needs its rows. And an audit is there to check each load.
+    // An enclosing cached query depends on the rows that this call reads. And an audit is there to check each load.
     if (outer.length > 0 || cache.auditor !== undefined) return true
     // A load is not stored if it joins the resolver's batch of a skipped call, so trials could fail for ever.
     if (this.#asksResolver && this.#layer.hasForeignAnswer) return true
@@ -124,7 +125,7 @@ export class Admission {
     const isEarlyReturn = load.refusal?.reason === "no_statement"
     if (isEarlyReturn && call.tally.hasShownStatement) return
     if (content !== undefined && !isEarlyReturn) this.#refusals = load.isPrivate ? this.#refusals + 1 : 0
-    // Neither does a load during an outage.
+    // A load that could not rely on a query for new changes, as in an outage, cannot be stored, and is not charged.
     if (loadCost === undefined || !reliesOnConfirmation) return
     this.#layer.keys.onLoaded(loadCost.hash)
     const isLost = content === undefined || load.isPrivate
@@ -135,6 +136,7 @@ export class Admission {
     else if (loadCost.account === this.#newKeys) this.diagnosis.onLoaded(call, load, content)
   }
 
+  /** Remembers whether a load has waited for a resolver or an unobserved promise, for `#mustObserve`. */
   #recordWaits(load: Load): void {
     const [layer, { recording, refusal }] = [this.#layer, load]
     this.hasInner ||= load.hasInner
@@ -143,18 +145,22 @@ export class Admission {
     this.#awaitsUnseen ||= recording.hasUnseenPromise
     if (!recording.hasForeignAnswer) return
     layer.hasForeignAnswer = true
-    // That batch may be a skipped call's, for which the user needs no remedy.
+    // The batch may be a skipped call's, which is not the user's fault. `isGuess` suppresses the refusal's warning.
     if (layer.hasSkippedBatch && refusal !== undefined) load.refusal = { ...refusal, isGuess: true }
   }
 
-  /** Watches a result that memory has taken. */
+  /**
+   * Registers a stored result with its account, which counts it as waste if it expires or is dropped unread. `asOf`
+   * numbers the last query for changes before its load.
+   */
   onStored<A, E, R>({ cache, clock, loadCost }: Call<A, E, R>, { expiresAt }: Content, asOf: number): void {
     if (loadCost === undefined) return
     const now = clock.currentTimeMillisUnsafe()
     this.#lifetime = expiresAt - now
     loadCost.expiresAt = expiresAt
     loadCost.asOf = asOf
-    // A process often drops all entries soon after its start, which must not end a warm-up.
+    // Whether memory has dropped all entries since the load. A process often does so soon after its start, which must
+    // not end a warm-up, so new keys are exempt.
     const isDropped = (one: LoadCost) =>
       one.account !== this.#newKeys && !cache.memory.history.isUnchangedSince(one.asOf, [])
     loadCost.account?.watch(loadCost, (one) => one.expiresAt <= now || isDropped(one))

@@ -47,7 +47,7 @@ export interface Term {
 export interface Scan {
   /** The quoted name of its relation. */
   readonly relation: string
-  /** All rows of its table, with the columns that it reads, and the cause to report if it is not narrowed. */
+  /** All rows of its table, with the columns that it reads. Their `cause` tells a user why it is not narrowed. */
   readonly whole: Rows
   /** Its rows are those that match one of these terms. If that is undefined, they are the `whole` table. */
   readonly terms: ReadonlyArray<Term> | undefined
@@ -68,7 +68,10 @@ export interface Reads {
   readonly deciding?: Rows["reads"]
 }
 
-/** Narrows the scans of a plan, and lists each after those from which it looks keys up. */
+/**
+ * Narrows the scans of a plan, and lists each after those from which it looks keys up. `declared` has the user's
+ * declarations of each scan's table, and `listed` knows which columns the tables' triggers record.
+ */
 export const of = (
   declared: ReadonlyMap<Nodes.Scan, ReadonlyArray<Table>>,
   options: Narrowing.Options,
@@ -113,6 +116,7 @@ export const of = (
     // A column that is only returned matters only in the page's own rows. So a broad scan is split in two: the page's
     // rows, which the result names without a key lookup, with all columns; and the others, with the `deciding` ones.
     const isBroad = deciding !== undefined && (terms?.flat().some(Terms.isLookedUp) ?? true)
+    // The equality that names the page's rows by a column of the result, such as `id` in the returned ids.
     const shown =
       isBroad && condition
         ? Pages.shownOf(scan, condition, options.output, options.scope, options.isRecorded)

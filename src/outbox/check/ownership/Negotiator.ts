@@ -1,10 +1,14 @@
 /**
  * Takes, renews and releases the ownership of queues in the database, for one running `Outbox.layer`. Each table of
- * `Outbox.table` has a queue of change records, which triggers write for changed rows, and only one cache, its owner,
- * may delete them. `Election.ts` decides which.
+ * `Outbox.table` has a queue of change records, which triggers write for changed rows. Whoever invalidates a record's
+ * entries deletes the record, so a queue can serve only one cache, its **owner**. `Election.ts` decides which.
+ *
+ * The database names an owner by a random **id**, which a layer has made up and stored in its cache. So a layer learns
+ * whether an owner is its own cache by looking for that id there (`ids.exchange`, which also puts back its own ids that
+ * the cache has lost). Caches inside a process all have the id `Election.inProcess`.
  *
  * It queries only along with the layer's checks of the catalog, so that it wakes no sleeping database. No clock decides
- * about correctness: an ownership that lapses can only go to another cache. That raises the epoch, a number in the
+ * about correctness: an ownership that lapses can only go to another cache. That raises the **epoch**, a number in the
  * database, and `apply/EpochFence.ts` deletes no record under an old epoch.
  */
 
@@ -53,7 +57,10 @@ export interface Updated {
 }
 
 export interface Negotiator {
-  /** Reads and renews the ownerships, and announces that the layer deletes records of the queues in `toAnnounce`. */
+  /**
+   * Reads and renews the ownerships. `installation` is what the catalog's check has found. The layer is about to delete
+   * records of the queues in `toAnnounce`, and announces that, so that earlier owners can tell that they miss changes.
+   */
   readonly update: (installation: Installation, toAnnounce: ReadonlyArray<string>) => Effect.Effect<Updated>
   /** Waits until the cache has said whether it is the owner. */
   readonly decided: Effect.Effect<void>
@@ -79,13 +86,17 @@ const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
 export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<Negotiator, never, Scope.Scope> {
   const { backend, health, pollInterval, query, rules } = settings
   const tables = rules.filter(isTable)
+  // `layer` is a random name of this running layer.
   const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
   const [isDecided, isUndecided] = [yield* Latch.make(false), yield* Latch.make(false)]
   let state = OwnershipState.initial(ids)
   /** Where and when the layer last said that it owns queues. It is undefined after a failure. */
   let reported: { readonly schema: string; readonly at: number } | undefined
 
-  /** Reports that the layer runs as the owner of the queues in `held`, proposes `changes`, and reads the ownerships. */
+  /**
+   * Renews the layer's ownership of the queues in `held`, proposes `changes`, and reads the ownerships. `held` maps
+   * each queue to the cache id under which it is owned. An empty `held` releases them all.
+   */
   const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
     const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.ownership} milliseconds` })
     reported = undefined
@@ -108,6 +119,7 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     askCache: (work: Effect.Effect<void>) => Effect.Effect<void>
   ) {
     if (!installation.hasOwnership) return OwnershipState.onNoTable(state)
+    // These queues are left alone, because their records come from another program's table.
     const foreign = SharedQueues.foreign(installation)
     const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
     state = OwnershipState.onTableFound(state, queues)
@@ -122,7 +134,8 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
 
       const proposed = OwnershipState.withProposal(state, answer, toAnnounce)
       const [held, changes] = [OwnershipState.runningIds(proposed), OwnershipState.changesOf(proposed)]
-      // The id that the warning names is stored too, so that the cache's other processes know it.
+      // A non-owner's warning tells the user to hand the queues to `ids.id`. So that id is stored too, for the cache's
+      // other processes to recognize.
       const named = [...new Set([...Object.values(held), ...(proposed.ownerStatus.unowned.length > 0 ? [ids.id] : [])])]
       if (!ownsAll) yield* askCache(ids.store(named))
       if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) return proposed
@@ -130,6 +143,7 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     }
   })
 
+  /** Adopts the negotiated state, and warns of the queues that another cache owns. */
   const conclude = (schema: string, agreed: OwnershipState.OwnershipState) => {
     state = agreed
     const unowned = OwnershipState.certainlyUnowned(state)
