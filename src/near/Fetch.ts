@@ -1,6 +1,9 @@
 /**
- * Reads keys from the back end beneath a near cache, and holds what it finds in the near cache's **memory**, whose
- * parts are the `Tier`. The keys include **tag versions**: small entries that show whether a tag has been expired.
+ * Reads keys from the back end beneath a near cache, and holds what it finds in the near cache's **memory**, which
+ * `Tier` gives access to. The keys include **tag versions**: small entries that show whether a tag has been expired.
+ *
+ * A **consistent** near cache, which is one with `tier.confirmations`, answers from memory only after the servers have
+ * confirmed that they have reported all earlier writes.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -31,8 +34,11 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
   // A consistent near cache must not read from a near cache or a raft follower beneath it, which may lag.
   const freshIfConsistent = tier.confirmations && { fresh: true, trustsMemory: false }
 
-  /** Gives a hit its held entry's slot for a decoded value, so that what the caller decodes is kept there. */
-  const withSlot = (key: string, read: Read): Read => {
+  /**
+   * A near cache may keep a decoded value beside an entry's JSON, which all readers then share. This attaches the slot
+   * for that value (`decoded`) to a fetched hit, so that what the caller decodes serves later hits too.
+   */
+  const withDecodedSlot = (key: string, read: Read): Read => {
     if (read._tag === "Miss" || ReservedKeys.isTagVersion(key)) return read
     const held = tier.peek(key, -Infinity)
     if (held?._tag !== "Hit" || held.value !== read.value || held.decoded === undefined) return read
@@ -43,13 +49,13 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
   const fetchAndHold = (keys: ReadonlyArray<string>, options: ReadManyOptions, heldVersions: ReadonlySet<string>) => {
     const { fresh, isGuess, readTimeout, strict, withTimeLeft } = options
     const sentAt = tier.memory.now()
-    // A near cache above this one may need the time left even so.
+    // The TTL of a held version is still asked for if a near cache above this one needs it, and does not know it.
     const knowsTimeLeft = (key: string) =>
       heldVersions.has(key) && (withTimeLeft !== true || options.knowsTimeLeft?.(key) === true)
     const results = tier.requests.get(keys, {
-      // A read that bypasses memory shares no request, since that may be older than the read. Other reads share one
-      // only if they handle outages and timeouts alike, and agree in having optional keys (`isGuess`), which may be
-      // left unread.
+      // Concurrent reads of a key share a request if they have the same `variant`: they handle outages and timeouts
+      // alike, and both or neither have optional keys (`isGuess`), which may be left unread. A read that bypasses
+      // memory shares none, since the request may be older than the read.
       variant: bypassesMemory(options)
         ? undefined
         : `${strict === true || !backend.failsOpen} ${readTimeout} ${isGuess !== undefined}`,
@@ -66,13 +72,14 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
         )
       }
     })
-    // A read inside a load (`fresh`), or by a near cache above this one (`withTimeLeft`), never gets a shared value. A
-    // near cache that is not consistent shares only what memory answers.
+    // A read inside the computation of another cached value (`fresh`), or by a near cache above this one
+    // (`withTimeLeft`), never gets a shared decoded value. A near cache that is not consistent shares decoded values
+    // only on hits in memory.
     const mayShare = tier.confirmations !== undefined && fresh !== true && withTimeLeft !== true
     return Effect.flatMap(results, (exits) =>
       exits.every(Exit.isSuccess)
         ? Effect.succeed(
-            exits.map(({ value }, at) => Result.succeed(mayShare ? withSlot(keys[at] ?? "", value) : value))
+            exits.map(({ value }, at) => Result.succeed(mayShare ? withDecodedSlot(keys[at] ?? "", value) : value))
           )
         : Effect.forEach(exits, resultOf)
     )
@@ -84,7 +91,7 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
       return Effect.succeed(keys.map(() => Guesses.unread))
     tier.missed(keys.length)
     const readWithoutHolding = () => backend.getMany(keys, { ...options, ...freshIfConsistent })
-    // An expiry reads versions only to replace them, so they are not held.
+    // The caller wants nothing held, as when an expiry of tags reads their versions only to replace them.
     if (options.holdFor === 0 && options.fresh === true) return readWithoutHolding()
     const now = tier.memory.now()
     const heldVersions = new Set<string>()
@@ -94,8 +101,11 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
       if (held === undefined) lacking.push(key)
       else if (held._tag === "Hit" && ReservedKeys.isTagVersion(key)) heldVersions.add(key)
     }
+    // A full memory may decline a rare read that would add several keys, as they would be evicted before their next
+    // use.
     if (tier.admission.admits(lacking)) return fetchAndHold(keys, options, heldVersions)
-    // Memory that is not consistent must not serve its old entry after this read has seen a new one.
+    // The results will not be held. If memory has an entry for one of the keys, and is not consistent, it could serve
+    // that old entry after this read has seen a new one. So the entries are dropped.
     if (tier.confirmations === undefined && lacking.length + heldVersions.size < keys.length)
       keys.filter((key) => !ReservedKeys.isTagVersion(key)).forEach(tier.drop)
     return readWithoutHolding()

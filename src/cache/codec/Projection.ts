@@ -41,7 +41,9 @@ class Walk {
     if (!ValueKinds.isObject(value)) return this.#copyWhole(value)
     const members = matchingMembers(types, value)
     const shapes = members.map(SchemaNodes.shape)
+    // As in Effect's AST, a `Declared` node is a class, or a container such as an `Option` or a `Map`.
     const declared = shapes.filter((shape) => shape._tag === "Declared")
+    // `isWhole` means that a node says nothing about the parts of its values, as `Unknown` does.
     if (value instanceof Date || members.length === 0 || members.some(SchemaNodes.isWhole)) {
       // Effect's own values, such as a `Duration`, cannot be changed.
       return declared.length > 0 && Equal.isEqual(value) ? value : this.#copyWhole(value)

@@ -1,10 +1,12 @@
 /**
- * Tells fallback nodes of this client's writes on a node that other clients cannot reach. A **fallback node** serves a
- * key for the clients that cannot reach its owner. Clients **report** such owners to each other in a shared membership
- * record, which each reads and updates in a periodic **exchange**.
+ * Tells fallback nodes of this client's writes on a node that other clients cannot reach. A key's **owner** is its node
+ * on the hash ring, and a **fallback node** serves the key for the clients that cannot reach the owner. Clients
+ * **report** such owners to each other in a shared membership record, which each reads and updates in a periodic
+ * **exchange**.
  *
- * Say a cut-off client has put a session on a fallback node, and this client deletes it on the owner. A value that was
- * put may have no other source, so it is never dropped on suspicion. The fallback node has to hear of the delete.
+ * Say a cut-off client has put a session on a fallback node, and this client deletes it on the owner. Unlike a loaded
+ * value, a value that was put may have no other source, so it is not dropped merely because it may be outdated. The
+ * fallback node has to hear of the delete.
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -25,7 +27,10 @@ export class Forwarding {
   readonly #nodes: Nodes
   readonly #clock: Clock.Clock
   #writes = new Map<string, number>()
-  /** The nodes that stand in for no owner. A client reports an owner before that changes, which makes a new record. */
+  /**
+   * For each membership record, the nodes that have answered that they are no owner's fallback node, and so need no
+   * messages. That holds until the record is replaced, since a client reports an owner before it uses a fallback node.
+   */
   readonly #withoutCopies = new WeakMap<Membership.Membership, Set<string>>()
 
   constructor(nodes: Nodes, clock: Clock.Clock) {
@@ -33,7 +38,11 @@ export class Forwarding {
     this.#clock = clock
   }
 
-  /** Remembers a write, unless it is a conditional removal or a conditional write of a tag, which end no put value. */
+  /**
+   * Remembers the keys of a `put` or `delete` for the next exchange. The package's own volatile keys, such as locks,
+   * are left out. So are two kinds of conditional write (one that the server refuses if the key was written meanwhile),
+   * which end no value that was put: a removal by a `ttl` of 0, and a write of the entry that records a tag's expiry.
+   */
   add(targets: ReadonlyArray<Target>, isConditional: boolean): void {
     const now = Fibers.now(this.#clock)
     for (const { key, ttl } of targets) {
@@ -42,14 +51,17 @@ export class Forwarding {
     }
   }
 
-  /** Gives the writes so far to an exchange that begins, and that will therefore read all reports made before them. */
+  /** Takes the writes so far. An exchange calls this before it reads the record, so it sees all earlier reports. */
   take(): Writes {
     const writes = this.#writes
     this.#writes = new Map()
     return writes
   }
 
-  /** Tells each `reached` node of the writes that went to another node, if any client has ever reported that one. */
+  /**
+   * Forwards the writes that went to a server which some client has ever reported as unreachable. Each other node that
+   * the exchange has `reached` is told of them, since any may be a fallback node.
+   */
   send(writes: Writes, record: Membership.Membership, reached: Iterable<string>): Effect.Effect<void> {
     const withoutCopies = this.#withoutCopies.getOrInsertComputed(record, () => new Set())
     const targets = [...reached].filter((node) => !withoutCopies.has(node))
@@ -61,9 +73,10 @@ export class Forwarding {
       return server !== undefined && Membership.absenceOf(record, server) !== undefined ? { key, at, server } : []
     })
     const sendTo = (node: string) => {
-      const own = new Map(toForward.flatMap(({ at, key, server }) => (server === node ? [] : [[key, at]])))
-      if (own.size === 0) return Effect.void
-      return Effect.map(this.#nodes.overtake(node, own), (standsIn) => standsIn || withoutCopies.add(node))
+      const elsewhere = new Map(toForward.flatMap(({ at, key, server }) => (server === node ? [] : [[key, at]])))
+      if (elsewhere.size === 0) return Effect.void
+      // `overtake` has the node drop its older copies of these keys, and says whether it stands in for any owner.
+      return Effect.map(this.#nodes.overtake(node, elsewhere), (standsIn) => standsIn || withoutCopies.add(node))
     }
     return Effect.forEach(targets, (node) => Effect.ignore(sendTo(node)), { concurrency: "unbounded", discard: true })
   }

@@ -32,6 +32,7 @@ export const find = Effect.fnUntraced(function* <A, E, R>(call: LoadCall<A, E, R
   }
   if (missing[0] === undefined) return values
   yield* Lookup.reportOutages(call, missing)
+  // This warns if a rollback would go unnoticed, or if nearly all of the store's reads are in transactions.
   yield* InTransactions.warn(call, missing[0].key)
   const loaded = yield* withHardTimeout(call, missing[0].key, load(call, missing))
   return new Map([...loaded, ...values])
@@ -45,6 +46,7 @@ const load = <A, E, R>(
   const { backend, caller, entries, pending, source } = call
   const startedAt = Fibers.now(caller.clock)
   const effect = source.load(missing)
+  // If this call runs inside other loads, `pending.unstored` passes the tags that the effect uses on to those.
   const counted = Effect.onExit(pending?.unstored(effect) ?? effect, (exit) =>
     Effect.sync(() => {
       const reason = Exit.isSuccess(exit) ? "bypassed" : reasonOfEnd(exit.cause)
@@ -56,8 +58,9 @@ const load = <A, E, R>(
     })
   )
   return Effect.flatMap(counted, (values) => {
-    // A load around the call gets the tags of the values, although the values get no entries.
+    // The outer loads also get the tags that the values' entries would have had.
     for (const [key, value] of values) pending?.loaded(() => call.tagKeysOf(key, [value]))
+    // Some stores encode and decode a loaded value, so that a miss gives the same value as a hit.
     const delivered = Effect.forEach(values.values(), (value) => Entries.delivered(backend, entries, value))
     return Effect.map(delivered, (all) => Batch.zip(values.keys(), all))
   })

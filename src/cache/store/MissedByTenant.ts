@@ -1,8 +1,10 @@
 /**
- * Notices when a tenant writes a key that also has a **written** entry (one that was put, not loaded) outside any
- * tenant's namespace. That entry may have no other source, so it stays. But it may also be the session that was `put`
- * before its tenant was known, and that a logout is meant to end. So a removal is refused, unless the program shows
- * that tenants have written entries of their own.
+ * Notices when a tenant writes a key that also has a **written** entry (one that was put, not loaded) **outside**, that
+ * is, in no tenant's namespace. The tenant's write leaves that entry alone, since it may have no other source. But it
+ * may also be the session that was `put` before its tenant was known, and that a logout is meant to end.
+ *
+ * So a tenant's removal of such a key is refused with a defect. It only gets a warning if, for example, tenants have
+ * put entries of their own into the store, since the removal then probably means those.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -24,7 +26,7 @@ const readTimeout = 500
 interface Outside<A, R> {
   readonly client: Backend
   readonly entries: Entries.Entries<A, R>
-  /** Whether the tenant's write itself removes the plain JSON that this client has loaded there. */
+  /** Whether the tenant's write also removes the key's entry outside, if a load has stored that entry. */
   readonly removesLoaded: boolean
 }
 
@@ -36,6 +38,8 @@ const writtenOutside = Effect.fnUntraced(function* <A, R>(
   keys: ReadonlyArray<string>
 ) {
   const outside = keys.map((key) => ReservedKeys.outOfNamespace(String(key)).text)
+  // An entry without an envelope is the value's plain JSON, which does not say whether it was put or loaded. So
+  // `PlainCopies` tells whether this client has loaded it, in which case the tenant's write removes it anyway.
   const isFromLoad =
     removesLoaded && !entries.format.hasEnvelope ? PlainCopies.beforeRead(client.context, outside) : undefined
   // A near cache must not keep these misses, or a later read of such a key would be answered with the kept miss.
@@ -58,7 +62,10 @@ const warn = <A, R>({ client: { context }, entries: { name } }: Outside<A, R>): 
 export const warnIfAny = <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.flatMap(writtenOutside(outside, keys), (found) => (found.length === 0 ? Effect.void : warn(outside)))
 
-/** Like {@link warnIfAny}, but dies. It only warns of entries without `writtenAt`, which may come from a load. */
+/**
+ * Like {@link warnIfAny}, but dies. It only warns if the entries' envelopes all lack `writtenAt`, since such entries
+ * may come from a load.
+ */
 export const refuse = Effect.fnUntraced(function* <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>) {
   const { format, name } = outside.entries
   const found = yield* writtenOutside(outside, keys)

@@ -50,7 +50,7 @@ export class TagPatterns {
     this.#rightGuessesInRow = wasRight ? this.#rightGuessesInRow + 1 : 0
   }
 
-  /** The keys of the versions that this key's entry probably records. */
+  /** The keys of the versions that an entry probably records. `subject` is the user's key, and the entry's tenant. */
   guess(subject: KeyParts.Subject): ReadonlyArray<string> {
     const keys: Array<string> = []
     for (const pattern of this.#patterns) {
@@ -82,7 +82,8 @@ export class TagPatterns {
       }
     }
     // A store's first entry is all that is known of the store, so that entry's patterns are used at once. So are those
-    // of the first entry that has tags besides the cached keys that its load has read.
+    // of the first entry with real tags, as opposed to the versions of cached keys that its load has read
+    // (`KeyVersion`).
     const [isNew, hadTags] = [this.#isNew, this.#hasTags]
     const scoreOf = (key: string) => (isNew || !(hadTags || KeyVersion.is(key)) ? scores.trusted : 1)
     this.#hasTags ||= !tagKeys.every(KeyVersion.is)

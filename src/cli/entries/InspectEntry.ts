@@ -79,6 +79,8 @@ const guessPrefix = Effect.fnUntraced(function* (
   if (record === undefined) return longest((state) => state.at >= loadedAt && !TagUse.promisesNothing(state))
   const later = longest(({ at }) => at >= loadedAt)
   const same = longest((state) => TagState.compare(record, loadedAt, state) !== "invalid")
+  // Prefer a version that agrees with the entry's record, then one from after its load. With neither, take the key up
+  // to its last colon.
   return same ?? later ?? key.replace(/(?<=:)[^:]*$/, "")
 })
 
@@ -158,8 +160,8 @@ const stateOf = Effect.fnUntraced(function* (
 })
 
 /**
- * Explains each entry under a key: there may be one for each version of the store's schema. `prefix` is the prefix of
- * the key's store, if that store can be cleared.
+ * Explains each entry under a key: there may be one for each version of the store's schema. `owner` names the tenant's
+ * namespace, if any. `prefix` is the prefix of the key's store, if that store can be cleared.
  */
 export const explain = Effect.fnUntraced(function* (
   db: GhostDBService,
@@ -178,6 +180,7 @@ export const explain = Effect.fnUntraced(function* (
     // `nothing` is a placeholder, a failure that has long expired, and so is no entry to show.
     if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
     const storePrefix = isExact ? (prefix ?? (yield* guessPrefix(backend, key, version, entry))) : undefined
+    // A tenant's entry records two versions for its store: the one for all tenants, and the one in its namespace.
     const prefixes = Owners.recorded(owner, storePrefix === undefined ? [] : [storePrefix])
     all.push({ version, isExact, entry, ...(yield* stateOf(backend, keyOf(owner, key), entry, prefixes)) })
   }

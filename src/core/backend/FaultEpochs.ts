@@ -170,6 +170,7 @@ export class FaultEpochs {
     if (Ledger.isSame(merged, this.ledger)) return
     this.ledger = merged
     this.latest = Ledger.latest(merged)
+    // An epoch's number is at least the time of its beginning, in seconds since 1970.
     this.#alertUntil = Math.min(this.latest * 1000, this.#clock.currentTimeMillisUnsafe()) + alert.lasts
     this.#dueAt = Math.min(this.#dueAt, this.#readAt + this.#interval(this.#readAt))
     this.#updateTrustedFrom()

@@ -1,8 +1,10 @@
 /**
- * Keeps an entry alive when a table that it has joined changes in other rows. A **key lookup** is a further query that
- * finds which rows the join leads to, and it runs only once such a table has changed. Until then, the entry depends on
- * all rows of those tables that match its other equalities. Most entries end before that, or join tables that are
- * seldom written, and so never cost a lookup.
+ * Keeps an entry (a cached query's result) alive when a table that it has joined changes in other rows. An entry's
+ * **tags** name the rows that it depends on, and triggers write a **change record** for each write. A query for todo 7
+ * and its author does not say which author that is. So at first the entry has broad tags: for all authors, or for all
+ * that match an equality such as `org = 3`. Only once one of those has changed does a **key lookup** run, a further
+ * query that finds the joined rows. Most entries end before that, or join tables that are seldom written, and so never
+ * cost a lookup.
  *
  * **A late lookup finds the rows that the entry was made of, if none of the entry's rows has changed in between.** That
  * is known only after a further **confirmation**, the query for new change records. Without one:
@@ -13,8 +15,10 @@
  * 4. Without the todo's record, the read would get the old name.
  *
  * An entry is often invalidated by a joined row, and its successor then needs the same lookup. So a lookup's answer is
- * cached in memory too, until the rows change that it was read from. If the record of such a change has not arrived
+ * cached in memory too, until a row that the lookup has read changes. If the record of such a change has not arrived
  * yet, the further confirmation brings it, and invalidates the entry that has used the answer.
+ *
+ * Points in time, such as `asOf`, are the sequence numbers of confirmations.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -36,9 +40,13 @@ interface CallParts {
 
 const running = new WeakMap<DeferredJoins, Fiber.Fiber<boolean>>()
 
-/** No call's key begins with this, since a key escapes a percent sign. */
+/** The prefix of lookups' answers in memory. No call's key begins with it, since a key escapes a percent sign. */
 export const lookupPrefix = "%!"
 
+/**
+ * The cache for one lookup's answer. `answer` is the stored one, unless one of its tags has changed. `keep` stores a
+ * new one, unless the rows that it was read from have changed during the lookup, or their triggers do not work.
+ */
 const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
   const [memoryKey, asOf] = [lookupPrefix + key, log.follower.position?.sequenceNumber ?? 0]
   const known = memory.find(memoryKey)
@@ -54,6 +62,7 @@ const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
   }
 }
 
+/** Runs an entry's key lookups. If the entry still holds, it gets the tags of the joined rows, and this gives true. */
 const lookUp = Effect.fnUntraced(function* (
   log: Log,
   memory: Memory,
@@ -63,37 +72,40 @@ const lookUp = Effect.fnUntraced(function* (
   { asOf, joins }: DeferredJoins
 ): Effect.fn.Return<boolean> {
   const deadline = RealTime.now() + limits.wait
-  const found: Array<string> = []
+  const joinedTags: Array<string> = []
   for (const join of joins) {
     const lookup = join.lookup.unpack()
+    // The entry refers only weakly to the lookup's plan and pool. If one is gone, the join keeps its broad tags.
     if (lookup === undefined) {
-      for (const tag of join.tags) found.push(tag)
+      for (const tag of join.tags) joinedTags.push(tag)
       continue
     }
     for (const rows of yield* lookup.run(deadline, undefined, memoOf(log, memory, join.lookup))) {
       tally.narrowed.addCause(rows)
-      for (const tag of tagsOf(log, rows) ?? join.tags) found.push(tag)
+      for (const tag of tagsOf(log, rows) ?? join.tags) joinedTags.push(tag)
     }
   }
-  tally.onLookedUp(tagsOfJoins(joins), [...entry.tags.tags.map(({ plain }) => plain), ...found])
+  // `tally` only collects the query's statistics.
+  tally.onLookedUp(tagsOfJoins(joins), [...entry.tags.tags.map(({ plain }) => plain), ...joinedTags])
   const isUnchangedSince = (sequenceNumber: number) => {
     const { history } = memory
-    if (history.isUnchangedSince(sequenceNumber, found))
+    if (history.isUnchangedSince(sequenceNumber, joinedTags))
       return entry.tags.changed === undefined && memory.find(memoryKey) === entry
-    tally.onEnded(found.find((tag) => !history.isUnchangedSince(sequenceNumber, [tag])))
+    tally.onEnded(joinedTags.find((tag) => !history.isUnchangedSince(sequenceNumber, [tag])))
     return false
   }
   if (!isUnchangedSince(asOf)) return false
-  // The second check covers only what the first could not.
+  // Wait for a confirmation that is sent from now on, and check the change records that have come since the first
+  // check.
   const checked = log.follower.position?.sequenceNumber ?? asOf
   if (!(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchangedSince(checked)) return false
-  memory.narrow(memoryKey, found)
+  memory.narrow(memoryKey, joinedTags)
   return true
 })
 
 /**
- * Adds the joined rows to the `tags` of an entry. It gives false instead if the entry has ended, or may have. An entry
- * has one lookup for all callers, which outlasts those that leave.
+ * Replaces an entry's broad tags for its joins by those of the joined rows. It gives false instead if the entry has
+ * ended, or may have. All callers of an entry share one lookup, which goes on if they are interrupted.
  */
 export const narrow = ({ cache, memoryKey, tally }: CallParts, entry: Entry): Effect.Effect<boolean> => {
   const [{ log, memory }, { deferred }] = [cache, entry]

@@ -22,13 +22,14 @@ interface SourceUse {
 }
 
 export class Sources implements Watcher {
-  /** How often entries were dropped for a source. */
+  /** How many times a source has caused entries to be dropped. */
   drops = 0
   readonly #log: Log
   readonly #memory: Memory
   /** A program may make a pool for each tenant, and give it up. */
   #bySource = new WeakMap<Source, SourceUse>()
   readonly #uses = new Set<SourceUse>()
+  /** The count of the layer's queries for changes, at the last check. Reads cause those, so it shows any use. */
   #confirmations = 0
 
   constructor(log: Log, memory: Memory) {
@@ -36,6 +37,7 @@ export class Sources implements Watcher {
     this.#memory = memory
   }
 
+  /** What the routines that a statement calls may change in its session. */
   readonly changesBy: Watcher["changesBy"] = (text) => this.#log.deriver.changesBy(text)
 
   readonly onChange = (source: Source, isCustom: boolean): void => {
@@ -44,12 +46,13 @@ export class Sources implements Watcher {
     if (use !== undefined && (use.readsSettings || !isCustom)) this.#dropAll()
   }
 
+  /** Whether the database has a permanent relation of this name, which a temporary table would hide. */
   readonly hasName = (name: string): boolean => this.#log.deriver.tagOf(name) !== undefined
 
   readonly onTemporary = (source: Source, name: string): void => {
     const [tag, { position }] = [this.#log.deriver.tagOf(name), this.#log.follower]
     if (tag === undefined || position === undefined || !this.#bySource.has(source)) return
-    this.#count()
+    this.#countDrop()
     this.#memory.expire(tag, [], { ...position, sequenceNumber: ReadGroups.tick() })
   }
 
@@ -64,7 +67,10 @@ export class Sources implements Watcher {
     this.#uses.add(use)
   }
 
-  /** Asks each source for its server, unless nobody has read since the last time. No read waits for that. */
+  /**
+   * Checks that each source still leads to the layer's server, unless the layer was not read since the last check. No
+   * read waits for the answers.
+   */
   check(): void {
     const { confirmations, deriver } = this.#log
     if (confirmations.count === this.#confirmations) return
@@ -81,17 +87,17 @@ export class Sources implements Watcher {
     }
   }
 
-  #count(): void {
+  #countDrop(): void {
     this.drops++
     this.#log.meter.dropped("connection")
   }
 
   #dropAll(): void {
     const { position } = this.#log.follower
-    this.#count()
+    this.#countDrop()
     this.#bySource = new WeakMap()
     this.#uses.clear()
-    // With a new sequence number, no running load is stored either.
+    // The drop gets a sequence number later than that of any running query, whose result is then not stored either.
     if (position !== undefined) this.#memory.dropAll({ ...position, sequenceNumber: ReadGroups.tick() })
   }
 }

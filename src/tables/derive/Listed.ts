@@ -13,7 +13,10 @@ export class Listed {
   readonly #tables: ReadonlyArray<Table>
   readonly #columnsOf: (table: string) => ReadonlySet<string> | undefined
 
-  /** `columnsOf` gives the columns that a table's triggers record, as `Rows.tagsFor` takes them. */
+  /**
+   * `columnsOf` takes a table's name (`all.table` of a declaration), and gives the columns that its triggers record,
+   * under their names in change records, which the two `nameOf` functions make.
+   */
   constructor(tables: ReadonlyArray<Table>, columnsOf: (table: string) => ReadonlySet<string> | undefined) {
     this.#tables = tables
     this.#columnsOf = columnsOf
@@ -36,7 +39,9 @@ export class Listed {
   ): ((texts: ReadonlyArray<string | null>) => Rows) | undefined {
     for (const table of tables) {
       const recorded = this.#columnsOf(table.all.table)
+      // A table that was listed by its name alone declares no columns: its migration finds them.
       if (table.isNamed && recorded?.has(NamedTable.nameOf(name))) return NamedTable.where(table, name)
+      // Otherwise the declared kind must fit the column's type, or be `secret`, whose values are recorded as hashes.
       const declared = table.kinds?.get(name)
       if ((declared === kind || declared === "secret") && recorded?.has(ColumnKinds.nameOf(name, declared)))
         return (texts) => table.where({ [name]: texts })

@@ -12,9 +12,13 @@ import type { Standstill } from "./Standstill.ts"
 export class TransactionSteps {
   /** Who has checked the connection out of its pool. */
   holder: Holder | undefined
-  /** True once a cached value was computed on this unpooled connection. Any read may then join its transactions. */
+  /**
+   * True once a load, the computation of a cached value, has used this connection, which has no pool. All callers'
+   * loads are then taken to use it, so every caller counts as inside its transactions.
+   */
   #servesLoads = false
   #current: OpenTransaction | undefined
+  /** The driver that the connection belongs to. */
   readonly #writer: Writer
   readonly #deadlockDetector: Standstill | undefined
 
@@ -23,16 +27,22 @@ export class TransactionSteps {
     this.#deadlockDetector = deadlockDetector
   }
 
-  /** Records a query, and gives the function to call at its answer, unless no transaction depends on that. */
+  /**
+   * Records a query that is being sent. It gives the function to call at the query's answer, or undefined if nothing
+   * needs to hear of the answer.
+   */
   follow(statement: Statement, steps: ReadonlyArray<Step>): ((hasFailed: boolean) => void) | undefined {
     const before = this.#current
     // Only a pool's connections have a detector.
     if (this.#deadlockDetector === undefined && before === undefined) this.#servesLoads ||= Callers.loads().length > 0
     before?.onSent(statement)
     let committing: OpenTransaction | undefined
+    // A `BEGIN` marks the calling code as inside (`enter`), and makes the transaction known to reads (`open`). Only the
+    // `COMMIT` of a transaction from an earlier query is followed. Any other end counts as not committed.
     for (const step of steps) {
       if (step.control === undefined) this.#current?.onStep(step.text, this.#servesLoads)
       else if (step.control === "commit" && this.#current === before) {
+        // Callers are outside from now on (`close`), but only the answer shows whether the commit has succeeded.
         committing = before
         before?.close()
         this.#current = undefined
@@ -47,6 +57,7 @@ export class TransactionSteps {
       before?.onAnswer(statement, hasFailed)
       begun?.onAnswer(statement, hasFailed)
       committing?.end(!hasFailed)
+      // If the query has failed, the transaction that it was to begin counts as ended.
       if (hasFailed && begun === this.#current) this.abandon()
     }
   }

@@ -56,6 +56,8 @@ const around = (clock: Clock.Clock): Clock.Clock => {
     currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe(),
     currentTimeNanosUnsafe: () => clock.currentTimeNanosUnsafe(),
     monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
+    // A sleep is no hidden input. But unlike a statement, it explains no promise that the load awaits meanwhile
+    // (`true`).
     sleep: (duration) => Waits.excused(clock.sleep(duration), true)
   }
   const own: Clock.Clock = Object.create(clock, Object.getOwnPropertyDescriptors(members))

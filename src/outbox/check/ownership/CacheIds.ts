@@ -1,9 +1,10 @@
 /**
- * Only one cache, the owner, gets the changes that a table's triggers record. This tells whether the owner that the
- * database names is the cache of this `Outbox.layer`. A cache is known by random ids: each layer makes one up, and
- * stores it in its cache before it names it to anybody. So a cache can have several ids, and layers never compete for a
- * key. A layer keeps the ids that it has found, and puts them back after a flush or an eviction, for the layers that
- * start later.
+ * Only one cache, the owner, gets the changes that a table's triggers record. The database names the owner by an id,
+ * and this tells whether that id belongs to the cache of this `Outbox.layer`.
+ *
+ * Each layer makes up a random id, and stores it in its cache before it makes the id known. So an id belongs to the
+ * cache in which it is found. A cache can have several ids, and layers never compete for a key. A layer remembers the
+ * ids that it has found, and puts them back after a flush or an eviction, for the layers that start later.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -23,9 +24,9 @@ const lifetime = 30 * 86_400_000
 const keysOf = (id: string) => [0, 1, 2, 3].map((copy) => ReservedKeys.ofOutbox(`cache/${copy}/${id}`))
 
 export interface CacheIds extends Election.LayerCache {
-  /** Looks for these ids in the cache, and stores those of its own that are missing there. */
+  /** Looks for these ids in the cache, and puts back the missing ones that are known to belong to it. */
   readonly exchange: (ids: ReadonlyArray<string>) => Effect.Effect<void>
-  /** Stores those of these ids that are its own, which renews their lifetimes. */
+  /** Stores those of these ids that belong to the cache, which renews their lifetimes. */
   readonly store: (ids: ReadonlyArray<string>) => Effect.Effect<void>
 }
 
