@@ -1,7 +1,8 @@
 /**
  * How a consistent near cache reads an entry and its tags' **versions** (small entries that show whether a tag was
- * expired) if it holds only some of them. It fetches the others, and meanwhile asks the servers to confirm that they
- * have reported all earlier writes, after which it may take the rest from memory. Both take one round trip together.
+ * expired) if its memory holds only some of them. Memory may answer only after a **confirmation**: a round trip by
+ * which the servers show that they have reported all earlier writes. So the read fetches the missing keys and asks for
+ * a confirmation at the same time, and then takes the rest from memory. Both take one round trip together.
  */
 
 import * as Effect from "effect/Effect"
@@ -43,9 +44,9 @@ type PartialRead = (
 
 export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmations, fetch: Fetch): PartialRead => {
   /**
-   * The keys to fetch. If memory lacks any, a request is sent anyway, and so it also renews the versions that are past
-   * half of their time: each would otherwise take a request when it expires. A held miss goes along, since a load needs
-   * a new write token from the server.
+   * The keys to fetch: none, unless memory lacks one. Then a request is sent anyway, and so it also renews the versions
+   * that are past half of their time in memory (not `isYoung`): each would otherwise take a request when it expires. It
+   * also asks for entries that memory holds as misses, since their loads need new write tokens from the server.
    */
   const toFetch = (keys: ReadonlyArray<string>): ReadonlyArray<string> => {
     const now = memory.now()
@@ -55,11 +56,14 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
     return due.some((key) => peek(key, now) === undefined) ? due : []
   }
 
-  /** Fetches keys by a request of their own, since an earlier one may be older than the entry. */
+  /** Fetches keys by a new request. It shares none that is under way, whose reply may be older than the entry. */
   const fromServers = (keys: ReadonlyArray<string>, options: ReadManyOptions): Results<Read> =>
     keys.length === 0 ? Effect.succeed([]) : fetch(keys, { ...options, skipsMemory: true })
 
-  /** Completes the results from memory. Keys that it has lost meanwhile, or may not answer, take a second request. */
+  /**
+   * Completes the results from memory. Keys that memory has lost meanwhile take a second request, as do all of its keys
+   * without a confirmation. `Guesses.unread` is a miss that says that the key was not read.
+   */
   const complete = (
     keys: ReadonlyArray<string>,
     fetched: Fetched,
@@ -83,12 +87,15 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
     const { isGuess, readTimeout } = options
     const asked = toFetch(keys)
     const fromMemory = keys.length - asked.length
-    const isCovered = confirmations.covers(caller)
-    const wait = isCovered || fromMemory < minKeysToConfirm ? undefined : confirmations.ahead(caller, readTimeout)
-    if (fromMemory === 0 || (!isCovered && wait === undefined))
+    // The reads in one `NearCache.together` (a read group) share a confirmation, so the caller may have one already.
+    const wasConfirmed = confirmations.covers(caller)
+    // `ahead` asks for a confirmation now, and gives a function that waits for it, or undefined if the servers hang.
+    const wait = wasConfirmed || fromMemory < minKeysToConfirm ? undefined : confirmations.ahead(caller, readTimeout)
+    // If memory cannot help, all keys are fetched. `beside` meanwhile gets a confirmation for the group's later reads.
+    if (fromMemory === 0 || (!wasConfirmed && wait === undefined))
       return confirmations.beside(caller, readTimeout, fromServers(keys, options))
-    // A guess is a version that the entry may not need. If memory lacks only guesses and could not answer, it needs
-    // them.
+    // A guess is a version that is prefetched in case the entry needs it, and that a slow server may leave unread. If
+    // only guesses are to be fetched, memory could not answer without them, so they count as needed.
     const forAsked = isGuess !== undefined && asked.every(isGuess) ? { ...options, isGuess: undefined } : options
     const read = Effect.flatMapEager(fromServers(asked, forAsked), (results) => {
       const fetched = new Map(asked.map((key, at) => [key, results[at]]))
@@ -98,6 +105,7 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
       const confirmed = wait === undefined ? Effect.succeed(true) : withinGrace(wait())
       return Effect.flatMapEager(confirmed, (isConfirmed) => complete(keys, fetched, isConfirmed, options))
     })
+    // A wait usually makes a read group need a new confirmation. This exempts the wait for this read.
     return ReadGroups.reading(caller, read)
   }
 }

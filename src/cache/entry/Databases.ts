@@ -1,7 +1,8 @@
 /**
- * Says which databases an entry's tables were read from, so that two databases on one cache do not serve each other's
- * rows. An entry stores that itself, since one more tag would have to be checked on each read. It covers the tables
- * that the user has **declared** to an **outbox**, which invalidates entries after one database's commits.
+ * Records which databases an entry's tables were read from, so that two databases on one cache do not serve each
+ * other's rows. The ids are in the entry itself, since one more tag would have to be checked on each read. This covers
+ * the **declared** tables: those that the user has given to an **outbox**, the layer that invalidates entries after one
+ * database's commits.
  */
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { perOwner } from "../../core/model/perProcess.ts"
@@ -11,9 +12,9 @@ import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 export interface Database {
   /** Its declared tables, as their tags name them. */
   readonly tables: ReadonlySet<string>
-  /** Its current id, which has no spaces. */
+  /** Its current id, which has no spaces. It includes the server's start time, so a restart changes it. */
   readonly id: string
-  /** Whether the id of another process may stand for this database. */
+  /** Whether an id that another process has stored may mean this database. Only the fields that both have count. */
   mayBe(id: string): boolean
   /** Called when an entry is a miss only because it names other databases for this table. */
   onForeign(table: string, ids: ReadonlyArray<string>): void
@@ -30,7 +31,10 @@ export const of: (context: ClientContext) => Set<Database> = perOwner("Databases
 
 const withTable = (all: ReadonlySet<Database>, table: string) => [...all].filter(({ tables }) => tables.has(table))
 
-/** The ids that an entry with these tags stores. Inherited tags count, since their entries passed {@link isForeign}. */
+/**
+ * The ids that an entry with these tags stores. Tags inherited from cached entries that its load has read get this
+ * client's ids too, since {@link isForeign} has accepted those entries.
+ */
 export const idsFor = (context: ClientContext, tags: ReadonlyArray<string>): Ids | undefined => {
   const all = of(context)
   if (all.size === 0) return undefined
@@ -51,8 +55,9 @@ const isOwn = (all: ReadonlySet<Database>, table: string, ids: string) => {
 }
 
 /**
- * Whether an entry was made of another database's copy of a table that this client declares. An entry that
- * `isInvalidated` is not reported, since each restart of a database leaves such entries.
+ * Whether an entry was made of another database's copy of a table that this client declares. If its tags have
+ * invalidated the entry anyway (`isInvalidated`), `onForeign` is not called: each restart of a database leaves such
+ * entries with the former id.
  */
 export const isForeign = (context: ClientContext, byTable: Ids, isInvalidated: boolean): boolean => {
   const all = of(context)

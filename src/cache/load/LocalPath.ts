@@ -1,7 +1,8 @@
 /**
  * The interface of the **local path**, by which a query with `local: true` keeps its values in this process alone. It
  * takes the place of the servers in a read and after a load, and all else works as in any store. A consistent near
- * cache provides it, in `near/local/`, because the servers report each write of a tag to such a cache.
+ * cache (an in-process cache to which the servers report each write) provides it, in `near/local/`, because it learns
+ * when any process expires a tag.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -36,8 +37,8 @@ export interface LocalPath {
   enter<A, R>(use: Use<A, R>, fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<boolean>
   find<A, R>(use: Use<A, R>, key: string): Found | Miss
   /**
-   * Starts the watch of a load. `known` has the keys of the tags that it has so far, and may grow. If this process
-   * writes one of them, no further caller joins the load.
+   * Starts watching the tags of a running load (`flight`). `known` has the keys of the load's tags so far, and may
+   * grow. If this process writes one of them, no further caller joins the load.
    */
   watch<A, R>(use: Use<A, R>, known: ReadonlySet<string>, flight: Flight): TagWatch
   /** Keeps an entry that nobody else refers to, or says why not. A watch must just have found its tags unwritten. */

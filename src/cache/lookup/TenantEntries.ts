@@ -1,8 +1,12 @@
 /**
- * The step of a lookup for a tenant's entry, in a store where removing a key outside any tenant's namespace must remove
- * it for all tenants too. No server can list the tenants' keys. So a loaded entry records a small **version** entry of
- * the key outside, which that removal deletes, and is a miss if it has recorded none. For a value that was put, a
- * **marker** entry makes that removal fail instead.
+ * Checks a tenant's entry that a lookup has found, in a store where a removal without a tenant must end the key's
+ * entries for all tenants. If a job without a tenant deletes `user:7`, no server can list each tenant's `user:7`. So:
+ *
+ * A tenant's *loaded* entry records the **version** of the plain key `user:7`, a small entry that the removal deletes.
+ * The tenant's entry is valid only while that version is unchanged, so one that has recorded none is a miss.
+ *
+ * A value that a tenant has *put* may have no other source, and so must not depend on a version that a server may lose.
+ * It has a **marker** instead: a small entry that makes the removal fail. Hits keep the marker alive.
  */
 import * as Effect from "effect/Effect"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
@@ -12,6 +16,7 @@ import * as TenantMarkers from "../tags/TenantMarkers.ts"
 import type { Call } from "./Call.ts"
 import { unusable, type Verdict } from "./LookupVerdict.ts"
 
+/** Passes the lookup's verdict on, or turns it into a miss. `Eager.Maybe` is a plain value or an effect of one. */
 export const check = <A, E, R>(
   call: Call<A, E, R>,
   verdict: Eager.Maybe<Verdict<A, E>, R>
@@ -21,12 +26,15 @@ export const check = <A, E, R>(
   const { backend, caller, entries, settings } = call
   const { found } = verdict
   const { expiresAt, inner, isLoaded } = verdict.found.entry.success
+  // The flags in `usage` tell this client's later writes whether versions and markers are worth a request.
   const usage = StoreUse.of(backend.context, entries.name.text)
-  const hasOutsideVersion = inner?.[ReservedKeys.outOfNamespace(found.key).text] !== undefined
-  if (hasOutsideVersion) {
+  // `inner` has the versions that the entry has recorded, by their keys.
+  const hasVersionOfPlainKey = inner?.[ReservedKeys.outOfNamespace(found.key).text] !== undefined
+  if (hasVersionOfPlainKey) {
     usage.hasFollowers = true
     return verdict
   }
+  // `origins.declared` is false if the store's options say that a load cannot bring back every value.
   // COMPAT(0.13.0, data): What that release has loaded follows no version, and so may have missed a removal.
   if (isLoaded && entries.origins.declared !== false) return unusable(found, "version")
   // The value may have no other source, so it is served, and its marker must live as long as it does.

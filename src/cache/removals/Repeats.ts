@@ -1,7 +1,9 @@
 /**
- * The removals that came after a failed removal, in the order of their calls. While the failed removal waits for its
- * retry, a reader may rebuild the entries of these later removals from the old entry that is still cached. So the later
- * removals are sent once more when the failed one is confirmed, one after the other.
+ * Queues the removals (deletes of keys and expiries of tags) that came after a failed removal, to send them once more.
+ *
+ * Say a cached page is built from a cached name, and a program removes the name and then the page. If the first removal
+ * fails and waits for its retry, a reader may rebuild the page from the old name. So when the failed removal is
+ * confirmed, the later ones are sent again, one after the other in the order of their calls.
  */
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as RemovalOrder from "./RemovalOrder.ts"
@@ -17,8 +19,9 @@ interface Step {
 const firstMergeAt = 1000
 
 /**
- * A long list of steps is merged into at most this many rounds (see `inRounds` in `RemovalOrder.ts`). With the retry
- * before them, that keeps the order for cached values that are nested four levels deep.
+ * A long list of steps is merged into at most this many rounds, each with one removal for each store (see `inRounds` in
+ * `RemovalOrder.ts`). With the retry before them, that keeps the order for cached values that are nested four levels
+ * deep.
  */
 const maxRounds = 3
 
@@ -33,12 +36,14 @@ const keySpaceOf = (backend: Backend): object => (backend.wrapper ? backend : ba
 export class Repeats {
   /** The steps that are being sent, the next one last. */
   #due: Array<Step> = []
+  /** The steps that wait for earlier calls to be confirmed, the oldest first. */
   #later: Array<Step> = []
   /**
    * The keys of the steps, by `keySpaceOf`, each with the moment at which a call last sent it. A key that is missing
    * has been given a new value since, and is left out of the steps, which would only remove that value.
    */
   #sentAt = new Map<object, Map<string, number>>()
+  /** The number of keys in `#later`. */
   #size = 0
   #mergeAt = firstMergeAt
 

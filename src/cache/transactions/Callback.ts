@@ -1,4 +1,8 @@
-/** Runs an effect in a transaction of a library whose transactions are callbacks that return a promise. */
+/**
+ * Runs an effect in a transaction of a library whose transactions are callbacks that return a promise. The transaction
+ * is **tracked**: the cache holds the body's deletes and tag expiries back until the transaction has ended, since a
+ * reader would otherwise cache the old rows again before the commit.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -35,7 +39,8 @@ export const run = <Tx, A, E, R>(
           return exit.value
         }
         const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownError>> => {
-          // Most libraries hide the connection, so this flag tells `Outbox.driver` that the transaction is tracked.
+          // Most libraries hide the connection, so a flag in the async context tells a driver that is wrapped in
+          // `Outbox.driver` that the transaction which is about to begin is tracked. `isOfHelper` marks such a flag.
           const isOfHelper = true
           const flag = new Flag(isOfHelper)
           try {
@@ -66,6 +71,7 @@ export const run = <Tx, A, E, R>(
   // A nested call may be a savepoint or a separate transaction, and nothing tells which. So each call passes a new
   // object as its database, and counts as a separate transaction.
   return Effect.suspend(() => {
+    // If the body has succeeded and the transaction still fails, the commit may have been sent all the same.
     let hasSucceeded = false
     const onSuccess = () => {
       hasSucceeded = true

@@ -79,10 +79,12 @@ export const make = Effect.fnUntraced(function* (
     return current
   })
   const { connections, delay } = yield* RetryDelays.make(transport)
+  // This compares the hash ring with that of the nodes' other clients, since differing rings miss each other's writes.
   const ringCheck = yield* RingCheck.make(ref, connections, role)
   const ringChanges = RingReports.make(ref)
   const hostNameChecks = yield* SharedHostName.make(connections, role.onSharedName)
   const handshake = yield* Handshake.make(ref, ringCheck, connections, settings)
+  // This tracks the unreachable nodes (absent owners), whose keys other nodes (fallback nodes) serve meanwhile.
   const absences = AbsentOwners.make(ref, settings, clock)
   yield* Heartbeats.start(ref, absences, connections, settings)
   const handoff = HandoffClient.make(ref, absences, handshake, connections, settings, clock)

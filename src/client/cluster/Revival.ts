@@ -1,7 +1,10 @@
 /**
- * Takes dead nodes back into use. They are pinged on a schedule, and by commands that find no live node. Before such a
- * node serves again, the client passes it the **hints**: its keys that were written on other nodes meanwhile. That is
- * the hinted handoff. A node that lacks a step of it answers commands with a **redirect**, which names the step.
+ * Takes dead nodes back into use. They are pinged on a schedule, and by commands that find no live node.
+ *
+ * A key's **owner** is its node on the ring. While the owner is dead, a **fallback node** serves the key, and lists it
+ * if it is written. Those lists are the **hints**, which the client passes to the owner before that serves again: the
+ * hinted handoff. A node that lacks a step of the handoff answers a command with a **redirect**, which names the step.
+ * The client carries the step out, and sends the command again.
  */
 
 import * as Clock from "effect/Clock"
@@ -69,6 +72,7 @@ export const make = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<Revival, never, Scope.Scope> {
   const clock = yield* Clock.Clock
+  // `headroom` is a factor slightly above 1, so that the transport's own timeout comes first.
   const deadline = () => Fibers.now(clock) + settings.attemptTimeout * headroom
 
   // Empties a node. The outcome in the reply is ignored: a server that has miscounted its entries reports an error, but
@@ -110,7 +114,8 @@ export const make = Effect.fnUntraced(function* (
       late: Exit.void
     })
 
-  // A node that this client counts as live may have restarted or paused, and then needs only the handoff.
+  // `tryReturn` calls its function with the effect that passes the node its hints. A node that this client counts as
+  // live may have restarted or paused, and then needs only that handoff, without the rest of `revive`.
   const revivals = yield* shared(requestsPerHandoff, (node) =>
     Effect.suspend(() =>
       ClusterState.isLive(ref.current, node)
@@ -150,16 +155,22 @@ export const make = Effect.fnUntraced(function* (
     followRedirect: (node, redirect, deadline) =>
       Effect.suspend((): Effect.Effect<void, Fault> => {
         switch (redirect._tag) {
+          // The node has been away, and does not serve until it has its hints.
           case "Returning":
             return revivals.run(node, deadline)
+          // The node still lacks the hints of some peers, which this client may be able to reach.
           case "Quarantined": {
             const wait = Math.min(settings.attemptTimeout * catchUpShare, (deadline - Fibers.now(clock)) / 2)
             return catchUps.run(node, Fibers.now(clock) + wait)
           }
+          // A fallback node says that an owner has returned. If this client counts it as dead, it tries the owner
+          // again.
           case "NewTerm":
             return recordNewTerm(node, redirect) ? Effect.ignore(revivals.run(redirect.owner, deadline)) : Effect.void
+          // The node has refused a write for coming too late. The write handles that itself, and no handoff is needed.
           case "Late":
             return Effect.void
+          // A fallback node has hints that nobody has passed on to their owner.
           case "HasHints": {
             const { owner } = redirect
             // The redirected command does not depend on that owner, so the deadline `-Infinity` starts the delivery of

@@ -1,9 +1,11 @@
 /**
- * Finds the other tables whose triggers log their changed rows to the same queue as a rule's. A rule is what
- * `Outbox.rule` makes (a plain rule), or `Outbox.table` (a declared table, which has `kinds`). Queues are shared when
- * tables of the same name are in different schemas, because a queue's name does not say which one the `search_path` has
- * found. Each record is applied only once, so a program with the other table and another cache would discard this
- * program's records.
+ * Finds the other tables whose triggers write to the same **queue** as a rule's. A queue is the records of changed rows
+ * that the outbox keeps under one name, until a program takes them and invalidates its cache. A rule is what
+ * `Outbox.rule` makes (a plain rule), or `Outbox.table` (a declared table, which has `kinds`).
+ *
+ * Queues are shared when tables of the same name are in different schemas, because a queue's name does not say which
+ * one the `search_path` has found. Each record is applied only once, so a program with the other table and another
+ * cache would discard this program's records.
  */
 import { quoted } from "../../core/model/shown.ts"
 import { array, identifier, literal } from "../../tables/declare/Quote.ts"
@@ -37,8 +39,9 @@ export const installed = (schemaOid: string, rules: ReadonlyArray<string>): stri
 
 /**
  * Whether a program that uses this other table may take the records in `rule`'s queue. For a plain rule that is always
- * so. A declared table's queue is named after the table, and after its schema unless that is `public`. So no program
- * takes records on behalf of a table that was renamed, whose triggers only cause needless invalidations.
+ * so. A declared table's queue is named after the table, and after its schema unless that is `public`. So another
+ * program takes from it only if the other table has the same name, and the queue's name has no schema. A table that was
+ * renamed still writes to its old queue, but that only causes needless invalidations.
  */
 export const mayBeTaken = (rule: Rule, { table }: Installed): boolean =>
   rule.kinds === undefined ||

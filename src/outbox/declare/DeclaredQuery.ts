@@ -27,8 +27,8 @@ interface Store<Self> {
 type UntypedOptions = Readonly<Record<string, unknown>>
 
 /**
- * Makes the test of whether an entry's tags cover all rows that `reads` names now. An entry in memory keeps its list of
- * tags, and so is tested once.
+ * Makes the test of whether an entry's tags cover all rows that `reads` names now, so that each change of those rows
+ * would invalidate the entry. An entry in memory keeps the same array of tags, and so is tested once.
  */
 const coverageBy = (rowsOf: (key: unknown) => ReadonlyArray<DeclaredTable.Rows>) => {
   const covering = new WeakSet<ReadonlyArray<string>>()
@@ -63,21 +63,28 @@ export const make = <A, E, R>(
   const isCovered = coverageBy((key) => rowsOf(argsShape.isList ? (key as Args) : [key]))
   // `Stores.make` checks the schema, and leaves the store's type to its caller.
   const store = Stores.make(tag, schema as Schema.Codec<A>, options, {
+    // A read fails only as its load does, and a miss gives the same decoded value as a hit.
     isTransparent: true,
+    // The user cannot `put`.
     onlyLoads: true,
     query: {
       isCovered,
       isLocal: local
     }
   }) as Store<GhostDB>
+  // `DeclaredTable.reads` gives the running load the rows' tags, before the user's function runs.
   const load = (...args: Args) =>
     Effect.flatMap(DeclaredTable.reads(rowsOf(args)), () =>
       misuse.effect("a cached function returns an effect", f(...args))
     )
-  const taking = Arguments.taking(load, argsShape, f)
-  const on = <Self>(store: Store<Self>) => {
+  // `withKey(use)` is a function with the parameters of `f`, which calls `use` with the key and the load of its call.
+  const withKey = Arguments.taking(load, argsShape, f)
+  const cachedIn = <Self>(store: Store<Self>) => {
+    // A variant is what a result may depend on although the key does not show it: further arguments, or the order of
+    // the arguments' properties.
     const storeOf = Internals.byVariant(store)
-    return taking((key, result, variant) => storeOf(variant).getOrElse(key, result))
+    return withKey((key, loadOfCall, variant) => storeOf(variant).getOrElse(key, loadOfCall))
   }
-  return Object.assign(on(store), { bound: Effect.map(store.bound, on) })
+  // `bound` gives the same function with its client provided, so that it does not require `GhostDB`.
+  return Object.assign(cachedIn(store), { bound: Effect.map(store.bound, cachedIn) })
 }

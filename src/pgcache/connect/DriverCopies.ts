@@ -21,6 +21,7 @@ interface PostgresJs {
 
 const copyOf = (made: Drivers.Driver, original: PgPool | PostgresJs, end: () => Promise<void>): PoolCopy => {
   const { onLayer, pool } = Drivers.databaseOf(made)
+  // On pg, this handles the errors of the copy's idle connections.
   onLayer()
   return { pool, isOriginalSingle: original.options.max === 1, close: Effect.ignore(Effect.tryPromise(end)) }
 }
@@ -54,7 +55,8 @@ const ofPgPool = (pool: PgPool, size: number): PoolCopy | undefined => {
     allowExitOnIdle: stream === undefined
   }
   const made = Reflect.construct(base.constructor, [options])
-  // The application's listeners often set the `search_path` or the role. Those added by `once` are left to its pool.
+  // The application's listeners often set the `search_path` or the role, so they run for the copy too. Left out are
+  // this package's own, and those added by `once` (which have a member `listener`): they are for the original pool.
   made.on("connect", (client: object) => {
     for (const listener of pool.rawListeners("connect"))
       if (!isListenerOfHook(listener) && !("listener" in listener)) listener.call(pool, client)

@@ -1,8 +1,12 @@
 /**
- * A **flight** is a load (a run of a query's function) that other callers of its key may wait for. A **confirmation**
- * is a query for new changes, and takes a sequence number from the same counter as callers. **It serves a caller only
- * if it relies on a confirmation from after that caller began, or its rows were unchanged as of the caller's own
- * confirmation**.
+ * A **flight** is a load (a run of a query's function) that other callers of its key may wait for. This file decides
+ * whether its result is new enough for such a caller.
+ *
+ * A **confirmation** is a query that asks PostgreSQL for new changes of rows. Confirmations and calls take sequence
+ * numbers from one counter: a call's is `since`, and the call `isConfirmed` once a later confirmation has been applied.
+ * A load **relies on** the last confirmation before it, whose number is its `asOf`: it sees at least those changes. **A
+ * flight serves a caller only if it relies on a confirmation from after that caller began, or if its rows were
+ * unchanged as of the caller's own confirmation**.
  *
  * Suppose that a load relies on confirmation 10. A caller with the sequence number 9 may always take its result. One
  * with 11 waits for confirmation 12, and joins only if that has brought no change of the load's tags.
@@ -26,6 +30,7 @@ export interface Outcome {
   /** Its first caller's key in memory, with all services that the load has read. */
   readonly memoryKey: string
   readonly tags: Tags
+  /** The joins whose rows are not looked up yet. Each has broad tags for its tables. */
   readonly joins: ReadonlyArray<Join>
   /** True if it depends on something that its tags do not cover. */
   readonly isUnguarded: boolean
@@ -56,7 +61,7 @@ export class Flight implements Frames.Framed {
   loadCost: LoadCost | undefined
   outcome: Outcome | undefined
   hasEnded = false
-  /** Gives its first caller the load's value before the rows are known. */
+  /** Gives its first caller the load's value early, while the tags of the rows that it has read are being derived. */
   answer: ((value: unknown) => void) | undefined
   hasAnswered = false
   /** Is told when its load reads a further service. */

@@ -21,8 +21,10 @@ export interface Names {
   readonly lastLoss: string
   /** The sequence that holds the transaction id of the last pruning. */
   readonly lastPrune: string
+  /** The function that says which changes have been committed since a snapshot. */
   readonly confirm: string
   readonly prune: string
+  /** The function whose answer changes when DDL touches one of some tables. */
   readonly watch: string
   /** The three functions that the trigger functions of all declarations call. */
   readonly write: string

@@ -1,7 +1,9 @@
 /**
- * Runs the cache's own queries, for plans and for the keys of joins, on the application's pools (each a `Source`). A
- * caller waits for one only until its deadline. The query then goes on, since an interruption could cost the pool its
- * connection, and no more are sent to a pool while several are overdue.
+ * Runs the cache's own queries on the application's pools (each a `Source`). They find out which rows a statement has
+ * read: by its `EXPLAIN` plan, and by **key lookups**, which read the values on which it joins its tables.
+ *
+ * A caller waits for such a query only until its deadline. The query is then **overdue**, but goes on, since an
+ * interruption could cost the pool its connection. No more are sent to a pool while several are overdue.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -17,9 +19,9 @@ interface State {
 }
 
 export class Requests {
-  /** The quoted name of the function of `PlanFunction.ts`. */
+  /** The quoted name of the PL/pgSQL function through which these queries run (`PlanFunction.ts`). */
   readonly planFunction: string
-  /** Whether the queries for a join's keys run at each miss, so that they cost more than the hits that they win. */
+  /** Whether key lookups run at each miss. They then cost more than the hits that they win, so plans avoid them. */
   readonly looksUpEachLoad: boolean
   readonly #states = new WeakMap<Source, State>()
   #lastId = 0

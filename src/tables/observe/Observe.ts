@@ -16,15 +16,19 @@ import * as SharedBatches from "./SharedBatches.ts"
 import * as Time from "./Time.ts"
 import * as Waits from "./Waits.ts"
 
-/** A context in which the statements, the clock and the waits of a load are all observed. */
+/**
+ * A context in which a load's statements are recorded, and its reads of the clock and its fibers' waits too. Those two
+ * show inputs that no write would invalidate, such as the time or a `fetch`.
+ */
 export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> =>
   Waits.supervised(Time.instrumented(EffectSql.instrumented(context)))
 
 const microtask = Effect.callback<void>((resume) => EventLoop.inMicrotask(() => resume(Effect.void)))
 
 /**
- * Closes a recording, a microtask late if its load has begun a resolver's batch. That batch answers all its requests in
- * one step, within which this load may end, and the other loads still need the recording.
+ * Closes a recording. If the load has begun a batch of a `RequestResolver`, that batch's statements are in this
+ * recording, and the other loads that it answers copy them from here. It answers all requests in one synchronous step,
+ * within which this load may end, so the recording then stays open for one more microtask.
  */
 const close = (load: EnclosingLoads.Load, recording: Recording) =>
   Effect.suspend(() => {
@@ -33,6 +37,7 @@ const close = (load: EnclosingLoads.Load, recording: Recording) =>
       Callers.unregister(load)
       return Effect.void
     }
+    // This refuses to cache the result if a statement is still unanswered.
     recording.end()
     return recording.hasBegunBatch ? Effect.flatMap(microtask, closeNow) : closeNow()
   })
@@ -51,6 +56,8 @@ export const inOwnFiber = <A, E, R>(
   const joined = Effect.contextWith((context: Context.Context<R>) => {
     Callers.register(load, recording)
     recording.context = context
+    // `carry` puts the load into an `AsyncLocalStorage`, by which a statement sent from a promise finds the recording.
+    // `Watched.fork` starts a fiber without a parent, and keeps it from being mistaken for a resolver's batch.
     child = EnclosingLoads.carry(load, () => Watched.fork(contextOf(context), effect))
     return Fiber.join(child)
   })
@@ -61,7 +68,10 @@ export const inOwnFiber = <A, E, R>(
   )
 }
 
-/** Runs an effect as `load`, and records only its statements: not its waits, or its reads of the clock. */
+/**
+ * Runs an effect as `load`, and records only its statements: not its waits, or its reads of the clock. The recording
+ * also goes into the context, so that the load gets the statements of a resolver's batch that it shares with others.
+ */
 export const statements = <A, E, R>(
   load: EnclosingLoads.Load,
   recording: Recording,

@@ -26,9 +26,9 @@ export interface Options {
   readonly output: ReadonlyArray<string>
   /** Whether the triggers record a column's values. */
   readonly isRecorded: (column: Column) => boolean
-  /** Whether a policy may hide rows of a scan from a key lookup. */
+  /** Whether a policy of row-level security may hide rows of a scan from a key lookup. */
   readonly isSecured: (scan: Scan) => boolean
-  /** Whether key lookups are never deferred. A scan then gets one only if nothing else narrows it. */
+  /** Set if each miss would run the key lookups. A scan then gets one only if nothing else narrows it. */
   readonly avoidsLookups: boolean
 }
 
@@ -46,16 +46,24 @@ const conjunctionOf = (lists: ReadonlyArray<ReadonlyArray<Term>>): ReadonlyArray
   return terms.map((term) => term.toSorted(Estimates.bySelectivity))
 }
 
+/** Narrows the scans, the most selective first. `Estimates.shareOf` is the fraction of a table that terms match. */
 export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, scope }: Options): Narrowing => {
   const narrowed = new Map<Scan, ReadonlyArray<Term>>()
   const outputOnly = new Map<Scan, ReadonlyArray<Node>>()
+  /** Whether `target` is in a left join or subquery that only adds columns to the rows of `source`. */
   const onlyAddsColumns = (target: Scan, source: Scan) =>
     outputOnly
       .getOrInsertComputed(source, () => Pages.outputOnlyBranches(source, scope))
       .some((branch) => target.path.includes(branch))
+  /** Whether an index finds a term's rows, so that a key lookup over them is cheap. */
   const canLookUp = (term: Term) =>
     avoidsLookups ? term[0]?.column.isIndexed === true : Estimates.indexPathsOf(term).length > 0
 
+  /**
+   * The values that `operand` can have in the equality `target = operand`, or undefined if they cannot be known. The
+   * operand is an input of the statement, or a column of a joined scan. With `nullMatchesAll`, the equality also holds
+   * if either side is null.
+   */
   const valuesOf = (
     operand: Conditions.Operand,
     { column: target, nullMatchesAll }: Conditions.Equals
@@ -64,10 +72,12 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     const { column } = operand
     if (column.kind !== target.kind) return undefined
     const at = output.indexOf(column.text)
+    // If the result shows the joined column, and the target cannot affect which rows it has, the result has the keys.
     if (at >= 0 && onlyAddsColumns(target.scan, column.scan)) return [{ _tag: "Output", at }]
     const terms = narrowed.get(column.scan)
-    // The joined scan must be narrowed first. If the result's values narrow it, it only adds columns to the result. So
-    // does the target then, or the joined scan would affect which rows are returned.
+    // The joined scan must be narrowed first. Its terms may come from the result's values, if it only adds columns.
+    // That is safe, because the target then only adds columns too: otherwise the joined scan would affect, through the
+    // target, which rows are returned.
     if (terms === undefined) return undefined
     // If the joined scan is narrowed by the join's own column, its values carry over without a key lookup.
     const onJoinColumn = terms.map((term) => term.find((one) => one.column.name === column.name))
@@ -80,6 +90,7 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     return [{ _tag: "LookedUp", column, count: Estimates.rowsOf(terms) }]
   }
 
+  /** The terms of a condition, or undefined if it narrows nothing. An `AND` may skip such parts, and an `OR` not. */
   const termsOf = (condition: Conditions.Condition, mayLookUp: boolean): ReadonlyArray<Term> | undefined => {
     if (condition._tag === "Equals") {
       const { column, nullMatchesAll = false, operands } = condition
