@@ -20,7 +20,7 @@ type Marked = { readonly [mark]: Paths; readonly value: Json }
 
 export const isMarked = (json: unknown): json is Marked => isObject(json) && mark in json
 
-/** Puts together what {@link split} has given. `paths` is as a server has it. */
+/** Puts together what {@link split} has given. `paths` comes from a server, so it is ignored if malformed. */
 export const join = <J>(value: J, paths: unknown): J | { readonly [mark]: Paths; readonly value: J } =>
   Array.isArray(paths) && paths.every(Array.isArray) ? { [mark]: paths, value } : value
 

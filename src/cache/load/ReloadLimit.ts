@@ -1,4 +1,8 @@
-/** The option `maxReloads`, which limits how many background reloads of stale values a client runs for a store. */
+/**
+ * The option `maxReloads`, which limits how many background reloads of stale values a client runs for a store. A reload
+ * beyond the limit is not queued: the stale value stays until a later read gets a permit. Keys take **turns**, since a
+ * page that always reads A before B would otherwise give each free permit to A.
+ */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -49,8 +53,9 @@ class Batch {
 }
 
 interface Reloads {
-  /** The running reloads, by their calls. */
+  /** The running reloads, by the call of the store (such as one `getOrElse`) that has started each. */
   readonly running: Map<object, Batch>
+  /** Remembers which keys were refused a permit, so that keys which have had their turn give way to them. */
   readonly turns: ReloadTurns
 }
 
@@ -60,10 +65,10 @@ const storesOf = ClientContext.slot(() => new Lru<string, Reloads>(1000))
 const unlimited: Permit = { release: () => {} }
 
 /**
- * Gives the permit to reload a key, or undefined if the reload must not start now. The permit lapses after `patience`
- * milliseconds, because a reload that hangs may never release it.
+ * Gives the permit to reload the `stale` key, or undefined if the reload must not start now. The permit lapses after
+ * `patience` milliseconds, because a reload that hangs may never release it.
  */
-export const acquire = <A, E, R>(call: Call<A, E, R>, old: Missing, patience: number): Permit | undefined => {
+export const acquire = <A, E, R>(call: Call<A, E, R>, stale: Missing, patience: number): Permit | undefined => {
   const { backend, caller, entries } = call
   const { maxReloads } = entries.settings
   if (maxReloads === Infinity) return unlimited
@@ -71,13 +76,16 @@ export const acquire = <A, E, R>(call: Call<A, E, R>, old: Missing, patience: nu
   const { running, turns }: Reloads = stores.get(entries.name.text) ?? { running: new Map(), turns: new ReloadTurns() }
   stores.set(entries.name.text, { running, turns })
 
-  const [key, now] = [ReloadPauses.identityOf(old), Fibers.now(caller.clock)]
+  // A user's wrapper of the client may map one key to several entries, which `identityOf` tells apart.
+  const [key, now] = [ReloadPauses.identityOf(stale), Fibers.now(caller.clock)]
   for (const { hungAt, permits } of running.values()) {
     if (now >= hungAt) for (const permit of permits) permit.release(true)
   }
+  // Further keys of a call that already has a permit join its batch without a check.
   if (!running.has(call)) {
     const isFull = running.size >= maxReloads
     if (isFull) turns.refuse(key)
+    // `skips` is true if this key leaves the free permit to a key that has waited longer.
     if (isFull || turns.skips(key, now)) return undefined
   }
 

@@ -1,7 +1,11 @@
 /**
- * How a read treats an entry that was put in a transaction which may have rolled back. Until the commit, the entry has
- * a **flag**, the transaction's id. A `get` finds it, since it may be the only copy of a counter, unless the store
- * holds copies of rows. A read with a load neither serves nor replaces it, unless it runs in that very transaction.
+ * How a read treats an entry that was put in a transaction which may have rolled back. A put in an **untracked**
+ * transaction, whose end this package may not see, is sent at once. Until the commit, its entry has a **flag**, the
+ * transaction's id.
+ *
+ * A `get` serves a flagged entry, since it may be the only copy of a counter, unless the user has said that the store
+ * holds copies of rows (`areCopies`). A read that can load the value neither serves nor replaces the entry, unless it
+ * runs in that very transaction. Flags are ignored if the store's values live only in the cache (`isOnlyCopy`).
  */
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.ts"
@@ -18,26 +22,34 @@ import { type Reply, unusable, type Verdict } from "./LookupVerdict.ts"
 /** The flag of an entry whose transaction is not known to have committed. */
 export const flagOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {
   if (entry._tag === "Failure" || entry.success.isLoaded) return undefined
+  // An entry of plain JSON has no room for a flag, so the client that has put it keeps the flag in memory.
   const flag = entry.success.uncommitted ?? UncommittedJson.flagOf(context, key, json)
   return flag === undefined || Uncommitted.isCommitted(flag) ? undefined : flag
 }
 
-/** The verdict for a flagged entry that concerns the call. It is undefined for any other reply. */
+/**
+ * Decides whether another transaction's flagged entry is a hit or a miss for this call. It gives undefined if the reply
+ * needs no special treatment.
+ */
 export const verdictOf = <A, E, R>(
   call: Call<A, E, R>,
   reply: Reply
 ): Effect.Effect<Verdict<A, E>, never, R> | undefined => {
   const { asked, backend, caller, entries } = call
   const servesFlagged = asked.method === "get" && entries.areCopies !== true
+  // `caller.loads` are the loads that the caller runs inside. A `get` within one still has to look for the commit.
   if (reply._tag !== "Found" || (servesFlagged && caller.loads.length === 0)) return undefined
   const flag = entries.isOnlyCopy === true ? undefined : flagOf(backend, reply)
   if (flag === undefined) return undefined
-  const sql = call.transaction?._tag === "Untracked" ? call.transaction.id : undefined
-  if (Uncommitted.isOwn({ sql, driver: caller.driverTransaction }, flag)) return undefined
+  const sqlTransaction = call.transaction?._tag === "Untracked" ? call.transaction.id : undefined
+  if (Uncommitted.isOwn({ sql: sqlTransaction, driver: caller.driverTransaction }, flag)) return undefined
   return ofFlagged(call, reply, flag, servesFlagged)
 }
 
-/** The verdict for another transaction's entry, which may have committed meanwhile. */
+/**
+ * The verdict for another transaction's entry. If that has committed meanwhile, `Classify.of` judges the entry like any
+ * other. The server is asked for the commit only if the flag is stored in the entry, which takes an envelope.
+ */
 const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, servesFlagged: boolean) =>
   Effect.flatMap(call.entries.format.hasEnvelope ? readCommit(call.backend, flag) : Effect.void, () =>
     Eager.toEffect(
@@ -52,7 +64,10 @@ const readCommit = (backend: Backend, flag: string): Effect.Effect<void> =>
     onSuccess: (read) => (read._tag === "Hit" ? Uncommitted.recordCommit(flag) : undefined)
   })
 
-/** The entry stays until it expires, and no load gets it as the previous value. */
+/**
+ * Turns a flagged entry into a miss, whose load does not get it as the previous value. Until the entry expires, the
+ * loaded value is not stored over it (`keepsEntry`).
+ */
 const withheld = <A, E, R>({ caller }: Call<A, E, R>, found: Found): Verdict<A, E> =>
   Freshness.of(found, caller.clock.currentTimeMillisUnsafe(), Freshness.withoutReloads)._tag === "Fresh"
     ? { ...unusable(found, "transaction"), keepsEntry: true }

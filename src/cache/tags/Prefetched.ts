@@ -12,21 +12,27 @@ import type { Compared } from "./SeenVersions.ts"
 import { HeldVersion, type TagState } from "./TagState.ts"
 import type { States } from "./TagVersions.ts"
 
-/** The keys of the versions that an entry will probably record. `entry/ExpectedTags.ts` says where they come from. */
+/** The keys of the versions that an entry will probably record. */
 export interface Expected {
+  /** Of the tags that are known before the load, as from the options. */
   readonly named: ReadonlyArray<string>
+  /** Of the tags that only a load reveals, guessed from the key's last entry or from the store's other entries. */
   readonly guessed: ReadonlyArray<string>
 }
 
 /** A key whose data a load is about to read, with what its lookup has learned. */
 export interface Target {
   readonly expected: Expected
+  /** The tag states (each a version, or that it is missing) that the lookup has read, and the found entry's tags. */
   readonly compared?: Compared | undefined
 }
 
 export const noStates: States = new Map()
 
-/** Whether a load may use a state. A miss in a near cache is too old for the conditional write of a new version. */
+/**
+ * Whether a load may use a state. A **held** state comes from a near cache's memory. If the server has evicted a held
+ * version, other clients would reject the new entry. A held miss is too old for the conditional write of a new version.
+ */
 const isUsable = (state: TagState): boolean => {
   if (state instanceof HeldVersion) return !state.isEvicted
   return state._tag === "Version" || (state._tag === "Missing" && state.isHeld !== true)

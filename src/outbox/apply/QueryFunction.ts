@@ -22,6 +22,8 @@ const signature = "(text, text, text, text, text)"
  * with its caller's rights. Its settings keep a plan that was made for an empty table from scanning a backlog.
  */
 const definitionIn = (schema: string) => {
+  // The most general variant of the queries: it allows for open transactions at the last read (`hasOpen`).
+  // `coarseVersion` is an expression whose value changes with a migration of the outbox or a restart of the server.
   const form = {
     schema,
     coarseVersion: CatalogVersions.coarseWithStartTime(schema, true),
@@ -60,7 +62,10 @@ export const create = (schema: string): string => {
   end if;`
 }
 
-/** Runs a frequent query by the function, or else by `sendText`. */
+/**
+ * Runs a frequent query by the function, or else by `sendText`. `fence` has the SQL that keeps it from deleting records
+ * of a queue that has passed to another cache: a further result column, and an expression that then empties `$1`.
+ */
 export type Run = <Row>(
   query: FrequentQueries.Name,
   parameters: ReadonlyArray<string>,
@@ -88,6 +93,7 @@ export const make = (session: Session, installation: () => Installation): Run =>
     if (!queryFunctions.includes(name) || serverInfo.startedAt === undefined || catalogHash === refusedAt)
       return sendText()
     const call = `${qualified(schema, name)}(${query === "remove" ? fence.records : "$1::text"}, $2::text, $3::text, $4::text, '${query}'::text)`
+    // `levelColumn` tells the session at which isolation level the query has run.
     const text = `select ${levelColumn}, ${call} as answer${fence.column}`
     return Effect.matchEffect(session.autocommit<Answer>(text, first, second, third, fourth), {
       onSuccess: (rows) => Effect.succeed(rows.map(rowOf)),

@@ -2,14 +2,14 @@
  * The SQL that makes the ownership tables, which say which cache takes each table's queue of change records (the
  * triggers' log of changed rows). The SQL calls an ownership a claim. They are unlogged, so that no publication
  * includes them. Layers (each running `Outbox.layer`) use them only through two functions, and so need no grant.
- * Row-level security would do that too, but it fails the `pg_dump` of a role that only reads.
+ * Row-level security could also spare the grants, but it fails the `pg_dump` of a role that only reads.
  *
  * | column         | meaning                                                                                 |
  * | -------------- | --------------------------------------------------------------------------------------- |
  * | `claims.state` | an `Ownership` of `check/ownership/Election.ts`                                         |
  * | `claims.heir`  | the id of the cache to which an administrator hands the queue                           |
  * | `claims.epoch` | a number that grows with each change of a `state`. The highest is the outbox's epoch    |
- * | `layers.held`  | for each queue that a running layer owns, the id of its cache, or its `memory`          |
+ * | `layers.held`  | for each queue that a running layer owns, the id of its cache or `GhostDBMemory`        |
  * | `layers.place` | the oids of the database and the table, since no layer runs on a copy that has its rows |
  * | `layers.seen`  | when the layer has last reported                                                        |
  * | `layers.until` | when the layer counts as ended, unless it reports again                                 |

@@ -1,7 +1,8 @@
 /**
  * Drops the cached results of a table, or all, when change records (the triggers' log of changed rows) may be missing.
- * That is so at a new **epoch**, which follows a restart of PostgreSQL or a lost record, and after DDL on a table. An
- * `Answer` is one read of the log, and an inspection is a read of the tables' triggers from the catalog.
+ * That is so after DDL on a table, and at a new **epoch**, which begins when PostgreSQL restarts or a trigger fails to
+ * write a record. An `Answer` is one read of the log, and its `Position` has the snapshot of that read. An inspection
+ * is a read of the tables' triggers from the catalog.
  *
  * A transaction that is open at such a moment is **in doubt**: it may have written without a record. So the drop is
  * repeated when it ends. After DDL, that concerns only the one table, since only its triggers can have failed:
@@ -44,7 +45,8 @@ export class Drops {
 
   /**
    * Drops entries, after the answer's records have been applied. `catalog` is new if the answer has an inspection.
-   * `expired` are the tags of the records, and `isRedefined` says whether an entry has ended with a view or a function.
+   * `expired` are the tags of the records. `isRedefined` says that an entry was invalidated because a view or a
+   * function that it uses has changed. Here that is only counted in the metrics (`meter`).
    */
   apply(
     { epoch, notes }: Answer,
@@ -54,6 +56,7 @@ export class Drops {
     isRedefined: boolean
   ): void {
     const causes = new Map<Rule | undefined, Cause>()
+    // A record of unknown rows, as of a `TRUNCATE`, says only that its table has changed. It counts as a drop too.
     for (const tag of expired) {
       const table = this.declarations.withUnknownRows(tag)
       if (table !== undefined) causes.set(table, "unknown_rows")

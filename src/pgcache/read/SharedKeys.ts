@@ -18,7 +18,10 @@ import * as Services from "./Services.ts"
 
 /** Both members are hashes, since services hold personal data. */
 export interface SharedKey {
-  /** The key's end. It covers only data, so a process finds an entry before it learns that the query reads a client. */
+  /**
+   * Is appended to the entry's key. It covers only the services that are plain data, so that a process finds the entry
+   * even before it has learned that the query reads a client.
+   */
   readonly suffix: string
   /** It covers all services, and must equal the digest inside the entry. */
   readonly digest: string
@@ -35,6 +38,7 @@ const optionsOf = (value: unknown): Readonly<Record<string, unknown>> | undefine
   return has(client, "query", "connect") ? client.connectionParameters : undefined
 }
 
+/** The options that decide which database a client reaches, and as which role. */
 const identifying = [
   "host",
   "user",
@@ -74,19 +78,20 @@ export class SharedKeys {
   of(names: ReadonlyArray<string>, context: Context.Context<never>): SharedKey | string {
     const [data, all]: [Array<string>, Array<string>] = [[], []]
     for (const name of [...names].sort()) {
-      // Of all instances of `AsyncLocalStorage`, processes can compare only that of OpenTelemetry, and only once a load
-      // has found it.
-      const isFound = Services.storageOf(name) !== undefined
-      if (name === Services.wholeContext || (name === Services.ofOpenTelemetry ? !isFound : isFound)) return name
+      // A name may also stand for the whole context, or for an `AsyncLocalStorage` that a load has read. Of those,
+      // processes can compare only OpenTelemetry's storage, and only once a load of this process has found it.
+      const isStorage = Services.storageOf(name) !== undefined
+      if (name === Services.wholeContext || (name === Services.ofOpenTelemetry ? !isStorage : isStorage)) return name
       const value = Services.valueOf(context, Services.keyOf(name))
       if (value === undefined) continue
       let [hasClient, isOpaque] = [false, false]
+      // `Fingerprints.of` prints data as text, and calls this for each function, symbol or instance in the service.
       const identify: Fingerprints.Identify = (part) => {
         if (isDataClass(part)) return part.name
         const client = ofClient(part)
         hasClient ||= client !== undefined
         isOpaque ||= client === undefined
-        // Two processes may have built one service for two tenants.
+        // An opaque service still counts by its own data members, since two processes may build it for two tenants.
         return client ?? Fingerprints.of(part === value ? Object.entries(part) : [], () => "")
       }
       const text = JSON.stringify([name, Fingerprints.of(value, identify)])
@@ -97,6 +102,7 @@ export class SharedKeys {
     return { suffix: data.length === 0 ? "" : `@${Sha256.hex(data.join())}`, digest: Sha256.hex(all.join()) }
   }
 
+  /** Whether a service is in the layer's own context, or is the only one of its name that was built with the layer. */
   #isCommon(name: string, value: object): boolean {
     if (this.#common.has(value)) return true
     const valueIn = (context: Context.Context<never>) => Context.getOrUndefined(context, Services.keyOf(name))

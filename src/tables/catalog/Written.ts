@@ -16,12 +16,15 @@ const followed = /^(?:select|values|table|with|insert|update|delete|merge|call|s
 
 /** The tables that a statement may write, or undefined if that may be any. */
 export const by = (catalog: Catalog, statement: string): ReadonlySet<Relation> | undefined => {
+  // `cascades` are the foreign keys that pass a write on. `code` is what a write runs, such as a trigger: its `table`
+  // is 0 for a domain's constraint or default, which any table may use, and its `source` is null if it is unreadable.
   const { cascades, code } = catalog.answer.sideEffects
   const [written, cascaded, visited] = [new Set<Relation>(), new Set<number>(), new Set<string>()]
 
   // `write` and `visit` give false if they meet something that they cannot follow. `assigned` has the updated columns:
   // it is empty for an insert, and undefined if any column may change or a row may be deleted.
   const write = (target: Relation, assigned: ReadonlySet<string> | undefined): boolean => {
+    // The family is the table, its partitions, and all tables that inherit from it.
     const family = catalog.familyOf(target)
     const sources = (code ?? []).filter(({ table }) => table === 0 || family.some(({ oid }) => oid === table))
     // A trigger may change a key, and an update may move a row to another partition.
@@ -46,12 +49,15 @@ export const by = (catalog: Catalog, statement: string): ReadonlySet<Relation> |
     const withTables = [text, ...tables.map(({ name }) => identifier(name))].join("\n;")
     if (visited.has(withTables)) return true
     visited.add(withTables)
+    // `targets` are the tables that the text writes itself. `routines` are the functions that it reaches, and `changes`
+    // is what those may change in the session.
     const [targets, { changes, routines }] = [Targets.of(text), Reach.of(catalog, withTables)]
     if (targets === undefined || changes.length > 0) return false
     for (const { assigned, name } of targets) {
       const relations = catalog.relationsOf(name)
       if (relations.length === 0 || !relations.every((relation) => write(relation, assigned))) return false
     }
+    // A function without a readable source is taken to write nothing, unless it is volatile.
     return routines.values().every(({ source, volatility }) => (source === null ? volatility !== "v" : visit(source)))
   }
 

@@ -18,10 +18,12 @@ const resolve = (
 ): ReadonlyArray<unknown> | undefined => {
   switch (value._tag) {
     case "Constant":
+      // `a IS NOT DISTINCT FROM $1` has a null constant that counts only if that placeholder (`ifNull`) is null.
       return value.ifNull === undefined || parameters[slots[value.ifNull]?.[0] ?? -1] === null ? [value.text] : []
     case "Setting":
       return [settings.findLast(([name]) => name.toLowerCase() === value.name)?.[1]]
     case "Output":
+      // The values in a column of the statement's own result, as when that column is one side of a join.
       return output?.(value.at, columns)
     case "Parameter": {
       const slot = slots[value.slot]
@@ -32,6 +34,10 @@ const resolve = (
   }
 }
 
+/**
+ * The texts that an equality's column may have, or undefined if any row may match. With `nullMatchesAll`, as under
+ * `NOT IN`, the rows with a null match too, and a null among the values makes all rows match.
+ */
 const textsOf = (
   { nullMatchesAll, kind, values }: Equality,
   statement: Statement,

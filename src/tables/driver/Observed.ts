@@ -35,20 +35,25 @@ export const follow = (
   const known = wrapped.get(writer)
   if (known === undefined || steps.length === 0) return hook
   const [{ connections, source }, recordings] = [known, Callers.recordings()]
-  // A pool of pg tracks each connection's session itself. The `source` stands for a connection that is unknown.
+  // With `known` connections, as in a pool of pg, the driver's hook tracks each session itself. Otherwise the last
+  // argument identifies the connection: the driver if it has only one, or else `source` for all of them alike.
   if (connections !== "known") source.follow(steps, parameters, connections === "one" ? writer : source)
   const statements = record(recordings, source, slot, steps, parameters)
   if (recordings.length === 0) return hook
+  // A stream's answer is not followed, so each load notes a wait that was not observed.
   if (isStream === true) {
     for (const recording of recordings) recording.onUnseen("unseen/stream")
     return hook
   }
+  // Until the answer, a promise that these loads await is taken for this statement's, and not for some other input.
   const endWait = Waits.startDriverWait(recordings)
   for (const recording of recordings) recording.unanswered++
   return (hasFailed, result) => {
     endWait()
     for (const recording of recordings) recording.onAnswer(hasFailed)
+    // A load may compare a timestamp in the rows with the clock, and its cached result must then end at that time.
     if (!hasFailed) RowTimes.record(recordings, statements, rowsSeen ?? result, steps.length > 1)
+    // Some drivers show the text and parameters only with the result (`sentWith`). `output` reads the result's columns.
     const [sent] = statements
     if (sent !== undefined && steps.length === 1 && !hasFailed)
       Object.assign(sent, sentWith?.(result), { output: outputOf?.(result) })

@@ -1,6 +1,7 @@
 /**
- * Runs the cache's own queries, as of `Outbox.layer` ("the outbox"), on postgres.js. A `Lease` is its use of a
- * connection. On the pool, a query and its settings are sent as one text, which PostgreSQL runs as one transaction.
+ * Runs the cache's own queries, such as those of `Outbox.layer` ("the outbox"), on the application's postgres.js
+ * client. A `Lease` is the cache's temporary use of a connection. On the pool, a query and its settings are sent as one
+ * text (`atOnce`), which PostgreSQL runs as one transaction.
  * This avoids `reserve` and `begin`, which are not safe in postgres.js 3: `reserve` loses a connection that is
  * reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
  */

@@ -23,7 +23,7 @@ import { keyIn, namespaceIn, textIn } from "./requestFields.ts"
 import type * as Server from "./server.ts"
 import type { KeyLookup, Written } from "./wire.ts"
 
-/** The request's key, with its namespace. */
+/** The request's key as the servers store it, under the tenant that the request's namespace names. */
 const fullKeyIn = (body: unknown) => Effect.zipWith(ownerOf(namespaceIn(body)), keyIn(body), keyOf)
 
 /** If no server has served a command, this appends `text` to its error, to say what that means for the operator. */
@@ -37,11 +37,12 @@ const hint = "ask ghostdb get --explain --clearable PREFIX"
 export const lookup = (source: Source): Server.PageHandler =>
   Effect.fnUntraced(
     function* (body) {
-      const [owner, key] = [yield* ownerOf(namespaceIn(body)), yield* keyIn(body)]
+      const [tenant, key] = [yield* ownerOf(namespaceIn(body)), yield* keyIn(body)]
       const db = yield* source.reader
-      const { json, now, ofQueries, ofStores, place } = yield* inspectKey(db, owner, key, undefined, (key) =>
+      const { json, now, ofQueries, ofStores, place } = yield* inspectKey(db, tenant, key, undefined, (key) =>
         source.locationOf(db, key)
       )
+      // What the key is to stores and to cached SQL queries. The state `ended` means that a read would miss.
       const entries = [
         ...ofStores.map((one) => ({ state: one.state, lines: View.linesOf(one, now, { hint, indent: 2 }) })),
         ...ofQueries.map((one) => ({ state: one.state, lines: QueryEntry.linesOf(one, 2) }))
@@ -73,9 +74,14 @@ const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
 
 const unconfirmed = explainOutage("The change is not confirmed, so repeat it when the server answers")
 
-/** The handlers of the page's requests that change the cache, and so need `--write`. */
+/**
+ * The handlers of the page's requests that change the cache, and so need `--write`. `underPrefix` names the prefix on
+ * Redis, for messages. `withForwarding` carries a write to the nodes on which programs keep the key while they cannot
+ * reach its own node.
+ */
 export const writers = (source: Source, underPrefix: string): Readonly<Record<string, Server.PageHandler>> => {
   const { db } = source
+  // `hasOtherRing` says that running programs map keys to other nodes than this command does.
   const scopeIn = (body: unknown) =>
     Effect.zipWith(ownerOf(namespaceIn(body)), source.hasOtherRing, (owner, hasOtherRing) => ({
       namespace: namespaceIn(body),

@@ -2,7 +2,7 @@
  * Computes the fingerprints of the declared tables (those of `Outbox.table`) from an `Installation`, which is one
  * reading of the database's catalog. Triggers write a change record for changed rows, to one queue for each table. A
  * fingerprint is a text that changes when rows may have changed without a record, as by a restore or while a trigger
- * was disabled. `Reconciler.ts` then invalidates the table's cache entries.
+ * was disabled. The cache stores the fingerprints, and `Reconciler.ts` invalidates a table's entries when they differ.
  */
 
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
@@ -19,12 +19,17 @@ import type * as Reconciler from "./Reconciler.ts"
 export const isReliable = ({ name }: Rule, { broken, shared }: Installation): boolean =>
   !broken.includes(name) && !shared.has(name)
 
+/** Whether another cache owns the table's queue, and so gets its records instead of this one. */
 export const isNonOwner = ({ name }: Rule, { ownerStatus }: Installation): boolean =>
   ownerStatus.unowned.includes(Names.queue(name))
 
 export const hash = (parts: unknown): string => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
 
-/** Changes when the database may have lost commits or records. A clean restart counts, unless `trustsRestarts`. */
+/**
+ * A text that changes when the database may have lost commits or records. A clean restart looks like the start of an
+ * old copy, so it counts too, unless the user has set `trustsRestarts`. `file` is that of the table of records, which
+ * gets a new one when it is truncated.
+ */
 export const historyOf = ({ file, serverInfo }: Installation, trustsRestarts: boolean): string =>
   `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
 
@@ -35,13 +40,15 @@ export const recoveryOf = ({ serverInfo }: Installation, trustsRestarts: boolean
 /**
  * Computes each declared table's tags and fingerprints. These cover, in this order:
  *
- * 1. the database's history, the last lost record, the transactions that may still commit its change (those in doubt),
- *    and the partitions. All declarations of the table share it.
- * 2. one declaration's triggers and columns, so that a deploy with other columns does not change it
+ * 1. {@link historyOf}, the last time that a trigger failed to write a record, the transactions that may still commit
+ *    that unrecorded change (those **in doubt**), and the table's identity and partitions (`members`). All declarations
+ *    (`rules`) of the table share this fingerprint.
+ * 2. one declaration's triggers and columns. Each declaration has its own key, so that a deploy which declares other
+ *    columns does not change this fingerprint.
  * 3. each `ALTER TABLE` that changes values
  * 4. the last recovery, if restarts are trusted. A clean restart makes the server forget it, and must change nothing,
  *    so it is then left out.
- * 5. the owner's `mark`, if this cache has missed records while another cache owned the queue
+ * 5. the `mark` of this cache's ownership of the queue, a text that changes when another cache has taken records
  */
 export const tableStatesOf = (
   rules: ReadonlyArray<Rule>,
@@ -50,8 +57,8 @@ export const tableStatesOf = (
 ): ReadonlyArray<Reconciler.TableState> => {
   const { declared, lastLoss, inDoubt } = installation
   const [history, recovery] = [historyOf(installation, trustsRestarts), recoveryOf(installation, trustsRestarts)]
-  // While transactions are in doubt, the cache never has the fingerprint without them, so a process that starts
-  // invalidates too.
+  // The bound on the ids of the transactions in doubt, and their number. The fingerprint thus changes whenever one
+  // ends, and even a process that starts after the last has ended finds a difference, and invalidates.
   const unsettled = inDoubt === undefined ? [] : [inDoubt.below, inDoubt.open]
   const members = new Map<string, ReadonlyArray<string>>()
   const columns = new Map<string, ReadonlyArray<string>>()
@@ -83,8 +90,17 @@ export const tableStatesOf = (
   })
 }
 
+/**
+ * Compares two readings of the database, to tell whether this process may rely on another's invalidation:
+ *
+ * - `in place`: the earlier database was gone when the later one came. If the cache has the new fingerprints, another
+ *   process has invalidated the table, and that is enough.
+ * - `moved`: both may have run at once, so this process may have stored old values after such an invalidation.
+ * - `rewound`: commits are lost, even if the fingerprints are the same.
+ */
 export const changeOf = (earlier: Installation, later: Installation, trustsRestarts: boolean): Reconciler.Change => {
-  // An old copy has the fingerprints of a trusted restart, but has lower transaction ids until writes have caught up.
+  // If restarts are trusted, the start of an old copy of the database changes no fingerprint. But the copy has lower
+  // transaction ids (`horizon`) until writes have caught up.
   if (trustsRestarts && earlier.serverInfo.startedAt !== later.serverInfo.startedAt && later.horizon < earlier.horizon)
     return "rewound"
   // After a lost record, each process invalidates for itself, and relies on no fingerprint that another has stored.
