@@ -1,7 +1,8 @@
 /**
- * Lets the server count for a rate limit. Where a server could not count before, clients have kept the count in
- * ordinary entries (`RateCounts`). The server reports such a count as `isForeign`, and then takes over its latest
- * version.
+ * Lets the server count a rate limiter's calls (`takes`). On a server that cannot count, clients keep the count by
+ * themselves, as a chain of numbered versions in ordinary entries (`RateCounts`). A server that finds a count which
+ * clients have kept counts nothing, and replies `isForeign`. The request is then sent again with the chain's latest
+ * version, from which the server goes on.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -17,6 +18,7 @@ import { headOf, type RateCounts } from "./RateCounts.ts"
  * milliseconds.
  */
 export const make = (counter: Counter, { latest }: RateCounts, deadline: number) => {
+  // The server recognizes a retry by `sender` and `serial` for `retriedFor` milliseconds, and does not count it again.
   const sender = newSender()
   const retriedFor = Math.min(Math.ceil(deadline), 3_600_000)
   let serial = 0
@@ -24,7 +26,8 @@ export const make = (counter: Counter, { latest }: RateCounts, deadline: number)
   const takeOver = Effect.fnUntraced(function* (key: string, request: CountRequest, serverTime: number) {
     const clockOffset = serverTime - (yield* Clock.currentTimeMillis)
     const version = yield* latest(key)
-    // A count that no server has ever kept has its times by the clients' clocks, so they are shifted to the server's.
+    // `first` is `onServer` if the chain stems from a server's count. Any other chain has its times by the clients'
+    // clocks, so they are shifted to the server's.
     const inherited = version && {
       id: version.id,
       first: version.first,
@@ -37,6 +40,7 @@ export const make = (counter: Counter, { latest }: RateCounts, deadline: number)
 
   return (key: string, takes: ReadonlyArray<Take>): Effect.Effect<Found | undefined, NoMoreServers | KeyError> => {
     const request = { sender, serial: ++serial, retriedFor, takes }
+    // The server keeps its count in the entry where clients put their odd-numbered versions, so each finds the other's.
     return Effect.flatMap(counter(headOf(key, 1), request), (reply) =>
       reply?.isForeign === true ? takeOver(key, request, reply.now) : Effect.succeed(reply)
     )

@@ -75,7 +75,7 @@ const rewriteOf = (ast: SchemaAST.AST, { transformation }: SchemaAST.Link): Rewr
 const mayBeUndefined = (ast: SchemaAST.AST): boolean => {
   if (["Undefined", "Void", "Unknown", "Any"].includes(ast._tag)) return true
   if (ast.encoding !== undefined) return ast.encoding.some(({ to }) => mayBeUndefined(to))
-  // A suspended schema may not be declared yet. If it takes no `undefined`, it refuses that as it would the absence.
+  // A suspended schema may not be declared yet. A wrong yes is harmless: it then refuses the added `undefined`.
   return ast._tag === "Union" ? ast.types.some(mayBeUndefined) : ast._tag === "Suspend"
 }
 

@@ -1,7 +1,8 @@
 /**
- * The order of the properties, and of the items of Sets and Maps, in a function's arguments. The text of a key ignores
- * it, so that an invalidation reaches the results for all orders. But a function can see it, as in the columns to sort
- * by, so a result is only for its own order.
+ * The order of the properties, and of the items of Sets and Maps, in a cached function's arguments. `{ a, b }` and
+ * `{ b, a }` have the same cache key, so that an invalidation reaches the results for both. But the function can see
+ * the order, as in the columns to sort by, so a result must serve only calls with the same order. Each order therefore
+ * gets a **suffix** for the schema version under which its result is stored in the key's entry.
  */
 import * as Chunk from "effect/Chunk"
 import * as Predicate from "effect/Predicate"
@@ -11,7 +12,7 @@ import { Lru } from "../../core/runtime/Lru.ts"
 import { isUnordered } from "../codec/Difference.ts"
 import { isObject, isPlain } from "../codec/ValueKinds.ts"
 
-/** The position of each name that a schema declares. */
+/** The position of each property name that the arguments' schema declares. */
 type Positions = ReadonlyMap<PropertyKey, number>
 
 /** The names of an object's members. One that is `undefined` counts as missing. */
@@ -25,16 +26,19 @@ const partsOf = (part: object): ReadonlyArray<unknown> => {
 
 const isCollection = (part: object) => part instanceof Set || part instanceof Map
 
-/** Spells out the order: properties by their names, and the items of a Set or Map by their `contents`. */
-const textOf = (part: unknown, contents: boolean): string => {
-  if (!isObject(part)) return contents ? `${typeof part}${JSON.stringify(String(part))}` : ""
+/**
+ * Spells out the order: properties by their names, and the items of a Set or Map, which have no names, by their values.
+ * So `withValues` is true inside a Set or Map.
+ */
+const textOf = (part: unknown, withValues: boolean): string => {
+  if (!isObject(part)) return withValues ? `${typeof part}${JSON.stringify(String(part))}` : ""
   const parts = partsOf(part)
   if (parts.length === 0) {
     const hasJson = Predicate.hasProperty(part, "toJSON") || ArrayBuffer.isView(part)
-    return contents && hasJson ? JSON.stringify(part) : "()"
+    return withValues && hasJson ? JSON.stringify(part) : "()"
   }
-  const names = isPlain(part) || (contents && !Array.isArray(part)) ? JSON.stringify(namesOf(part)) : ""
-  return `${names}(${parts.map((one) => textOf(one, contents || isCollection(part))).join()})`
+  const names = isPlain(part) || (withValues && !Array.isArray(part)) ? JSON.stringify(namesOf(part)) : ""
+  return `${names}(${parts.map((one) => textOf(one, withValues || isCollection(part))).join()})`
 }
 
 const isAscending = <A>(items: ReadonlyArray<A>, precedes: (one: A, other: A) => boolean): boolean =>
@@ -53,25 +57,31 @@ const isUsual = (part: unknown, positions: Positions): boolean => {
   return isInOrder && parts.every((one) => isUsual(one, positions))
 }
 
-/** The names of orders are cached, since a digest costs more than a hit. Most programs have a few short ones. */
+/** Suffixes are cached, since a digest costs more than a cache hit. Most programs have a few short orders. */
 const cacheLimits = { orders: 64, length: 1000 }
 
-/** Makes the function that names the order of arguments. The usual order has the empty name, and none shows a value. */
+/**
+ * Makes the function that gives the suffix for a call's arguments. It is empty for the usual order. Otherwise it is `~`
+ * and a digest, so that it reveals no argument's value.
+ */
 export const make = (positions: () => Positions): ((args: unknown) => string) => {
-  const names = new Lru<string, string>(cacheLimits.orders)
+  const suffixes = new Lru<string, string>(cacheLimits.orders)
   return (args) => {
     if (!isObject(args) || isUsual(args, positions())) return ""
     const text = textOf(args, false)
-    const name = names.use(text) ?? `~${Sha256.hex(text).slice(0, 32)}`
-    if (text.length <= cacheLimits.length) names.set(text, name)
-    return name
+    const suffix = suffixes.use(text) ?? `~${Sha256.hex(text).slice(0, 32)}`
+    if (text.length <= cacheLimits.length) suffixes.set(text, suffix)
+    return suffix
   }
 }
 
-/** Whether two versions of an entry are those of one schema, so that only the names of their orders differ. */
+/** Whether two schema versions differ at most in their suffixes, and so in the order of the arguments. */
 export const isSibling = (one: string, other: string): boolean => one.split("~")[0] === other.split("~")[0]
 
-/** Gives the objects in a decoded key the order of the original's properties. A struct is decoded in its own order. */
+/**
+ * Reorders the properties in `copy`, in place, to match `original`. The copy is a key that was encoded and decoded
+ * again, which has put each struct's properties in the schema's order.
+ */
 export const restore = (original: unknown, copy: unknown): void => {
   if (original === copy || !isObject(original) || !isObject(copy)) return
   if (!isPlain(copy)) {

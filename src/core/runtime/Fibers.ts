@@ -110,6 +110,7 @@ const servicesWithPrefix = (prefix: string) => {
       .map((key) => [key, services.get(key)])
   const find = (context: Context.Context<never>): ReadonlyArray<Entry> => {
     const behind = Context.getOrUndefined(context, Lister)?.behind
+    // Inside Effect, a context is a `base` map that many contexts share, and an `overlay` list of further services.
     const layered = EffectInternals.layered(context)
     if (layered === undefined) return inMap(mapOf(context))
     const added: Array<Entry> = []
@@ -214,8 +215,8 @@ export const wait = <A, E>(
 // Forks
 
 /**
- * Forks the client's own background work outside any request's asynchronous context. Otherwise the work would keep the
- * context of its first caller.
+ * Forks the client's own background work outside any request's `AsyncLocalStorage` context. Otherwise the work would
+ * keep the context of its first caller.
  */
 export const outside = <A, E, R, B, F, S>(
   work: Effect.Effect<A, E, R>,

@@ -1,8 +1,10 @@
 /**
- * Lets values that only this process holds notice a flush of Redis. They are kept only while one special entry, the
- * **marker**, is known to exist, and Redis's report of its removal ends them all. A flush removes it, and so does a
- * client that could not expire a tag (`redis/consistency/LocalMarker.ts`). It is stored in the format of a tag's
- * version.
+ * Lets **local values**, the results of queries with `local: true`, notice a flush of Redis. They are stored only in
+ * this process, so a flush removes no key of theirs. But Redis **reports** changed keys to this process. So local
+ * values are kept only while one special entry, the **marker**, is known to exist, and any report of it ends them all.
+ * A flush removes the marker, and so does a client that could not expire a tag (`redis/consistency/LocalMarker.ts`).
+ *
+ * The marker has the format of the entry that holds a tag's version, so `TagVersions` reads and creates it.
  */
 import * as Effect from "effect/Effect"
 import * as TagVersions from "../../cache/tags/TagVersions.ts"
@@ -10,12 +12,15 @@ import type { Backend, Memory } from "../../core/backend/Backend.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { localMarker } from "../../core/backend/ReservedKeys.ts"
 
-/** Times are in milliseconds. The marker's expiry is reported too, and ends all local values. */
+/**
+ * The lifetime is in milliseconds. The marker's expiry is reported too, and ends all local values. `skipsProbation`
+ * asks not to be among the new entries that a full node evicts first.
+ */
 const markerOptions = { lifetime: 30 * 86_400_000, skipsProbation: () => true }
 
 /**
  * The marker is read this often while it is in use, so that a full server does not evict it as idle. After a server has
- * refused it, it is not written for as long.
+ * refused to store it, the next attempt waits equally long. In milliseconds.
  */
 const interval = 1000
 
@@ -31,6 +36,7 @@ export class FlushMarker {
     this.now = now
   }
 
+  /** Called when the marker may have changed. */
   reported(): void {
     this.isThere = false
     this.#reports++
@@ -64,6 +70,7 @@ export class FlushMarker {
         }
         // Wait for the report of the marker's creation, by whichever client. It would otherwise end the first values.
         if (!(yield* confirm())) return false
+        // Only a read that no report has followed proves that it exists, so a new marker is read in another round.
         this.isThere ||= state === "Version" && reports === this.#reports
         this.#readAt = this.now()
       }
@@ -72,4 +79,5 @@ export class FlushMarker {
   }
 }
 
+/** Reads the marker from the server, bypassing the near cache. The state is `Unknown` if the read fails. */
 const read = (backend: Backend) => TagVersions.read(backend, [localMarker], true)

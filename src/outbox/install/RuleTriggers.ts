@@ -2,6 +2,9 @@
  * The SQL that puts a rule's triggers on its table, and replaces those that write to another outbox. A rule names a
  * table whose changed rows the triggers record in the outbox, for cache invalidation. The table's members are itself,
  * its partitions and its children.
+ *
+ * The fragments share SQL variables: `root` is the rule's table, and `step` a loop's record. `packs` or `can_pack` says
+ * whether the table can have statement triggers, which pack many rows into one change record.
  */
 import { quoted } from "../../core/model/shown.ts"
 import { array, literal } from "../../tables/declare/Quote.ts"
@@ -12,6 +15,10 @@ import { canUseStatementTriggers, membersOf } from "../../tables/triggers/Trigge
 import * as Names from "../declare/Names.ts"
 import * as Compat from "./Compat.ts"
 
+/**
+ * The rule's part in the SQL of `Triggers`: the names of its triggers, their function, and the `WHEN` clauses of those
+ * that record a row which `MERGE` moves to another partition.
+ */
 const subjectOf = (schema: string, rule: Rule): Triggers.Subject => ({
   name: (event) => literal(Names.trigger(event, rule.name)),
   triggerFunction: literal(Names.triggerFunction(schema, rule.name)),
@@ -20,9 +27,10 @@ const subjectOf = (schema: string, rule: Rule): Triggers.Subject => ({
 })
 
 /**
- * A query for the rule's triggers that are missing, superfluous or in the wrong state. It needs `root`, the rule's
- * table. Before PostgreSQL 15, it accepts a partitioned table's row triggers in the default state, since the migration
- * may be unable to change them.
+ * A query for the rule's triggers that are missing, superfluous or in the wrong state. It needs `root`. `wantedOf`
+ * lists each trigger with its actual `tgenabled` and the wanted one, `state`, which is null if it must not exist.
+ * Before PostgreSQL 15, a partitioned table's row triggers may stay in the default state `O`, since the migration may
+ * be unable to change them.
  */
 export const changes = (schema: string, rule: Rule): string =>
   `select from (select ${canUseStatementTriggers("root")} as can_pack) as way, lateral (${Triggers.wantedOf(subjectOf(schema, rule), "can_pack")}) as triggers
@@ -36,7 +44,10 @@ const others = (schema: string, rule: Rule) => `(${membersOf("root")}) as member
     where proname = any (${array(Names.functions(rule.name), "name")})
       and tgfoid is distinct from to_regprocedure(${literal(Names.triggerFunction(schema, rule.name))})`
 
-/** A query for the tables whose triggers must change, as `LockRetries.Step` describes it. */
+/**
+ * A query for the tables that the migration must lock to change their triggers. Each `member` comes with
+ * `is_exclusive`, which says that readers must wait too, as when a trigger is dropped.
+ */
 export const locks = (schema: string, rule: Rule): string =>
   Triggers.locks(
     literal(Names.table(rule)),
@@ -55,8 +66,8 @@ export const create = (schema: string, rule: Rule): string => {
 }
 
 /**
- * Drops the rule's triggers that write to an outbox in another schema, and takes their change records over. A function
- * stays while other tables use it.
+ * Drops the rule's triggers that write to an outbox in another schema, and moves the change records from that
+ * outbox (`notes`) to this one. Their trigger function (`noter`) is dropped too, unless other tables use it.
  *
  * COMPAT(0.2.0, data): It also drops the triggers of 0.2.0, whose function has another name.
  */
@@ -87,6 +98,7 @@ export const check = (schema: string, rule: Rule): string => {
   const subject = describe(rule)
   const columns = array(rule.columns, "name")
   const removal = `run the SQL of Outbox.removal(${quoted(rule.name)}) first`
+  // A rule with `kinds` comes from `Outbox.table`. Its name is generated, so the user cannot choose another.
   const [conflict, remedy] =
     rule.kinds === undefined
       ? ["is also installed on", `give the rule another name, or ${removal}`]

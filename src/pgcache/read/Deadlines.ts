@@ -4,7 +4,7 @@
  * time has come.** So a result lasts until the first time in its rows that had not passed when its load began:
  *
  * 1. At 12:00:00, a load reads a session that was made at 11:00 and ends at 12:00:20, and finds it valid.
- * 2. Its entry ends at 12:00:20, and so do the entries of the queries around it.
+ * 2. Its entry ends at 12:00:20, and so do the entries of the cached queries that have called this one.
  * 3. The next load finds the session expired. Both times have passed, so its entry lasts for its TTL.
  *
  * A time that passes during the load keeps that result from being stored.
@@ -18,13 +18,17 @@ import * as Moments from "./Moments.ts"
 import type { Call } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 
-/** Starts to collect the timestamps in a load's rows. Call it before the load's function runs. */
+/**
+ * Has `recording`, the log of a load's SQL statements, collect the timestamps in their rows that have not passed. Call
+ * it before the load's function runs. The function may read the platform's clock (`real`) or Effect's (`ofClock`),
+ * which differ under a test clock, so times are kept by both.
+ */
 export const begin = <A, E, R>({ clock }: Call<A, E, R>, load: Load, recording: Recording): void => {
   load.began = Moments.now(clock)
   recording.timesSince = Math.min(load.began.real, load.began.ofClock)
 }
 
-/** An SQL parameter that is due to change within so many milliseconds counts as computed from the clock. */
+/** Under a `ttl`, a result counts as changing with time if a parameter will change within so many milliseconds. */
 const minute = 60_000
 
 const clockParameterRefusal = Refusal.make("time", "the clock for a parameter")
@@ -41,12 +45,17 @@ export const apply = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recor
     for (const one of [load, ...call.outer]) one.onTimes(times)
   }
   for (const { times } of statements) expireBy(times)
-  // The load may have got rows from a driver that is not observed, so look for times in its result too.
+  // The load has waited for something other than its recorded statements, perhaps for rows from a driver that is not
+  // observed. So look for times in its result too.
   if (hasUnseenWait && Exit.isSuccess(exit)) expireBy(RowTimes.of(exit.value, timesSince))
 
+  // Times among the SQL parameters may come from the clock too. One like `new Date()` may change each millisecond
+  // (`readsClock`), so the result is neither stored nor shared (`keepPrivate`). A rounded one, like the start of today,
+  // holds until `changesAt`, and so does the result.
   const found = load.began && ClockParameters.judge(call, load, statements, load.began.real)
   if (found === undefined) return
-  // A `ttl` says for how long a result may lag behind a parameter, as it does for `now()`.
+  // A `ttl` says for how long a result may lag behind a parameter, as it does for `now()`. `isTimed` then makes the
+  // results of the calling queries expire with this one.
   if (call.query.hasTtl) load.isTimed ||= found.readsClock !== "no" || found.changesAt <= Date.now() + minute
   else if (found.readsClock === "no") load.endAt({ real: found.changesAt, ofClock: Infinity })
   else load.keepPrivate({ ...clockParameterRefusal, isGuess: found.readsClock === "perhaps" })

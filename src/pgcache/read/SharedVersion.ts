@@ -1,7 +1,8 @@
 /**
  * The version under which a query's results are shared with other processes. In memory, a query uses only the results
- * of its own definition. On the servers of `layerShared`, its name and its `version`, or else the layer's `release`,
- * stand for its function. A query with neither, or with a duplicate name, keeps its results in the process, and warns.
+ * of its own definition. Processes cannot compare functions, so on the servers of `layerShared`, two queries count as
+ * the same if they have the same name and `version`, or else the same name and layer's `release`. A query with neither,
+ * or with a duplicate name, keeps its results in the process, and warns.
  */
 import type * as Effect from "effect/Effect"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
@@ -32,7 +33,8 @@ export const warning = <A, E, R>({ cache, query }: Call<A, E, R>): Effect.Effect
   if (wouldShare && (query.version ?? release) === undefined && query.sameName.count === 1)
     return warnOnce(context, noRelease, query.name)
   if (query.sameName.count === 1) return undefined
-  // Tests define a query anew for each layer, which costs no hit.
+  // Tests define a query anew for each layer, and lose no hits by that. So a layer that shares nothing warns only when
+  // a second definition loads in it.
   const first = firstLoaders(context).use(query.name) ?? query.id
   firstLoaders(context).set(query.name, first)
   return wouldShare || first !== query.id ? warnOnce(context, redefined(query.name)) : undefined

@@ -139,6 +139,7 @@ export class RecentWrites {
  * not the start of a line of this list.
  */
 const offsetOf = ({ bytes, id, length, start }: List, body: JsonText): number | undefined => {
+  // `problemOf` parses the body into a shared document, from whose root object (0) `textOf` then reads.
   const [listId, position] = (problemOf(body) === undefined ? textOf(0, after) : undefined)?.split(" ", 2) ?? []
   const offset = Number(position) - start
   return listId === id && (offset === 0 || (offset <= length && bytes[offset - 1] === newline)) ? offset : undefined

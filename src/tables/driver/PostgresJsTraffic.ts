@@ -1,7 +1,7 @@
 /**
  * Counts the queries and checkouts that occupy a pool of postgres.js, since version 3 does not tell. The outbox, whose
- * queries invalidate the cache after a write, needs to know whether the pool is full, and whether a writer that waits
- * for it holds up other callers.
+ * queries invalidate the cache after a write, needs to know whether the pool is full, and whether a writer that keeps
+ * its connection while it waits for that invalidation holds up other callers.
  */
 
 import { InFlight } from "../connection/InFlight.ts"
@@ -16,7 +16,10 @@ export class Traffic implements PoolActivity {
   /** The calls of `begin` and `reserve` that hold a connection or are waiting for one. */
   readonly checkouts = new InFlight()
   readonly transactions = new InFlight()
-  /** A query on the pool takes a connection too, perhaps to wait for the locks of a transaction. */
+  /**
+   * Detects a transaction that waits for another caller's load, while that load waits for a connection of the full
+   * pool. A query on the pool takes a connection too, perhaps to wait for the locks of a transaction.
+   */
   readonly deadlockDetector = new Standstill(() => this.checkouts.size + this.#running >= this.#max)
   readonly #max: number
   /** How many queries of the pool itself run or are queued. */

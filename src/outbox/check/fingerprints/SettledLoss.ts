@@ -1,8 +1,12 @@
 /**
  * Tells a starting `Outbox.layer` whether the last loss has been dealt with. A loss is a trigger's failure to record a
- * changed row. All open transactions are then in doubt, since any may commit that change, and the tables' cache entries
- * are invalidated whenever one ends (`InDoubt.ts`). The loss is settled once all have ended. But the database remembers
- * it for good, so each start would otherwise doubt whichever transactions are open just then.
+ * changed row. All open transactions are then **in doubt**, since any may commit that change, and the tables' cache
+ * entries are invalidated whenever one ends (`InDoubt.ts`). The loss is **settled** once all have ended. But the
+ * database remembers it for good, so each start would otherwise doubt whichever transactions are open just then.
+ *
+ * The evidence is in the cache, which keeps **fingerprints** for each table: hashes of the database's state, whose
+ * change invalidates the table's entries. The first of them covers the time of the last loss and the transactions in
+ * doubt. So if the cache has the hash for "this loss, and none in doubt", some process has seen the loss settled.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -19,10 +23,10 @@ import { tableStatesOf } from "./DatabaseFingerprints.ts"
 const withoutInDoubt = (installation: Installation): Installation => ({ ...installation, inDoubt: undefined })
 
 /**
- * Gives a function that removes an installation's in-doubt transactions, if they are those of a loss that was settled
- * at the start. A table's first fingerprint, a hash in the cache, covers the loss and those transactions. So the loss
- * was settled if the cache has the hash for it without any. A cache that does not answer in time proves nothing, which
- * costs a few invalidations.
+ * An `Installation` is one reading of the database's state, and `atStart` is the layer's first. This gives a function
+ * that removes the in-doubt transactions from a reading, if its last loss was already settled at the start. A cache
+ * that does not answer in time proves nothing, which costs a few invalidations. `trustsRestarts` only goes into the
+ * fingerprints: with it, a clean restart of the database does not change them.
  */
 export const make = Effect.fnUntraced(function* (
   backend: Backend,
@@ -30,10 +34,11 @@ export const make = Effect.fnUntraced(function* (
   atStart: Installation,
   trustsRestarts: boolean
 ): Effect.fn.Return<(installation: Installation) => Installation, never, Scope.Scope> {
-  const fingerprints = tableStatesOf(rules, withoutInDoubt(atStart), trustsRestarts).flatMap(({ fingerprints }) =>
+  const ifSettled = tableStatesOf(rules, withoutInDoubt(atStart), trustsRestarts).flatMap(({ fingerprints }) =>
     fingerprints.slice(0, 1)
   )
-  const values = new Map(fingerprints.map(({ key, value }) => [key, value]))
+  const values = new Map(ifSettled.map(({ key, value }) => [key, value]))
+  // The loss is that of the whole database, so one table's fingerprint is proof enough.
   const hasFingerprint = Effect.map(
     Effect.suspend(() => backend.getMany([...values.keys()], { fresh: true })),
     (reads) =>
