@@ -24,7 +24,8 @@ export const readOrMake = Effect.fnUntraced(function* (
   const current = of(read)
   if (current !== undefined) return current
   const now = yield* Clock.currentTimeMillis
-  // Each retry of a write sends a new id, so the id that was stored is known only after a single attempt.
+  // Each retry of a write sends a new id, since the earlier one may have been stored and removed meanwhile. So the id
+  // that was stored is known only after a single attempt.
   let attempts = 0
   const nextVersion = (before: TagState.TagState) => {
     attempts++

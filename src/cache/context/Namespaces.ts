@@ -1,6 +1,8 @@
 /**
  * Runs effects in a **namespace**, which keeps one tenant's keys apart, and tells a store which tenant its caller works
- * for. A namespace's `owner` is a tenant, `nobody` outside any, or `everybody` if the caller may work for any tenant.
+ * for. A namespace's `owner` is a tenant, `nobody` for a caller without a tenant (the namespace `outside`), or
+ * `everybody` for a caller that may work for any tenant (the namespace `ambiguous`). A **load** is a run of the user's
+ * effect that computes a value after a miss.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -14,7 +16,11 @@ import * as Watched from "./Watched.ts"
 
 export type { Namespace } from "./CurrentNamespace.ts"
 
-/** The namespace in which a fiber uses the cache. */
+/**
+ * The namespace in which a fiber uses the cache, which is normally the one that it has entered or inherited (`local`).
+ * But Effect runs a batch of a `RequestResolver` with the context of its first caller, so a batch that may have other
+ * tenants' requests too is `ambiguous`.
+ */
 export const ofReader = (fiber: Fiber.Fiber<unknown, unknown>): Namespace => {
   const entered = local.of(fiber)
   if (entered?.owner === Owners.everybody) return entered
@@ -41,7 +47,10 @@ export const tenants = perProcess("Namespaces/tenants", () => ({ exist: false })
 export const mayBeLost = (namespace: Namespace, rule?: string): boolean =>
   tenants.exist && rule === undefined && namespace.owner === Owners.nobody && !isOutsideByChoice(namespace)
 
-/** Runs an effect in a caller's namespace, whichever fiber runs it. */
+/**
+ * Runs an effect in a caller's namespace, whichever fiber runs it. `Watched.run` clears the flag `ForOtherTenants`,
+ * which makes a resolver's batch ambiguous, and supervises the fiber, so that the batches which it begins are flagged.
+ */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Watched.run(
     local.locallyWith(effect, () => namespace),
@@ -53,17 +62,20 @@ export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, 
   Effect.withFiber((fiber) => {
     if (owner !== Owners.nobody) {
       tenants.exist = true
+      // From now on, a tenant's request may join a batch that a caller without a tenant has begun.
       JoinedBatches.watch()
     }
     const outer = local.of(fiber)
-    // Loads are recorded as having chosen the namespace themselves only if the owner changes. A load that names its
-    // caller's own tenant has probably got that name from its caller.
+    // `loads` are the running loads that have chosen this namespace themselves, so that their values do not depend on
+    // who calls them. If the owner changes, those are the loads of the innermost loading effect around this call. If it
+    // stays, no load is added: one that names its caller's own tenant has probably got that name from its caller.
     const loads = (outer?.owner === owner ? outer : Frames.innermost.of(fiber))?.loads ?? []
     return within({ owner, isChosen: true, loads }, effect)
   })
 
 /** The members of a load that this module uses. The full type is `Dependencies` in `tags/Dependencies.ts`. */
 interface Load {
+  /** Whose entry the load makes. Here the owner `everybody` means an entry that all tenants share. */
   readonly holder: { readonly owner?: Owners.Owner | undefined }
   isPrivate: boolean
 }

@@ -14,7 +14,10 @@ const Absence = Schema.Struct({
   round: Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: 2 ** 30 })),
   /** When the latest report was made. */
   since: Schema.Finite,
-  /** Checksums of the lists of nodes that clients have used under that report. */
+  /**
+   * Checksums of the lists of nodes that clients have used under that report. A client with another list may have sent
+   * the missing node's writes to a node that this client does not know.
+   */
   lists: Schema.optionalKey(Schema.Array(Schema.Int)),
   /**
    * The node's own entries that were loaded before this time may have missed a write, which went to another node in its

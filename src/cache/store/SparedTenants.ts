@@ -1,10 +1,13 @@
 /**
- * Middleware for writes of keys outside tenants' namespaces that must leave the tenants' entries of those keys valid.
+ * Middleware for writes of keys **outside** any tenant's namespace that must leave the tenants' entries of those keys
+ * valid. Such a write comes from a caller in `withoutNamespace`, or from a tenant, whose write of its own entry also
+ * invalidates the key outside, but must not affect other tenants.
  *
- * A key has a **version**, a small entry that a write usually removes, which invalidates all entries that have recorded
- * it. Those are the tenants' loaded entries of the key, and the outer entries whose loads have read it. A write through
- * this back end leaves the version, and then marks it as **closed**, which invalidates only the outer entries that have
- * read the key outside. In the other order, an outer load could open the version again, and still read the old entry.
+ * A key outside has a **version**: a small entry that other entries record, and without which they are invalid. Each
+ * tenant's loaded entry of the same key records it, and so does an entry whose load has read the key. A write usually
+ * removes the version, which ends them all. A write through this back end keeps it (`keepsVersions`), and then marks it
+ * as **closed**, which ends only the entries that were loaded outside. The next load outside clears that mark. So the
+ * mark must come after the write: otherwise a load could clear it in between, and still read the key's old value.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -36,6 +39,7 @@ const closeVersions = <A extends string>(
 const make = (backend: Backend): Backend => {
   const writes = aroundWrites(backend, (targets, options, write) => {
     const keys = targets.map(({ key }) => key)
+    // Storing a value after a miss (`fill: "load"`) removes no version anyway.
     if (options?.keepsVersions === true || options?.fill === "load" || !keys.every(hasOutsideVersion))
       return write(options)
     return Effect.flatMap(write({ ...options, keepsVersions: true }), (all) =>

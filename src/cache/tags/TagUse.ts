@@ -22,7 +22,8 @@ export const promisesNothing = (state: TagState.TagState): boolean =>
 
 /**
  * Expires the tag versions with these keys, and returns for each whether entries had used it. A tag is expired even if
- * it seems unused, since a load may be running.
+ * it seems unused, since a load may be running. For a tenant's tag, `closeOutside` first invalidates the entries that
+ * callers without a tenant have loaded with the same tag.
  */
 export const expire = (
   backend: Backend,

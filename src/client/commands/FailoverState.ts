@@ -30,7 +30,10 @@ export interface Progress {
   readonly searched: boolean
   /** The last node that refused the command because it does not lead. */
   readonly refusedBy: string | undefined
-  /** The last node that put the command off until a node that was away had been told what it had missed. */
+  /**
+   * The last node that answered with a redirect, which asks the client to tell a node that was away which of its keys
+   * were written meanwhile, and then to send the command again.
+   */
   readonly deferredBy: string | undefined
   /** Whether the last failure ends the command. */
   readonly ended: boolean

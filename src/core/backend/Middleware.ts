@@ -80,10 +80,12 @@ export const announcingWrites = (backend: Backend, spares?: IsUnaffected): Backe
     ...aroundWrites(backend, (targets, options, send, command) => {
       const { afterWrite } = hooksOf(backend.context)
       const recorded: typeof send = (sentOptions) => {
-        // A wrapper may still rename the keys, so its writes are reported by the client that they reach.
+        // `beforeReplace` lets listeners pass a `put` or `delete` on to other nodes, and needs the final keys. A user's
+        // `wrapper` of a client may still rename keys, so its writes are reported by the client beneath it.
         if (command !== "add" && sentOptions?.fill !== "load" && backend.wrapper === undefined)
           for (const listener of backend.context.writeListeners)
             listener.beforeReplace?.(targets, sentOptions?.fill === "replace")
+        // Remembers which keys were put, so that a removal that is repeated after a commit spares their new values.
         return LaterPuts.recording(backend.context, targets, sentOptions?.fill !== undefined, send(sentOptions))
       }
       if (options?.fill === "load") return recorded(options)
@@ -109,7 +111,13 @@ export const announcingWrites = (backend: Backend, spares?: IsUnaffected): Backe
     }
   })
 
-/** Runs a write after the listeners have heard of it. If they make it wait, that time counts towards its deadline. */
+/**
+ * Runs a write after the listeners have heard of it. They make it wait while a load is storing an older value of one of
+ * its keys, which could otherwise land after the write. That time counts towards the write's deadline.
+ *
+ * `ReadGroups.writing` makes later reads in the caller's `NearCache.together` ask the servers for changes again, since
+ * the write may have gone around the near cache.
+ */
 export const announce = <A, E, R>(
   { deadline, writeListeners }: ClientContext,
   keys: ReadonlyArray<string>,

@@ -46,7 +46,8 @@ export const make = Effect.fnUntraced(function* (
         )
 
   return {
-    // The layer's query would wait for an open transaction on that connection, which may be waiting for this caller.
+    // A confirmation is the layer's query for new changes. On a shared connection it would wait for an open
+    // transaction, which may be waiting for this caller.
     confirmationMayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
     aroundLoad: (call, load, effect) => {
       // A result from inside a transaction is never stored, so what it reads does not matter.

@@ -84,7 +84,8 @@ export class History {
     const before = table.changes.total
     table.changedAt = position.sequenceNumber
     this.#changedAt = position.sequenceNumber
-    // The record that replaces too many others names a transaction that is still open, and may stay so for long.
+    // If a table's change records are too many, the confirmation gives one record for the whole table. That record
+    // names a transaction that is still open, and may stay so for long, so its `xids` count as unknown.
     const known = xids.every((xid) => Snapshot.sees(position.snapshot, xid)) ? xids : undefined
     table.changes.set(tag, withChange(table.changes.get(tag) ?? table.forgotten, { position, xids: known, kept }))
     this.#bytes += table.changes.total - before
@@ -134,8 +135,9 @@ export class History {
   }
 
   /**
-   * The last change that may have ended a tag. If the tag names the columns that were read, it skips the updates that
-   * have kept those. It ignores the tag's further filters.
+   * The last change that may have invalidated a value with this tag. Changes are stored under the tag without its
+   * condition (`plainOf`). If the condition names the columns that were read, the updates that have left those
+   * unchanged are skipped. The condition's further filters are ignored.
    */
   #lastChange({ changes, forgotten }: Table, tag: string): Change | undefined {
     return (changes.get(plainOf(tag)) ?? forgotten).find(({ kept }) => !this.#conditions.spares(tag, kept))

@@ -2,7 +2,7 @@
  * What stands for a tracer's store (its `AsyncLocalStorage` value) in the cache keys of a query that reads it. The
  * store is new for each request, but a program finds its caller only in the data that it has put there: a user, tags,
  * baggage, or a value under a key of its own. So that data counts, and the ids and times of spans do not.
- * `tables/observe/Readers.ts` passes over the tracer's own reads.
+ * The tracer's own reads of its store do not count: `tables/observe/Readers.ts` tells them by the call stack.
  */
 
 import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
@@ -33,8 +33,9 @@ const membersOf = (value: unknown, internal?: RegExp): unknown => {
 }
 
 /**
- * Sentry's scopes also lead to the request's headers and its spans. So they count by their identity too if the program
- * is known to have asked for them, which is so wherever the tracer's own reads can be told apart.
+ * The data in Sentry's scopes, without Sentry's own members (`ofSentry`). A program can also reach the request's
+ * headers and spans through the scopes. If call stacks show which reads are the tracer's (`isOfTracer`), this read is
+ * known to be the program's, and so the scopes count by their identity too.
  */
 const ofScopes = (storage: Storage, scopes: object): unknown =>
   dataOf([

@@ -5,8 +5,8 @@
  *
  * The node numbers its writes, and a fence holds the number of the last one: `1700000000000-9f0c11aa-42` is broken by
  * any write of its key from number 43 on. The middle part names this run of the node, so that a restart breaks all
- * fences. The first part tells since when the node has lost no **tag version**, the small entry that records a tag's
- * expiry.
+ * fences. The first part is the time since which the node has lost no **tag version**, the small entry that records a
+ * tag's expiry. By that time, a load that finds no version can tell whether the tag may have been expired while it ran.
  */
 import { isWatch } from "../../core/model/Fence.ts"
 import { KeyHash, utf8Of } from "./KeyHash.ts"
@@ -48,8 +48,8 @@ export class Fences {
   #run = randomName()
 
   /**
-   * `since` is the time since which the node has lost no tag version, and `epoch` is what its last run saved of the
-   * names for missing versions. Both are passed to `TagLosses`.
+   * `since` is the time since which the node has lost no tag version. `epoch` was saved by the node's last run. The
+   * node makes names for missing versions from it, and entries of old releases are valid while those stay the same.
    */
   constructor(since: number, log?: WriteLog | undefined, epoch?: string | undefined) {
     this.log = log
@@ -57,7 +57,10 @@ export class Fences {
     this.tagLosses = new TagLosses(this.#hash, { since, epoch }, () => log?.tagVersionChanged())
   }
 
-  /** Makes a fence for a load that begins now. `since` and `storedKey` are the arguments of `TagLosses.since`. */
+  /**
+   * Makes a fence for a load that begins now. Its first part is `since` or later. With `storedKey`, the key of one
+   * tag's version, that part ignores most losses of other tags' versions.
+   */
   next(since?: number, storedKey?: string): string {
     return `${this.tagLosses.since(since, storedKey)}-${this.#run}-${this.#history.count}`
   }
@@ -77,10 +80,11 @@ export class Fences {
   }
 
   /**
-   * Breaks the fences of a key, because it was written or deleted. Storing a loaded value does not count as a write. A
-   * **watch** is a fence that only a `put` or an `add` of a value without a fence breaks. Any other write
-   * `sparesWatches`, and is recorded under the key's hash with its lowest bit flipped, which `holds` does not look up
-   * for a watch.
+   * Breaks the fences of a key, because it was written or deleted. Storing a loaded value does not count as a write.
+   *
+   * A **watch** is a fence that only a `put` or an `add` of a value without a fence breaks, so a removal with it ends a
+   * loaded value, but not one that was put since. Any other write `sparesWatches`, and is recorded under the key's hash
+   * with its lowest bit flipped, which `holds` does not look up for a watch.
    */
   written(key: string, sparesWatches = false): void {
     const { bytes, length } = utf8Of(key)
@@ -99,6 +103,7 @@ export class Fences {
     this.log?.allWritten()
   }
 
+  /** Breaks all fences after a flush, and records that all tag versions are gone too. */
   flushed(): void {
     this.unlistedWritten()
     this.tagLosses.renew()

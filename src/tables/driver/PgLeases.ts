@@ -1,6 +1,7 @@
 /**
- * Runs the cache's own queries, as of `Outbox.layer` ("the outbox"), on a client of node-postgres. A `Lease` is a
- * connection that the outbox has to itself: one from a pool, or one that it borrows from the application.
+ * Runs the cache's own queries on a client of node-postgres, such as those by which `Outbox.layer` ("the outbox") reads
+ * the log of changed rows. A `Lease` is a connection that the outbox has to itself for a while. It comes from a pool,
+ * or is borrowed from a caller whose commit waits for the outbox, since such callers may hold all of a pool's clients.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { inline } from "../text/Tokens.ts"
@@ -87,12 +88,13 @@ export const ofOwn = (
   const lease: Lease = {
     query,
     prepared: isShared ? undefined : { processId: client.processID, query: prepared },
+    // The outbox may keep the connection for a moment between two queries only if the pool has others.
     mayBeHeld: !isShared && poolSize > 1,
     abandon: () => client.end(ignore),
     release
   }
-  // The pool may hand out a client that was released with an open transaction, so `outsideTransactionOnly` checks
-  // unless pg reports the client as idle.
+  // The pool may hand out a client that was released with an open transaction. Unless pg reports the client as idle,
+  // `outsideTransactionOnly` asks the server first, and refuses all queries if they would join such a transaction.
   return client.getTransactionStatus?.() === "I" ? lease : outsideTransactionOnly(lease, isShared)
 }
 
@@ -108,10 +110,11 @@ const isTimeout = (error: unknown): boolean => Object(error).message === "Query 
 
 /**
  * Leases a client that the application holds. `onBroken` is called if the connection has proved to be gone. The outbox
- * may not close it, so each transaction is one text, which no lost `rollback` can leave open.
+ * may not close it, so `atOnce` sends each transaction as one text, which no lost `rollback` can leave open.
  */
 export const ofBorrowed = (client: Client, onBroken = ignore): Lease => {
-  // The class's `query` is used, since the client's may be the hook, or a patch that expects no list of results.
+  // The class's `query` is used, since the client's own may have been replaced: by this package's hook, which observes
+  // the application's statements, or by another library's patch that expects no list of results.
   const query: Client["query"] = client.constructor.prototype.query ?? client.query
   const send: Send = (text, values) => query.call(client, { text, query_timeout: borrowedQueryTimeout }, values)
   // Older versions ignore a query's own timeout, so the pool's can still fire, and must not discard the connection.

@@ -81,7 +81,9 @@ export class TransactionWrites implements HookedTransaction {
     const appliedBy: Array<Outboxes.Outbox> = []
     this.#appliedBy = appliedBy
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
+      // `onWrite` lets the outbox notice a driver that writes to another database than its own.
       if (this.#surelyWrites) outbox.onWrite(this.#writer)
+      // An outbox that has started after the transaction began waits for all change records.
       const { onUnapplied, wait: forRecords } = this.#waits.get(outbox) ?? Outboxes.waitOf(outbox, true)
       const fullWait = outbox.forStatements([statement], forRecords) ?? forRecords
       // `givingWay` ends the wait early if the cache hangs while other callers are blocked.

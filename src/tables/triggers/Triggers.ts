@@ -5,7 +5,8 @@
  * Statement triggers are cheap for large statements, but fire only for the table that a statement names, and not for
  * logical replication. So each table also has a row trigger. Where statement triggers see all other writes, the row
  * trigger fires only in the role `replica`. A partitioned table keeps the row trigger on, because partitions that are
- * made later inherit it. A partitioned table also has the triggers of `PartitionMoves.ts`.
+ * made later inherit it. It also has the triggers `merge`, `leave` and `enter` (`PartitionMoves.ts`), which record a
+ * row that `MERGE` moves to another partition, since the statement triggers miss such a row.
  */
 
 import type { Conditions } from "./PartitionMoves.ts"
