@@ -1,6 +1,9 @@
 /**
  * Audits in tests, which compare each cache hit with a fresh load to find a forgotten invalidation. They have two
- * halves: `auditAll` around a test, and `audited` around the layer of a client.
+ * halves: `auditAll` around a test ({@link run}), and `audited` around the layer of a client ({@link audit}).
+ *
+ * A **finding** is an error that an audit has found. An audited client remembers its `reads`, so that their entries can
+ * also be compared with fresh loads when the test ends, even if no later read has hit them.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -22,12 +25,15 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext
     (test) =>
       Effect.gen(function* () {
         const { findings } = test
+        // Forgets the reads whose entries are not right even now, so that this test is not blamed for them.
         for (const one of Audited.clientsOf(test)) yield* LeftoverEntries.beforeTest(test, one)
+        // The test's fibers inherit the array of findings, by which a hit finds its test.
         const exit = yield* Effect.exit(Auditing.local.locallyWith(self, (outer) => ({ findings, load: outer?.load })))
         test.isEnding = true
         // Entries are checked only after a success, since a failed test may have stopped between a write and its
         // invalidation.
         if (Exit.isSuccess(exit)) for (const one of Audited.clientsOf(test)) yield* LeftoverEntries.afterTest(test, one)
+        // `verdicts` are checks that had to wait for the test's end. `missed` has the clients with unaudited hits.
         findings.unshift(...test.verdicts.flatMap((verdict) => verdict()))
         for (const context of test.missed) {
           if (test.clients.size === 0 || test.clients.has(context)) yield* warnOnce(context, unauditedWarning)
@@ -56,6 +62,7 @@ export const audit = Effect.fnUntraced(function* (context: ClientContext): Effec
     Effect.sync(() => Audited.switchOn(context)),
     () => Effect.sync(() => Audited.switchOff(context))
   )
+  // Dies if a caller has changed a value that it read while no test ran, and that a near cache shares among callers.
   yield* Effect.addFinalizer(() => SharedValues.checkOutsideTests(client))
   yield* checkAtClose(context)
 })
@@ -69,8 +76,8 @@ export const checkAtClose = (context: ClientContext): Effect.Effect<void, never,
     Effect.gen(function* () {
       const client = Audited.auditedOf(context)
       if (client === undefined) return
-      const own = Exit.isSuccess(exit) ? Audited.using(client).filter(({ clients }) => clients.has(context)) : []
-      for (const test of own) yield* LeftoverEntries.afterTest(test, client)
+      const tests = Exit.isSuccess(exit) ? Audited.using(client).filter(({ clients }) => clients.has(context)) : []
+      for (const test of tests) yield* LeftoverEntries.afterTest(test, client)
       client.reads.clear()
     })
   )

@@ -1,10 +1,12 @@
 /**
- * Finds the loads and tenants that a fiber may work for besides those of its context. Effect runs a `RequestResolver`'s
- * batch with the context of its first caller alone, yet the tags that the batch reads belong to all callers' loads.
+ * Finds the loads (computations of cached values) and tenants that a fiber may work for besides those of its context.
+ * Effect runs a `RequestResolver`'s batch with the context of its first caller alone. But if loads A and B each have a
+ * request in the batch, the tags that the batch reads belong to both.
  *
- * Without `Resolver.forCallers`, nothing shows which batch a request is in. So each batch counts as serving every fiber
- * of a load or a tenant that waits for any request. Those fibers are **watched**, by `Watched.ts`. A fiber's **frame**
- * lists the cache loads that it runs inside.
+ * Without `Resolver.forCallers`, nothing shows which batch a request is in. So each batch counts as serving all
+ * **requesters**: the fibers of loads and tenants that wait for any request. `Watched.ts` supervises (**watches**) the
+ * fibers of loads and tenants. It lists the requesters, and sets the flags `InBatch` and `ForOtherLoads` in each batch
+ * that a watched fiber begins. A fiber's **frame** lists the loads that it runs inside.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -15,21 +17,23 @@ import type { AnyFiber } from "./Watched.ts"
 import * as Watched from "./Watched.ts"
 
 /**
- * Whether a fiber may run a batch that has begun outside the load or the namespace that it has `entered`, if any.
- * `Watched.ts` cannot flag a batch whose first caller it does not watch. The only sign then is the scheduler that
- * Effect puts into a batch's context.
+ * Whether a fiber may run a batch that has no flags, since its first caller is not watched. The only sign then is the
+ * `Scheduler` that Effect puts into a batch's context. `entered` is the load's frame or the tenant's namespace that the
+ * fiber is in, if any. A watched fiber with one does not count: a batch that began inside it would have the flags.
  */
 export const looksLikeBatch = (fiber: AnyFiber, entered: object | undefined): boolean =>
   Watched.hasScheduler(fiber.context) && (entered === undefined || !Watched.isWatched(fiber))
 
-const mayServeLoads = (fiber: AnyFiber) =>
+const mayServeOtherLoads = (fiber: AnyFiber) =>
   fiber.getRef(Watched.ForOtherLoads) || looksLikeBatch(fiber, Frames.innermost.of(fiber))
 
+/** A summary of the requesters: one frame with all their loads, and whether any of them has a tenant. */
 interface Callers {
   readonly frame: Frames.Frame | undefined
   readonly hasTenant: boolean
 }
 
+/** The list of requesters stays the same object until it changes, so it can be the key of its summary. */
 const summaries = new WeakMap<ReadonlyArray<AnyFiber>, Callers>()
 
 const callersOf = (requesters: ReadonlyArray<AnyFiber>): Callers =>
@@ -48,23 +52,26 @@ export const isTenantAsking = (): boolean =>
 /** The frame of all loads that the fiber may work for. */
 export const frameOf = (fiber: AnyFiber): Frames.Frame | undefined => {
   const own = Frames.innermost.of(fiber)
+  // The fast path: there are no requesters, or this fiber runs no batch.
   if (Watched.isIdle() || !Watched.hasScheduler(fiber.context)) return own
   const { frame } = callersOf(Watched.requesters())
-  if (frame === undefined || !mayServeLoads(fiber)) return own
+  if (frame === undefined || !mayServeOtherLoads(fiber)) return own
+  // `joins` has the frames that `frame` combines, which may include the fiber's own already.
   return own === undefined || frame.joins?.includes(own) === true ? frame : Frames.join([own, frame])
 }
 
 /**
- * Whether a fiber must yield before it asks for its loads. A batch that is full, or has no delay, starts inside the
- * step of its last caller, who does not count as waiting until that step has ended.
+ * Whether a fiber must yield before {@link frameOf} knows all its loads. A batch that is full, or has no delay, starts
+ * synchronously inside its last caller, which becomes a requester only once it has suspended. So a batch yields if a
+ * fiber of another load is still on the call stack (`runsInside`).
  */
 const mustYield = (fiber: AnyFiber): boolean => {
   if (!Watched.isAnyAwake() || !Watched.hasScheduler(fiber.context)) return false
   const own = Frames.innermost.of(fiber)
-  return mayServeLoads(fiber) && Watched.runsInside((other) => (Frames.innermost.of(other) ?? own) !== own)
+  return mayServeOtherLoads(fiber) && Watched.runsInside((other) => (Frames.innermost.of(other) ?? own) !== own)
 }
 
-/** Like `Effect.withFiber`, for a function that asks whom its fiber works for. */
+/** Like `Effect.withFiber`, for a function that asks which loads its fiber works for. */
 export const withFiber = <A, E, R>(f: (fiber: AnyFiber) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => (mustYield(fiber) ? Effect.flatMap(Effect.yieldNow, () => f(fiber)) : f(fiber)))
 
@@ -84,6 +91,7 @@ export const waitUnlessAsked = (wait: Effect.Effect<void>, isRecursive: boolean)
   Effect.withFiber((fiber) => {
     const waited = Effect.as(wait, true)
     const frame = frameOf(fiber)
+    // A fiber that works for no load, or only for its own and outside any batch, waits without a limit.
     if (frame === undefined || (frame === Frames.innermost.of(fiber) && !fiber.getRef(Watched.InBatch))) return waited
     const realClock = Clocks.real()
     return Effect.raceFirst(

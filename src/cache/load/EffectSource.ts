@@ -13,12 +13,14 @@ import type { Source, Wanted } from "./LoadSource.ts"
 type Argument<A, E, R> = Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
 
 export class EffectSource<A, E, R> implements Source<A, E, R> {
+  /** The key's text on the server. `id` is the key as the user has given it. */
   private readonly key: string
   private readonly id: unknown
   private readonly entries: Entries.Entries<A, R>
   private readonly settings: Settings<A>
   private readonly effect: Argument<A, E, R>
   readonly method = "getOrElse"
+  /** The effect loads only one key, so a failure certainly belongs to that key. */
   readonly isOwnFailure = true
 
   constructor(
@@ -45,11 +47,16 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     return Effect.map(value, (value) => new Map([[key, value]]))
   }
 
-  /** Runs the user's function of the previous value. A new value that is made of the old one inherits the old tags. */
+  /**
+   * Runs the user's function of the previous value. If that appends to a cached list, say, the new list must still be
+   * invalidated by whatever the old items came from. So a value that is made of the old one inherits the old entry's
+   * dependencies: its tags, and the other cached keys that its load has read.
+   */
   #fromPrevious(one: Wanted | undefined): Effect.Effect<A, E, R> {
     const { effect, entries, id } = this
     if (one?.previous === undefined) return Effect.suspend(() => callWithPrevious(effect, id, Option.none()))
     const { isOfOtherVersion, json } = one.previous
+    // `isOfOtherVersion` says that the value was stored under another schema.
     const decoded = isOfOtherVersion === true ? entries.decodeStrictly(json) : entries.decode(json)
     return Effect.flatMap(ValueCodec.orNone(decoded), (previous) => {
       let isRead = false
@@ -58,11 +65,14 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
       })
       return Effect.zipWith(loaded, EnclosingLoads.current, (value, loads) => {
         if (!isRead || Option.isNone(previous)) return value
+        // The tags of the call's options are not inherited, since the options give the new value its own.
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
+        // The old entry's dependencies. `shared` has those that were stored once for its whole batch.
         const { shared, tagKeys = [] } = one.compared?.entry ?? {}
         const oldTagKeys = tagKeys.filter((key) => !ofOptions.has(key)).concat(shared?.tagKeys ?? [])
-        // `gained` has the tags that a load has declared or inherited. If it has some, and has kept nothing of the
-        // previous value, its value is wholly new. The same goes for the cached keys that it has read (`innerKeys`).
+        // `loads` are the running loads that this fiber works for. `gained` has a load's dependencies so far, and
+        // `parts` splits them into tags and cached keys (which `KeyVersion.is` recognizes). If the new value contains
+        // part of the old one, it inherits both kinds. Otherwise it inherits only a kind of which the load has none.
         for (const { gained, parts } of loads.filter(EnclosingLoads.isOfStore)) {
           const [hasTags, hasKeys] = [parts.tagKeys.length > 0, parts.innerKeys.length > 0]
           const hasPart = gained.size > 0 && hasPartOf(previous.value, value)

@@ -1,11 +1,11 @@
 /**
  * A **marker** is a small entry which says that some tenant has put a value under a key. A removal of that key outside
- * any tenant's namespace is meant for the tenants too, but cannot find their values. Nor can such a value depend on
- * another entry that a server may lose, since it may have no other source. So that removal looks for the marker, and is
- * refused if there is one.
+ * any tenant's namespace is meant for the tenants too, but cannot find their values. Nor can it end them through a
+ * shared tag: a lost tag invalidates its entries too, and no load may be able to bring a put value back. So that
+ * removal looks for the marker, and is refused if there is one.
  *
- * A marker is stored in the format of a tag that no entry has. Hits read it, so that a server evicts it no earlier than
- * the value, and store it again if it is lost.
+ * A marker is stored and read like a tag's version, under a reserved tag name that no entry depends on. Hits of the
+ * value read the marker, so that a server evicts it no earlier than the value, and store it again if it is lost.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -20,7 +20,7 @@ export const keyOf = (key: string): string => ReservedKeys.tag(`\u0001written:${
 /** No call waits longer for a silent server because of a marker. */
 const options = { strict: true, readTimeout: 500 } as const
 
-/** A tenant's written value, which is used for so many more milliseconds. */
+/** A value that a tenant has put. `lifetime` is for how many more milliseconds it is used. */
 export interface Written {
   readonly key: string
   readonly lifetime: number
@@ -29,6 +29,7 @@ export interface Written {
 /** The marker of a value without a TTL ends too, or it would stay for good once the value is removed. */
 const lifeOf = ({ lifetime }: Written): number => (Number.isFinite(lifetime) ? lifetime : TagVersions.longestLife)
 
+/** `TagState.expired` just makes a new version here. `true` keeps it from being among the first that a node evicts. */
 const markerOf = (value: Written, now: number) =>
   TagVersions.entryOf(keyOf(value.key), TagState.expired(TagState.unknown, now, now + lifeOf(value)), now, true)
 
@@ -39,7 +40,7 @@ const isDue = (marker: TagState.TagState | undefined, value: Written, now: numbe
 /** Reads the markers of values, and stores those that are due. Tenants share a marker, so none may shorten it. */
 const extend = (backend: Backend, values: ReadonlyArray<Written>, now: number, share: number): Effect.Effect<void> => {
   const keys = values.map(({ key }) => keyOf(key))
-  return Effect.flatMap(TagVersions.read(backend, keys, true), (states) => {
+  return Effect.flatMap(TagVersions.read(backend, keys, /* fresh */ true), (states) => {
     const due = values.flatMap((one) => (isDue(states.get(keyOf(one.key)), one, now, share) ? markerOf(one, now) : []))
     return due.length === 0 ? Effect.void : Effect.asVoid(backend.put(due, options))
   })

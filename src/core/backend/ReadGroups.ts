@@ -27,7 +27,10 @@ export const tick = (): number => ++ticks.last
 
 let turn: object | undefined
 
-/** Ends the turn after a reader was resumed, so that it counts as having waited if the next reader wakes it. */
+/**
+ * Ends the turn early. It is called between resuming two readers: if the second then wakes the first from another wait
+ * before the next microtask, the first must still count as having waited.
+ */
 export const endTurn = (): void => {
   turn = undefined
 }

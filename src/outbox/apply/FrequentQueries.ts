@@ -3,6 +3,9 @@
  * rows: the peeks, which read a few records of all rules (the tables' mappings to cache entries), and the delete.
  * `QueryFunction.ts` installs the same texts in the database, so their aliases are a stored format. All parameters are
  * texts. `RecordsTable.ts` explains the columns, and the SQL calls a record a `note`.
+ *
+ * A **lease** reserves a record for one process for a while. Under `SERIALIZABLE`, the queries touch no record
+ * (`isNotSerializable`), and `levelColumn` tells the caller the isolation level.
  */
 import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../../tables/connection/Session.ts"
 import { literal } from "../../tables/declare/Quote.ts"

@@ -1,7 +1,10 @@
 /**
- * The effects by which a writer waits until the cache entries of its changes are invalidated. Each joins a run, which
- * does that for all changes that were committed before it began (`CatchUp.ts`). If a run gives up, the changes count as
- * `stuck`, and reads of their tables miss until a poll has dealt with them.
+ * The effects by which a writer waits until the cache entries of its changes are invalidated. Triggers write a **change
+ * record** for changed rows, and the outbox **applies** a record by invalidating its entries. Each wait joins a
+ * **run** (`CatchUp.ts`), which applies the records that were committed before the run began.
+ *
+ * A wait returns undefined, or the reason why its run gave up. If the write then returns anyway, its records count as
+ * `stuck`, and this process's reads of their tables miss until the background poll has applied them.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -37,7 +40,8 @@ export const make = Effect.fnUntraced(function* (
 
   const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)
   const execute = (waitsForAll: boolean) => {
-    // `awaitApplied` also unsticks tables, so that the next reads hit. A plain writer does not wait for that query.
+    // A wait for all transactions, as by `Outbox.awaitApplied`, also asks the database whether the stuck records are
+    // applied now, so that the next reads can hit. Other writers do not wait for that query.
     const applied = waitsForAll ? Effect.as(stuck.check, undefined) : Effect.succeed(undefined)
     const onEnd = (reason: string | undefined): Outboxes.Wait =>
       reason === undefined ? applied : giveUp(reason, health.warn(message, reason))
@@ -48,8 +52,14 @@ export const make = Effect.fnUntraced(function* (
   }
   /** The runs that wait for all transactions, and those that wait only for a writer's recent ones. */
   const all = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
+  // A further run may start beside slow ones (`mayOvertake`), unless its query would have to queue for a connection.
   const recent = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
 
+  /**
+   * The wait for the transactions from the id `since` on. `withoutRestart` is for a caller that restarts the writer's
+   * own `NearCache.together` instead of all. `onUnapplied` is called if the write returns although its run gave up, and
+   * marks as stuck what that run has left: a range of transaction ids, in the tables of `rules`.
+   */
   const waitOf = (join: Runs.Join, since: number): Outboxes.WriteWait => {
     let joined: CatchUp.Run | undefined
     const withoutRestart = join(since, (run) => {
@@ -67,13 +77,18 @@ export const make = Effect.fnUntraced(function* (
     }
   }
   const waitFrom = (xid: number) => waitOf(recent, xid)
+  // A write that has not begun will get a transaction id of at least `horizon()`. One that has begun may have any id.
   const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(all, 0) : waitFrom(lanes.horizon()))
   const fromNow = () => forWrite(false).wait
-  const check = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
+  const inspect = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
+  /**
+   * The wait to run after these statements, or undefined if they only read. `functions` names the database's functions
+   * that may write. After DDL, the triggers are checked first. `wait` is from before the statements' transaction began.
+   */
   const forStatements = (texts: ReadonlyArray<string>, wait?: Outboxes.Wait) => {
     if (!texts.some((text) => WriteDetection.mayWrite(text, watch.current().functions))) return undefined
     const forRecords = wait ?? fromNow()
-    return texts.some(WriteDetection.changesCatalog) ? Effect.andThen(check, forRecords) : forRecords
+    return texts.some(WriteDetection.changesCatalog) ? Effect.andThen(inspect, forRecords) : forRecords
   }
   return { all: forWrite(true).wait, fromNow, forWrite, forStatements, waitFrom, warn: health.warn }
 })

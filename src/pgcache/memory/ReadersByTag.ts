@@ -31,7 +31,7 @@ const nobody = new Set<Reader>()
 
 const sizeOf = ({ plain }: Tag) => sizes.tag + plain.length
 
-/** The tags of one entry, or of its joins. */
+/** The tags of one entry, or the broad tags that stand in for its joined rows until those are looked up. */
 export class Reader {
   /** The first of its plain tags that has changed. It is kept up to date only until the reader is removed. */
   changed: string | undefined = undefined

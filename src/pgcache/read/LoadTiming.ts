@@ -40,8 +40,8 @@ export class LoadTiming {
   #missesToConfirm = limits.firstMisses
   #confirmedAt = -Infinity
   /**
-   * How many drops of entries a pool's change of state, as by `SET`, had caused when this query last stored a result.
-   * After a further drop, the query uses no other process's entry until it has stored a result again.
+   * The cache drops entries when a pool changes its state, as by `SET`, and counts those drops. This is the count at
+   * which this query last stored a result. While the count is higher, the query uses no other process's entry.
    */
   storedAfter = 0
 

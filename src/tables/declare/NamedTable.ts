@@ -1,6 +1,6 @@
 /**
  * A table that the user gives to `PgCache` by its name alone, without columns. Its migration finds the keys and indexed
- * columns, and the trigger records only digests of their values, since any of them may be a token. A cached result has
+ * columns, and the trigger records only digests of their values, since any of them may be secret. A cached result has
  * a tag for each digest that it depends on. The names and the digests are a stored format.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
@@ -11,14 +11,18 @@ import * as RuleNames from "./RuleNames.ts"
 import * as Secrets from "./Secrets.ts"
 import * as TableTags from "./TableTags.ts"
 
-/** Declares the table `todos` or `schema.todos`. Throws if a name is invalid. */
+/**
+ * Declares the table `todos` or `schema.todos`. Throws if a name is invalid. The result is like the declaration of a
+ * table with an empty list of columns, but has a `name` of its own, after which its triggers are named.
+ */
 export const make = (name: string): DeclaredTable.Table => {
   const dot = name.indexOf(".")
   const [schema, table] = [dot < 0 ? undefined : name.slice(0, dot), name.slice(dot + 1)]
   const declared = DeclaredTable.make(table, {}, { schema })
-  // The first `""` is for no `cache` option. The second keeps the name apart from that of any declared table.
-  const own = RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], ["", declared.all.table])
-  return { ...declared, name: own, isNamed: true, all: { ...declared.all, declaration: own } }
+  // The name hashes two lists: the table with its `cache` option (none, so `""`), and its columns. The second list
+  // begins with `""`, so that the name differs from that of any declaration with explicit columns.
+  const ruleName = RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], ["", declared.all.table])
+  return { ...declared, name: ruleName, isNamed: true, all: { ...declared.all, declaration: ruleName } }
 }
 
 /** A column's name in change records and tags, and among the columns that `Rows.tagsFor` takes. */
@@ -44,7 +48,10 @@ const digestOf = (text: string | null): string | null => {
   return text === null ? null : sha256(text).slice(0, digits)
 }
 
-/** Makes the function that gives the rows in which a column has one of some distinct texts. */
+/**
+ * Makes the function that describes the rows in which a column has one of some distinct texts. Their `tagsFor` gets the
+ * columns that the triggers record. It gives a tag for each digest, or the whole table's tag if this column is missing.
+ */
 export const where = (
   { all, schema, table }: DeclaredTable.Table,
   column: string

@@ -2,9 +2,13 @@
  * Hooks the `query` of a pool's client in place, so that the cache sees the statements sent to node-postgres. A proxy
  * would not do, because libraries recognize a client by its identity, also in the pool's events.
  *
- * Programs patch, restore and delete `query`. So the hook is in a prototype of the client's own, where all of these
- * lead back to it. A patch that was not made by a holder of the hooked client may call the class's method directly, so
- * it gets a hook in front of it for each checkout. Only the outermost hook that a statement meets follows it.
+ * The **wrapped pool** is the proxy of the pool that the cache gives to the program. During a checkout through it, the
+ * hook passes each statement to `sender`, which records it, and may hold its result back until the cache is
+ * invalidated.
+ *
+ * Programs patch, restore and delete `query`. So the hook is in a prototype inserted for this client alone, where all
+ * of these lead back to it. A patch that was made outside such a checkout may call the class's method directly, so it
+ * gets a further hook in front of it for each checkout. If a statement meets several hooks, only the outermost acts.
  */
 import * as Query from "./PgQuery.ts"
 import type { Sender } from "./Sender.ts"
@@ -31,13 +35,14 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
   const parent: object = Object.getPrototypeOf(client)
   const ofClass = (): Method => Reflect.get(parent, "query", client)
   const [hooks, hookOfPatch] = [new WeakSet<Method>(), new WeakMap<Method, Method>()]
-  let [isHeld, isSending] = [false, false]
-  /** A caller may go on using a client that it has released. The hook serves it while the client has this `release`. */
+  let [isCheckedOut, isSending] = [false, false]
+  /** A caller may go on using a client that it has released. The hook stays on until `release` is replaced. */
   let lastRelease: Method | undefined
-  /** The patch that has a hook in front of it during this checkout, and the `query` that the last holder has left. */
-  let [wrappedPatch, leftBehind]: [Method | undefined, Method | undefined] = [undefined, undefined]
-  const isOn = () => isHeld || (lastRelease !== undefined && client.release === lastRelease)
+  /** The patch that has a hook in front of it during this checkout, and the `query` at the end of the last one. */
+  let [wrappedPatch, queryAtRelease]: [Method | undefined, Method | undefined] = [undefined, undefined]
+  const isOn = () => isCheckedOut || (lastRelease !== undefined && client.release === lastRelease)
 
+  /** Makes a hook in front of a `query`, which `method` looks up anew for each statement. */
   const hookFor = (method: () => Method): Method => {
     const send = (...parts: Array<unknown>) => {
       const wasSending = isSending
@@ -48,13 +53,13 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
         isSending = wasSending
       }
     }
-    // The hook awaits a result only if pg gives a promise for these arguments.
-    const followed = Query.hook({ query: send as Query.Queryable["query"] }, sender, "client", () => client)
+    // The cast is safe: `Query.hook` awaits a result only if pg gives a promise for these arguments.
+    const viaSender = Query.hook({ query: send as Query.Queryable["query"] }, sender, "client", () => client)
     const query = (...parts: Array<unknown>) => {
       // A patch may call this hook in a later turn, so `isSending` alone does not show that another is in front.
       const isOutermost = !isSending && (client.query === query || !hooks.has(client.query))
       if (isOutermost) onQuery(parts)
-      return isOutermost && isOn() ? Reflect.apply(followed, client, parts) : Reflect.apply(method(), client, parts)
+      return isOutermost && isOn() ? Reflect.apply(viaSender, client, parts) : Reflect.apply(method(), client, parts)
     }
     hooks.add(query)
     return query
@@ -65,10 +70,11 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
   return {
     isOn,
     begin: () => {
-      isHeld = true
+      isCheckedOut = true
       const patch = client.query
-      // A patch from an earlier checkout already calls the hook. It stays on top, so that its library recognizes it.
-      if (hooks.has(patch) || (patch === leftBehind && patch !== ofClass() && !hookOfPatch.has(patch))) return
+      // A patch that was made during an earlier checkout has wrapped a hook, and needs no further one. It stays on top,
+      // so that the library which made it still recognizes it.
+      if (hooks.has(patch) || (patch === queryAtRelease && patch !== ofClass() && !hookOfPatch.has(patch))) return
       wrappedPatch = patch
       const inFront = hookOfPatch.get(patch) ?? hookFor(() => patch)
       hookOfPatch.set(patch, inFront)
@@ -78,11 +84,12 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
     end: (release) => {
       if (wrappedPatch !== undefined && client.query === hookOfPatch.get(wrappedPatch)) client.query = wrappedPatch
       const own = client.release
-      leftBehind = client.query
+      queryAtRelease = client.query
       wrappedPatch = lastRelease = undefined
-      isHeld = false
+      isCheckedOut = false
       const result = release()
-      // A `release` that gives a promise may still send statements, which keep the connection from other callers.
+      // A subclass's `release` may give a promise and still send statements, such as a commit. The hook stays off for
+      // those, since other callers cannot have the connection until they end.
       if (result === undefined) lastRelease = own
       return result
     }

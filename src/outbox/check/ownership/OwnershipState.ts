@@ -3,6 +3,8 @@
  * table of `Outbox.table` has a queue of change records, which triggers write for changed rows, and only one cache, its
  * owner, may delete them. The database has an `Ownership` for each queue (stored as `claim`), whose `holders` are the
  * earlier owners and then the current one. Its `heir` is the cache that an administrator has named as the next owner.
+ * Before an owner deletes records, it **announces** that in the ownership (`isTaking`), so that an earlier owner which
+ * gets the queue back can tell that it has missed changes.
  *
  * The database names a cache by a random id, which is stored in that cache. So `Negotiator.ts` reads the ownerships
  * ({@link onDatabaseAnswer}), asks its cache which of the ids it has ({@link onCacheAnswer}), and proposes the
@@ -12,7 +14,10 @@ import * as Election from "./Election.ts"
 
 /** Which queues a layer's cache owns, and which it does not. */
 export interface OwnerStatus {
-  /** The ownership epoch, which grows with each change of an owner. Without one, any layer takes records. */
+  /**
+   * A counter in the database that grows with each change of an owner. It is undefined without an ownership table, and
+   * any layer then takes records.
+   */
   readonly epoch: string | undefined
   /** The queues whose records the layer leaves alone, because they may be another cache's. */
   readonly unowned: ReadonlyArray<string>
@@ -23,6 +28,7 @@ export interface OwnerStatus {
 }
 
 export interface OwnershipState {
+  /** The layer's cache. Its `owns` says whether it has an id, which is undefined until it has answered. */
   readonly ownCache: Election.LayerCache
   readonly ownerStatus: OwnerStatus
   /** The database's last answer for each queue. */
@@ -107,13 +113,17 @@ export const onDatabaseAnswer = (
 /** The cache has answered, or the layer no longer waits for it. */
 export const onCacheAnswer = (self: OwnershipState): OwnershipState => ({ ...self, cacheAnswers: cacheAnswersOf(self) })
 
-/** The state if the database accepts what the layer proposes, which announces deletes in the queues `toAnnounce`. */
+/**
+ * Chooses the next ownership of each queue, and gives the state for the case that the database accepts them. Deletes
+ * are announced in those queues of `toAnnounce` that this cache then owns.
+ */
 export const withProposal = (
   self: OwnershipState,
   { epoch, now }: Answer,
   toAnnounce: ReadonlyArray<string>
 ): OwnershipState => {
   const { began, ownCache } = self
+  // Another running cache that owns one of this layer's queues, if there is one.
   const otherOwner = Election.otherOwnerIn(self.rows.values(), ownCache)
   const agreed = new Map<string, Election.Ownership>()
   for (const [queue, row] of self.rows) {
@@ -129,8 +139,8 @@ export const changesOf = ({ agreed, rows }: OwnershipState): ReadonlyArray<reado
   [...agreed].filter(([queue, ownership]) => ownership !== rows.get(queue)?.claim)
 
 /**
- * For each owned queue, the id under which the layer reports that it runs. Caches inside a process all have the id
- * `inProcess`, which is never reported, but a `GhostDBMemory` has an id of its own, `memory`.
+ * For each owned queue, the id under which the layer tells the database that the owner is still running. Caches inside
+ * a process all have the id `inProcess`, which is never reported, but a `GhostDBMemory` has an id of its own, `memory`.
  */
 export const runningIds = ({ ownCache, ownerStatus }: OwnershipState): Readonly<Record<string, string>> => {
   const ids = [...ownerStatus.held].map(([queue, { cache }]) => [queue, ownCache.memory ?? cache])
