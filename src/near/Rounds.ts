@@ -1,8 +1,11 @@
 /**
- * Decides when a consistent near cache sends its next round, which asks every server to confirm that it has reported
- * all earlier writes. Reads wait for that. A lone caller's round leaves at once, unless the last one was shared.
- * Concurrent callers wait a little to share one, unless one of them has just written. A round gets its sequence number
- * when it leaves, so nothing here can make a read old.
+ * Decides when a consistent near cache sends its next **round**, which asks every server to confirm that it has
+ * reported all earlier writes. Such a cache answers a read from memory only after a round that was sent after the read
+ * began. So one round can serve many reads, at the price of letting them wait for each other.
+ *
+ * A lone caller's round leaves at once, unless the last round was shared. Concurrent callers wait a little to share a
+ * round, unless one of them has just written. A round gets its sequence number only when it leaves, so this timing
+ * affects speed alone, and cannot make a read return an old value.
  */
 import * as ReadGroups from "../core/backend/ReadGroups.ts"
 import * as AsyncContext from "../core/runtime/AsyncContext.ts"
@@ -19,7 +22,10 @@ export interface Sender {
   readonly usesEventLoop: boolean
 }
 
-/** A read that is held back waits for two rounds. So it is held only if its timeout has room for this many. */
+/**
+ * A read whose round is held back waits for two rounds: the one in flight, and its own. So its round is held only if
+ * its timeout has room for this many.
+ */
 const roundsPerTimeout = 4
 
 /** A turn of the event loop that takes more milliseconds than this has done work, so the next may bring more reads. */
@@ -28,7 +34,7 @@ const busyTurn = 0.2
 /** A round gathers reads for this many turns at most. */
 const maxTurns = 4
 
-/** It waits for no further turn after this many milliseconds, since rounds that rare cost next to nothing. */
+/** A round gathers for no further turn after this many milliseconds, since rounds that rare cost next to nothing. */
 const maxGathering = 10
 
 export class Rounds {
@@ -61,13 +67,17 @@ export class Rounds {
     else this.#schedule()
   }
 
-  /** Sends the next round in a microtask, with the reads that it has by then, even if another is in flight. */
+  /**
+   * Sends the next round in a microtask, with the reads that it has by then, even if another is in flight. This is for
+   * a caller that has just written: its request is slow already, so it should not wait for other callers.
+   */
   hurry(): void {
     if (this.#next === "due") return
     // A hurried round waits for nobody, so it cannot show that there are no concurrent callers any more.
     this.#isShared = this.#next !== "none" || this.#wasShared
     this.#next = "due"
     this.#hurried++
+    // A round serves many requests, so it runs outside the async context of the one that has asked for it.
     AsyncContext.outside(() => EventLoop.inMicrotask(this.#send))
   }
 
@@ -114,6 +124,7 @@ export class Rounds {
   readonly #send = (): void => {
     this.#next = "none"
     this.#wasShared = this.#isShared
+    // Reads take their numbers from the same counter, which tells whether a read began before this round.
     const sequenceNumber = ReadGroups.tick()
     this.#timed ??= { sentAt: this.sender.now(), sequenceNumber }
     this.sender.send(sequenceNumber)

@@ -19,7 +19,10 @@ import * as ReloadPauses from "./ReloadPauses.ts"
  */
 const minJoinableFor = 5000
 
-/** Joins this process's reload of a key, or starts one. It gives undefined if `maxReloads` holds the reload back. */
+/**
+ * Joins this process's running reload of a key, or starts one. `old.previous` is the entry to replace. It gives
+ * undefined if the store's limit on concurrent reloads, the option `maxReloads`, holds the reload back.
+ */
 export const joinOrStart = <A, E, R>(
   call: LoadCall<A, E, R>,
   old: Missing & { readonly previous: StoredEntry }
@@ -28,9 +31,11 @@ export const joinOrStart = <A, E, R>(
     const { backend, caller, settings } = call
     const servedFor = old.previous.expiresAt + settings.staleFor - caller.clock.currentTimeMillisUnsafe()
     const [joinableFor, limit] = [Math.max(servedFor, minJoinableFor), Load.backgroundLimit]
+    // The permit lapses after this time, since a reload that hangs would never release it.
     const permit = ReloadLimit.acquire(call, old, Math.min(joinableFor, limit))
     if (permit === undefined) return Effect.succeed(undefined)
     return Load.fork(call, { ...old, isReload: true }, { kind: "refresh", limit, joinableFor }, (one) =>
+      // `ready` waits for the call's other keys, so that a batch runs its loader once for them all.
       unlessLocked(call, one, Load.runOne(call, one, { ready: permit.ready })).pipe(
         Effect.tap((result) => report(call, one.key, result)),
         Effect.onExit((exit) =>
@@ -48,27 +53,32 @@ const unlessLocked = <A, E, R>(
 ): Effect.Effect<LoadResult<A, E> | undefined, never, R> => {
   const { backend, settings } = call
   if (settings.lock === undefined) return compute
-  const newer = (verdict: Verdict<A, E>): Option.Option<LoadResult<A, E>> => {
+  // Judges a second lookup of the key, made under the lock. An entry in the result makes the load needless.
+  const replacementIn = (verdict: Verdict<A, E>): Option.Option<LoadResult<A, E>> => {
+    // With `keepsEntry`, the stored entry must not be overwritten, so a loaded value would not be stored anyway.
     if (verdict._tag === "Miss" && verdict.keepsEntry === true) return Option.fromUndefinedOr(verdict.found)
     if (verdict._tag !== "Hit" && verdict._tag !== "Failure") return Option.none()
     const { entry } = verdict.found
     const isNewer = entry._tag === "Success" && entry.success.expiresAt !== previous?.expiresAt
     return isNewer ? Option.some(verdict.found) : Option.none()
   }
-  const lookup = Effect.map(Load.lookAgain(call, key), newer)
+  const lookup = Effect.map(Load.lookAgain(call, key), replacementIn)
   return Effect.match(Lock.tryWithLock({ backend, key, options: settings.lock, lookup, compute }), {
     onFailure: (error) => Load.failed<A, E>(error),
     onSuccess: Option.getOrUndefined
   })
 }
 
+/** Publishes the event for a reload's result, and warns of a failure that leaves the old value in place. */
 const report = <A, E, R>(call: LoadCall<A, E, R>, key: string, result: LoadResult<A, E> | undefined) => {
   if (result?._tag === "Loaded") call.publish("Refreshed", key)
   if (result?._tag !== "Failed") return Effect.void
   call.publish("RefreshFailed", key)
+  // The store caches this failure in place of the old value, so callers see the failure themselves.
   if (replacesStale(call, result)) return Effect.void
   const { context } = call.backend
-  // The names in the statistics are limited in number, so a prefix for each user does not flood the log.
+  // Warnings go by the store's name in the statistics. Those names are limited in number, so a program with a store
+  // prefix for each user does not flood the log. `isNamedFailure` says whether the error fits the option `failure`.
   const { store } = StoreStats.of(context, call.entries.name)
   return Warnings.failedRefresh(context, store, result.cause, isNamedFailure(call, result))
 }

@@ -1,7 +1,8 @@
 /**
- * Checks whether a loaded entry may have missed a removal because its server has, as after a restart from a snapshot.
- * Each such fault begins a **fault epoch**, and an entry records the latest one at its load. It is a miss if a later
- * epoch concerns its key or its tags. `core/backend/FaultEpochs.ts` keeps the epochs.
+ * Checks whether a loaded entry may be one that was removed. A server can miss or forget a removal, as in a failover or
+ * a restart from a snapshot. Each such **fault** begins a **fault epoch**, a rising number, and an entry records the
+ * latest epoch at its load. The entry is a miss if a later fault concerns its key or its tags. Each client has a copy
+ * of the epochs (`core/backend/FaultEpochs.ts`), which it **syncs** with the servers from time to time.
  */
 import * as Effect from "effect/Effect"
 import type { Located } from "../../core/backend/Backend.ts"
@@ -13,20 +14,24 @@ import type { Access, Call } from "./Call.ts"
 
 type Reader<A, R> = Pick<Access<A, R>, "backend" | "entries">
 
-/** The fault epochs of each client that holds one of the keys. A user's wrapper may send keys to other clients. */
+/**
+ * The fault epochs of each client that holds one of the keys. A user's wrapper around the service may send a key to
+ * other clients. The key then has an `origin`, whose `places` list the clients that were asked.
+ */
 const epochsOf = <A, R>(
   { backend, entries }: Reader<A, R>,
   keys: ReadonlyArray<Located>
 ): ReadonlyArray<FaultEpochs> => {
-  // Plain JSON has no room for an epoch.
+  // An entry that is stored as plain JSON, without an envelope of metadata, has no room for an epoch.
   if (!entries.format.hasEnvelope) return []
   const all = [backend.context]
   for (const { origin } of keys)
     for (const { backend } of origin?.places ?? []) if (!all.includes(backend.context)) all.push(backend.context)
+  // `use` gives a client's fault epochs, and starts to track them at the first call.
   return all.map((context) => NodeKeeper.use(context)).filter((epochs) => epochs !== undefined)
 }
 
-/** The fast check of a hit: no fault has followed the entry's load, and no news of faults is due. */
+/** The fast check of a hit: no wrapper was involved, no fault has followed the entry's load, and no sync is due. */
 export const isSurelyTrusted = <A, R>(
   { backend }: Reader<A, R>,
   { origin }: Found,
@@ -34,7 +39,10 @@ export const isSurelyTrusted = <A, R>(
   now: number
 ): boolean => origin === undefined && backend.context.faultEpochs?.isTrusted(faultEpoch, now) !== false
 
-/** Gives an effect if the caller must first wait for news of faults, which it does for its `readTimeout` at most. */
+/**
+ * Starts the syncs that are due. If a client's copy of the epochs is too old to rely on, it gives an effect that waits
+ * for the sync, for the store's `readTimeout` at most.
+ */
 export const catchUp = <A, R>(
   reader: Reader<A, R>,
   keys: ReadonlyArray<Located>,
@@ -51,10 +59,12 @@ export const epochOf = <A, R>(reader: Reader<A, R>, keys: ReadonlyArray<Located>
 /** Whether an entry, or the version of one of its tags, may have missed a removal since its fault epoch. */
 export const mayHaveMissedRemoval = <A, E, R>(call: Call<A, E, R>, found: Found, faultEpoch: number): boolean => {
   const { compared, entry, key, origin } = found
+  // The user has said that this store's values live only in the cache, so a miss would lose the value.
   if (call.entries.isOnlyCopy === true && entry._tag === "Success" && entry.success._tag === "Value") return false
   const keys = () => [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  // Any fault counts behind a user's wrapper that renames keys, since the tags' places are unknown. So it does for the
-  // entry of a batch load that has read many cached keys, which are not worth a search.
+  // Usually only a fault that concerns one of `keys` counts, but in two cases any fault does. If a user's wrapper has
+  // sent the read to another key or client (`isElsewhere`), it is unknown where the tags' versions are. If the entry is
+  // of a batch load that has read many cached keys (`shared`), those are too many to be worth a search.
   const anyFaultCounts = isElsewhere(origin?.name) || compared?.entry?.shared !== undefined
   return epochsOf(call, [found]).some((one) => one.mayHaveMissedRemoval(faultEpoch, anyFaultCounts ? undefined : keys))
 }

@@ -1,4 +1,8 @@
-/** `get` and `getMany` of a store. They load nothing, so only a fresh value is a hit. `Lookup` gives that verdict. */
+/**
+ * `get` and `getMany` of a store. They load nothing, so only a fresh value is a hit. `Lookup` does the work in steps:
+ * `fetch` reads a key, `examine` parses the entry and checks its tags, which gives a **reply**, and `answer` turns the
+ * reply into a **verdict**, such as a hit with its decoded value.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -16,13 +20,16 @@ type GetError = CommandError | Schema.SchemaError
 type GetEffect<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
 
 export const one = <A, E, R>(call: Call<A, E, R>, key: string): GetEffect<A, R> => {
+  // A call that bypasses the cache gets a miss, or an error if its key is invalid.
   if (call.bypass !== undefined) return fromReply(call, key, Lookup.withoutAsking(key))
+  // The near cache is asked first. If it has no reply, `options` are those for the read from the servers.
   return NearLookup.consult(call, call.caller.fiber, [key], ([nearReply], options) => {
     if (nearReply !== undefined) return fromReply(call, key, nearReply)
-    const expected = ExpectedTags.of(call, key)
-    return Effect.matchEffect(Lookup.fetch(call, key, expected, options), {
+    // The tags that the entry probably has are read together with it, which saves a second round trip.
+    const expectedTags = ExpectedTags.of(call, key)
+    return Effect.matchEffect(Lookup.fetch(call, key, expectedTags, options), {
       onFailure: (error) => fromReply(call, key, errorReply(error)),
-      onSuccess: (read) => fromReply(call, key, Lookup.examine(call, key, expected, read))
+      onSuccess: (read) => fromReply(call, key, Lookup.examine(call, key, expectedTags, read))
     })
   })
 }
@@ -35,6 +42,7 @@ const fromReply = <A, E, R>(call: Call<A, E, R>, key: string, reply: Eager.Maybe
 const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): GetEffect<A, R> => {
   if (verdict._tag !== "Miss") return Effect.succeed(valueOf(verdict))
   if (verdict.error !== undefined) return Effect.fail(verdict.error)
+  // A miss without an error may still be due to an unreachable server, which is then reported.
   return Effect.mapEager(Lookup.reportOutages(call, [verdict]), () => Option.none())
 }
 

@@ -21,8 +21,9 @@ export const writtenAmong = (keys: ReadonlyArray<string>, results: ReadonlyArray
   })
 
 /**
- * After a write of `keys`, removes the versions of the keys in `left`, and gives the write's `results`. A key whose
- * version cannot be removed counts as failed, so that its removal is retried.
+ * Follows a write of `keys` that has given `results`. `left` are the keys among them whose versions the server has left
+ * in place. It removes those versions, and returns `results`, in which a key whose version cannot be removed now counts
+ * as failed, so that its removal is retried.
  */
 export const remove = <A>(
   backend: Backend,
@@ -44,8 +45,8 @@ export const remove = <A>(
 }
 
 /**
- * Removes the versions that a server has left. That must follow the write: a load in between would make a new version,
- * and read the old entry.
+ * Removes the versions that a server has left in place. This must come after the write. If it came first, a load
+ * between the two would make a new version, and still read the old entry.
  */
 const removeLeft: AfterWrite = (backend, keys, options, results) => {
   const isLeft = (key: string) => ReservedKeys.mayHaveVersion(key) && backend.leavesVersion?.(key) === true
@@ -63,6 +64,7 @@ export const makeStale = Effect.fnUntraced(function* (
   key: string
 ): Effect.fn.Return<void, CommandError> {
   const version = KeyVersion.of(key)
+  // The first `true` reads past near caches and raft followers. The second makes the entries stale instead of invalid.
   const states = yield* TagVersions.read(backend, [version], true)
   if (states.get(version)?._tag !== "Missing") yield* TagVersions.expire(backend, [version], true)
 })

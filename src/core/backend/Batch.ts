@@ -104,6 +104,10 @@ export const somes = <K, A, E>(
   return Result.succeed(values)
 }
 
-/** The seconds that an entry lives. Throws on an invalid TTL, which 0 is for a `put` without a fence. */
+/**
+ * The seconds that an entry lives. Throws on an invalid TTL. A TTL of 0 stores nothing, and is valid in two cases: an
+ * `add` then tests whether the key is free, and a `put` with a fence (a token that any write of the key voids) is a
+ * conditional removal.
+ */
 export const secondsOf = (command: "put" | "add", { fence, ttl }: Entry): number =>
   ttl === 0 && (command === "add" || fence !== undefined) ? 0 : Ttl.toSeconds(ttl)

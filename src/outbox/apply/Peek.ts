@@ -1,14 +1,18 @@
 /**
- * A peek is one query that reads the change records (the triggers' log of changed rows) of all rules, which map tables
- * to cache entries, by the primary key. A cursor names the transactions that may still have records: all ids from
- * `from` on, and the single ids in `open`. A record's id is a negative number that is computed from its transaction's
- * id, and falls as that rises. So a cursor is a few ranges of record ids, whatever the number of rules.
+ * The SQL of a **peek**: one query that finds the pending **change records** of all rules by the primary key. Triggers
+ * write these records for changed rows, and a **rule** maps a table's rows to the cache entries to invalidate. Peeks
+ * are sent by the periodic **polls**, and by **writers**, which wait after a commit until its records are applied. The
+ * SQL calls a record a `note`.
+ *
+ * A **cursor** names the transactions that may still have records: all ids from `from` on, and the single ids in
+ * `open`. A record's id is a negative number that is computed from its transaction's id, and falls as that rises. So a
+ * cursor is a few ranges of record ids, whatever the number of rules.
  */
 
 import * as Names from "../declare/Names.ts"
 import type * as Cursor from "./Cursor.ts"
 
-/** The most records that a usual peek reports. If it finds more, the caller searches queue by queue instead. */
+/** The most records that a usual peek reports. If it finds more, the caller searches each rule's queue instead. */
 export const maxRecords = 200
 
 export interface Extent {
@@ -27,7 +31,7 @@ export interface PeekedRecord {
   readonly replicas: string | null
   /** The seconds since the record was written. Only polls fetch this member. */
   readonly age?: number
-  /** What is needed to apply and delete the record. Only writers fetch it, for the records that they may take. */
+  /** What is needed to apply and delete the record. Only writers fetch it, for the records that they may apply. */
   readonly content?: Readonly<Record<"id" | "noted" | "data", string>> | null
 }
 
@@ -79,14 +83,16 @@ export const parseRecords = (list: string | null | undefined): ReadonlyArray<Pee
 
 /**
  * A query for some `columns` of the records that a cursor covers. It returns one extra row if there are more than
- * `limit`. A transaction that is still open costs no lookup. Records of other programs' rules are left out,
- * unless their ids come from the table's sequence. No cursor moves past such ids, so those records count towards the
- * limit; otherwise each peek would scan them all.
+ * `limit`. It skips the range of a transaction in `open` that has not ended yet, whose records are invisible anyway.
+ *
+ * Records of rules that are not in `$2`, which belong to other programs, are left out, except in the range of positive
+ * ids (`low = 0`). No cursor moves past that range, so those records count towards the limit; otherwise each peek would
+ * scan them all.
  */
 export const query = (records: string, { hasOpen, limit }: Extent, columns: string, condition: string): string => {
   const first = Names.firstId("place")
   // A writer's cursor often has no single transactions in `open`. Without them the query is simpler, which matters
-  // because planning is most of the cost of a text.
+  // because planning is most of its cost.
   const [low, high, hasEnded] = hasOpen
     ? [
         `coalesce(low, ${first} - ${Names.idSpan})`,

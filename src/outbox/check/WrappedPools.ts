@@ -1,9 +1,11 @@
 /**
- * Notices that a pool that the user has wrapped with `Outbox.driver` writes to another database than the one that
- * `Outbox.layer` watches, such as a copy, or the old server after a failover. It looks for the pool's backends among
- * those of the layer's database, and so sends nothing on the application's connections. A pooler makes up the ids of
- * backends, so a pool that seems to be behind one is left alone. A `Writer` is such a wrapped pool, and a backend is a
- * server process of PostgreSQL.
+ * Warns if the application writes to another database than the one that `Outbox.layer` watches, such as a copy, or the
+ * old server after a failover. The layer invalidates the cache from the changes that triggers record in its own
+ * database, so it would never see those writes.
+ *
+ * A `Writer` is a pool that the user has wrapped with `Outbox.driver`. A **search** looks for the ids of its backends
+ * (PostgreSQL's server processes) in the layer's `pg_stat_activity`, and so sends nothing on the application's
+ * connections. A pooler such as PgBouncer makes up those ids, so a pool that seems to be behind one is left alone.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -30,7 +32,7 @@ interface Finding {
   /** The backends that the last search has found, and the database that it has searched. */
   readonly found: ReadonlyArray<number>
   readonly identity: string
-  /** How many searches in a row have found none. */
+  /** How many searches in a row have found none. After two, the pool counts as not found. */
   readonly misses: number
 }
 
@@ -53,7 +55,7 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<(writer: Writer) => void, never, Scope.Scope> {
   const { health, identity, layerPids, query } = settings
   const [findings, written] = [new WeakMap<Writer, Finding>(), new WeakSet<Writer>()]
-  const isDue = yield* Latch.make(false)
+  const isSearchDue = yield* Latch.make(false)
   let isForbidden = false
   layers.add(findings)
   yield* Effect.addFinalizer(() => Effect.sync(() => layers.delete(findings)))
@@ -62,7 +64,10 @@ export const make = Effect.fnUntraced(function* (
   /** Whether a pool writes to a database that no layer of this process has. */
   const writesElsewhere = (writer: Writer) =>
     written.has(writer) && isNotFound(writer) && ![...layers].some((all) => all.get(writer)?.misses === 0)
-  /** The wrapped drivers, without the pools that have ended. */
+  /**
+   * The wrapped pools that have not ended. `backendPids` is absent if a driver hides the ids, and gives undefined once
+   * its pool has ended.
+   */
   const openPools = () =>
     Writers.list().filter(({ backendPids }) => backendPids === undefined || backendPids() !== undefined)
   const areAllElsewhere = () => openPools().some(writesElsewhere) && openPools().every(isNotFound)
@@ -95,15 +100,17 @@ export const make = Effect.fnUntraced(function* (
       if (found.length === 0 && !writer.backendPids?.()?.some((pid) => ids.includes(pid))) continue
       const misses = found.length > 0 ? 0 : (findings.get(writer)?.misses ?? 0) + 1
       findings.set(writer, { found, identity: searched, misses })
-      if (misses === 1) Later.open(isDue)
+      // Asks for the second search, without waiting for another write.
+      if (misses === 1) Later.open(isSearchDue)
     }
   })
 
   /** Warns, and has the searches go on without writes, so that the alarm ends by itself. */
   const report = Effect.gen(function* () {
     if (!openPools().some(writesElsewhere)) return
-    Later.open(isDue)
-    // The condition is set only now, because each poll tests it.
+    Later.open(isSearchDue)
+    // All rules count as unhealthy while every pool writes elsewhere. This test is registered only after a finding,
+    // because from then on each of the outbox's polls for changes runs it.
     health.unhealthyWhile(areAllElsewhere)
     yield* health.warn(
       "a pool in Outbox.driver is connected to another database or server than the layer, so its writes invalidate nothing",
@@ -111,7 +118,7 @@ export const make = Effect.fnUntraced(function* (
     )
   })
 
-  yield* Effect.all([isDue.await, Effect.sleep(checkInterval / 2), isDue.close, search]).pipe(
+  yield* Effect.all([isSearchDue.await, Effect.sleep(checkInterval / 2), isSearchDue.close, search]).pipe(
     // SQLSTATE class 42 means that the role may not search. Other failures are reported by the outbox's polls.
     Effect.catch((error) =>
       Effect.sync(() => {
@@ -126,6 +133,6 @@ export const make = Effect.fnUntraced(function* (
   return (writer) => {
     if (writer.backendPids === undefined) return
     written.add(writer)
-    Later.open(isDue)
+    Later.open(isSearchDue)
   }
 })

@@ -1,11 +1,12 @@
 /**
  * Notices that a load (a run of a cached query's function) has sent PostgreSQL a time which it may have computed from
- * `Date.now()`, such as "15 minutes ago".
+ * `Date.now()`, such as "15 minutes ago". The result then gets old as time passes, although no write invalidates it.
  *
- * Such a time has a **grain**: it changes each millisecond, or was cut to a second, a minute, or a day. It also lies a
- * round distance from the present, or close to it. A constant or an id may do so by chance. So such a **candidate**
- * only expires its entry when its grain would make it change. It stops being one when a later load of the key sends the
- * same time.
+ * Such a time has a **grain**: it changes each millisecond, or was rounded to a second, a minute, or a day. It also
+ * lies close to the present, or a round distance from it. A constant or an id may look the same by chance, so such a
+ * time is only a **candidate**. For a rounded one, the entry merely expires when the rounding would give another time,
+ * as at the next full minute. A time stops being a candidate when a later load of the key still sends it, although a
+ * computed time would have changed by then.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { SentStatement } from "../../tables/observe/Recording.ts"
@@ -18,7 +19,11 @@ import type { Tally } from "./Tally.ts"
 
 const [second, minute, quarterHour, hour] = [1000, 60_000, 900_000, 3_600_000]
 
-/** The finest comes first. A time is a candidate if it is `near` the present, or a multiple of `step` from it. */
+/**
+ * The grains, the finest first, in milliseconds. A multiple of `size` is a candidate if it is within `near` of the
+ * present, or a multiple of `step` away from it. If it is computed from the clock, it may change at each multiple of
+ * `changesEach`.
+ */
 const grains = [
   { size: 1, near: minute, step: second, changesEach: 1 },
   // `Math.round` changes in the middle of a second.
@@ -26,8 +31,8 @@ const grains = [
   { size: minute, near: 3 * hour, step: quarterHour, changesEach: minute }
 ] as const
 
-/** Whether a time is a multiple of `step` away from one between `from` and `to`. */
-const isShifted = (time: number, step: number, from: number, to: number): boolean =>
+/** Whether `time` is some moment between `from` and `to`, plus or minus a multiple of `step`. */
+const isStepsAway = (time: number, step: number, from: number, to: number): boolean =>
   (((time - from) % step) + step) % step <= to - from
 
 /**
@@ -37,28 +42,36 @@ const isShifted = (time: number, step: number, from: number, to: number): boolea
 const grainOf = (time: number, from: number, to: number, steadyFor: number) =>
   grains.find(({ near, size, step }) => {
     if (time % size !== 0 || steadyFor >= size) return false
-    // Constants are mostly whole seconds, and would match in each load that sees a second begin.
-    if (size === 1 && time % second === 0) return isShifted(time, minute, from, to)
+    // Constants are mostly whole seconds, and with a step of a second they would match in each load during which a
+    // second begins. So a whole second must be whole minutes away.
+    if (size === 1 && time % second === 0) return isStepsAway(time, minute, from, to)
     const [first, last] = [Math.floor(from / size) * size, Math.ceil(to / size) * size]
-    return Math.abs(time - from) <= near || isShifted(time, step, first, last)
+    return Math.abs(time - from) <= near || isStepsAway(time, step, first, last)
   })
 
 /** What the last load of a key with a candidate has sent. */
 interface Earlier {
   /** Its times, each with the end of the first load that has sent it. */
   readonly times: ReadonlyMap<number, number>
+  /** Whether a time with the grain of a millisecond was a whole number of seconds away from the clock. */
   readonly isShifted: boolean
 }
 
 /** The memory for the {@link Earlier} records of each query, in bytes. */
 const maxBytes = 1_000_000
 
+/**
+ * The records of each query, by cache key. A query's `Tally`, its object of statistics, only serves as its identity.
+ */
 const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
 
 const makeMemory = () =>
   new Lru<string, Earlier>(Infinity, maxBytes, (memoryKey, { times }) => 300 + memoryKey.length + 50 * times.size)
 
-/** More times than `length` are probably ids of 10 or 13 digits. Then only those `within` range of now count. */
+/**
+ * If a load sends more than `length` times, they are probably ids of 10 or 13 digits, which look like Unix times. Then
+ * only those that are at most `within` from now count.
+ */
 const idList = { length: 10, within: 400 * day }
 
 /** The times that a load has sent, or has passed to other queries, other than its own arguments. */
@@ -67,6 +80,8 @@ const timesOf = <A, E, R>(
   load: Load,
   statements: ReadonlyArray<SentStatement>
 ): ReadonlyArray<number> => {
+  // Each find has two meanings, since a text without a zone may be in UTC or in local time. The scanner searches values
+  // with all their parts, but skips database clients (`isClient`).
   const found: Array<readonly [number, number]> = []
   const scanner = new Scanner((time, local) => found.push([time, local]), -Infinity, isClient)
   for (const { parameters, text } of statements) {
@@ -89,7 +104,10 @@ export interface Finding {
   readonly readsClock: "no" | "perhaps" | "certain"
 }
 
-/** Judges the times that a load has sent since `from`. It gives undefined if none may follow the clock. */
+/**
+ * Judges the times that a load has sent. `from` is when the load began, by `Date.now()`. It gives undefined if none of
+ * them may have been computed from the clock.
+ */
 export const judge = <A, E, R>(
   call: Call<A, E, R>,
   load: Load,
@@ -100,7 +118,7 @@ export const judge = <A, E, R>(
   if (times.length === 0) return undefined
   const [to, earlierLoads] = [Date.now(), byTally.getOrInsertComputed(call.tally, makeMemory)]
   const earlier = earlierLoads.use(call.memoryKey)
-  const after = (span: number) => (Math.floor(from / span) + 1) * span
+  const nextMultipleOf = (span: number) => (Math.floor(from / span) + 1) * span
   let changesAt = Infinity
   let [hasGrain, changesEachMillisecond, isRound, isPresent] = [false, false, false, false]
   for (const time of times) {
@@ -108,16 +126,17 @@ export const judge = <A, E, R>(
     hasGrain ||= grain !== undefined
     if (grain?.size === 1) {
       changesEachMillisecond = true
-      isRound ||= isShifted(time, second, from, to)
+      isRound ||= isStepsAway(time, second, from, to)
       isPresent ||= time >= from && time <= to
-    } else if (grain !== undefined) changesAt = Math.min(changesAt, after(grain.changesEach))
+    } else if (grain !== undefined) changesAt = Math.min(changesAt, nextMultipleOf(grain.changesEach))
     // It may be the start of an hour or of a day, in any zone, and those stay the same for long.
-    else if (time % quarterHour === 0) changesAt = Math.min(changesAt, after(quarterHour))
+    else if (time % quarterHour === 0) changesAt = Math.min(changesAt, nextMultipleOf(quarterHour))
   }
   if (hasGrain) {
     const firstSent = new Map(times.map((time) => [time, earlier?.times.get(time) ?? to]))
     earlierLoads.set(call.memoryKey, { times: firstSent, isShifted: isRound })
   }
+  // One round distance from the clock may be chance, but not two in successive loads.
   const isCertain = isPresent || (isRound && earlier?.isShifted === true)
   if (changesEachMillisecond) return { changesAt, readsClock: isCertain ? "certain" : "perhaps" }
   return changesAt < Infinity ? { changesAt, readsClock: "no" } : undefined

@@ -1,8 +1,11 @@
 /**
- * The services that are part of a query's keys: all that any of its loads (runs of its function) has read from its
- * caller's context. The first value of each is the **usual** one, and adds nothing to a key. So a service that all
- * callers have in common, such as an SQL client, costs a hit one look-up, and learning of a service leaves the earlier
- * entries valid.
+ * The services that are part of a cached query's keys. A result may depend on a service such as the current user, so
+ * the keys include every service that any **load** (a run of the query's function) has read from its caller's context.
+ * A service appears in a key as its **fingerprint**, a text that stands for its value.
+ *
+ * The first value of each service is the **usual** one, and adds nothing to a key. So a service that all callers have
+ * in common, such as an SQL client, costs a hit one look-up, and learning of a service leaves the earlier entries
+ * valid.
  */
 import * as Context from "effect/Context"
 import * as Statement from "effect/sql/Statement"
@@ -14,7 +17,9 @@ import * as EffectSql from "../../tables/observe/EffectSql.ts"
 import * as Fingerprints from "./Fingerprints.ts"
 import * as TracerData from "./TracerData.ts"
 
-/** Stands for the whole context, if a load may have read any service unseen. */
+/**
+ * The name that stands for all services. It is used if single reads cannot be seen, as when a load copies its context.
+ */
 export const wholeContext = "*"
 
 /** The keys by which Effect and this package log, trace, schedule and keep time. No result depends on them. */
@@ -28,7 +33,7 @@ const plumbing = new RegExp(
 
 export const isPlumbing = (name: string): boolean => plumbing.test(name)
 
-/** A look-up uses nothing of a key but its name. */
+/** Makes a `Context.Key` from a service's name, which is all that a look-up in a context uses. */
 export const keyOf = (key: string) => ({ key }) as Context.Key<never, unknown>
 
 /** An `AsyncLocalStorage` that a load has read counts as a service, under a name that only this process knows. */
@@ -62,8 +67,10 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
   const value = Context.getOrUndefined(context, key)
   if (value === undefined) {
     const storage = storages.get(key.key)
+    // A tracer's store is new for each request, so only the program's data in it counts, such as a user or tags.
     return storage && TracerData.of(storage, AsyncStorage.read(storage))
   }
+  // This package wraps the statement transformer to observe statements. Only the user's own transformer counts.
   return key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
 }
 
@@ -94,7 +101,10 @@ export class Services {
     }
   }
 
-  /** What the keys of a caller begin with in memory. No other part of a key can pass for it. */
+  /**
+   * The prefix of a caller's keys in memory, which lists its services whose values are not the usual ones. No other
+   * part of a key can be mistaken for it.
+   */
   prefixOf(context: Context.Context<never>): string {
     let text = ""
     for (let at = 0; at < this.known.length; at++) {

@@ -1,6 +1,9 @@
 /**
- * The queries by which `PgCache.layer` with `migrate` finds the tables that may need the migration. They lock no table.
- * A declaration is one table as the user has listed it.
+ * The queries by which `PgCache.layer` with `migrate` finds the tables that may need the **migration**, which installs
+ * the triggers that record a table's changed rows in the cache's **log** table. The queries lock no table.
+ *
+ * A **declaration** (a `Rule`) is one table as the user has listed it. In the SQL, `root` is that table, its `members`
+ * are the table and all that inherit from it, such as partitions, and `noter` is its trigger function.
  */
 import { array, identifier, literal } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
@@ -16,7 +19,10 @@ export interface Table {
   readonly shape: string
   /** A hash of what is installed for it: its triggers, their function, and the log. */
   readonly installed: string
-  /** Why the layer must not migrate it. */
+  /**
+   * Why the layer must not migrate it: the table does not exist, belongs to a role whose rights the layer lacks
+   * (`foreign`), or has a trigger that somebody has disabled.
+   */
   readonly obstacle: "missing" | "foreign" | "disabled" | null
 }
 
@@ -28,7 +34,7 @@ const listed = (rules: ReadonlyArray<Rule>) =>
   )},
     ${array(rules.map(RuleNames.table), "text")}) as given (name, table_name)) as listed`
 
-/** A row's `xmin` changes with each change of the row. */
+/** An expression for a hash of some catalog rows. It hashes their `xmin`, which changes with each change of a row. */
 const hashOf = (rows: string) => `(select sum(hashtext(xmin::text)) from ${rows})`
 
 /** The condition that somebody has disabled a trigger of this function on the table `root` or on a partition. */

@@ -44,6 +44,7 @@ export class MasterPoller {
   constructor(makeSource: MakeSource, timeouts: Timeouts, events: MasterPollerEvents) {
     this.timeouts = timeouts
     this.events = events
+    // The **seeds**, the addresses in the options, now lead to other servers. A running query asks the wrong ones.
     const moved = () => {
       this.stop()
       this.refreshNow()
@@ -94,6 +95,7 @@ export class MasterPoller {
 
   private ask(): void {
     const { events, source, timeouts } = this
+    // In a routine poll, a seed's recent confirmation of the masters counts as one of the query's answers.
     const isConfirmed =
       this.requested === undefined && this.failures === 0 && !this.needsFastPolling && source.seeds.areConfirmed
     const query = source.createQuery({ ...events.queryContext(), from: this.requested?.from, isConfirmed })

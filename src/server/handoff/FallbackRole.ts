@@ -1,7 +1,12 @@
 /**
- * A node's role as a fallback node: it serves the keys of other nodes, their owners, while clients cannot reach those.
- * It stores these entries under prefixed keys, apart from its own (`FallbackTerms`), and records which keys are
- * written. Clients carry these **hints** to an owner that returns, which then drops those keys (`HintStore`).
+ * A node's role as a **fallback node**: it serves the keys of other nodes, their **owners**, while clients cannot reach
+ * those. It stores these entries under prefixed keys, apart from its own, and records which keys are written. Clients
+ * carry these **hints** to an owner that returns, which then drops its outdated entries for those keys (`HintStore`).
+ *
+ * A **term** is the time between two returns of an owner. `Terms` gives each term another key prefix, so the entries of
+ * an earlier outage go **out of use**: they are never read again, and are left to eviction.
+ *
+ * `now` is in milliseconds since 1970. The times of writes come from the monotonic clock.
  */
 
 import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/FallbackFields.ts"
@@ -36,6 +41,7 @@ export class Fallback {
   private readonly node: Parts
   readonly #terms = new Terms(() => this.#endedServing())
   readonly #hints = new HintStore()
+  /** The time from which this node's hints are complete. */
   readonly #hintsSince: number
 
   constructor(node: Parts, { hints = [], hintsSince }: Past) {
@@ -44,6 +50,7 @@ export class Fallback {
     this.#hints.restore(hints, hintsSince, node.monotonic())
   }
 
+  /** What the constructor needs to restore the hints after a restart. */
   get saved(): Pick<Past, "hints" | "hintsSince"> {
     return { hints: this.#hints.saved, hintsSince: this.#hintsSince }
   }
@@ -60,7 +67,8 @@ export class Fallback {
   /**
    * Finds the prefixed key under which this node stores a key of an unreachable owner. `absent` is the request's
    * encoded list of the owners that its client cannot reach, and `seen` says when the client last heard from each.
-   * Returns a redirect if the client has not noticed that the owner has returned.
+   * `link` is the client's connection, which shows later whether that client still runs. Returns a redirect if the
+   * client has not noticed that the owner has returned.
    */
   fallbackKeyOf(
     key: string,
@@ -82,8 +90,10 @@ export class Fallback {
 
   /**
    * Records a hint that a key of the `absent` owners was written here. Without a key, all their keys count as written.
-   * An owner keeps a value that was put after the hint's time. A removal that `isSparing` must end only loaded values,
-   * and none that was put, so its hint counts as earlier than any write.
+   *
+   * The hint has the time of the write, and the owner keeps a value that was put later. `isSparing` marks a removal
+   * that must end a value which a load has computed, but spare a value which a user has put. Its hint gets the earliest
+   * possible time, so that every `put` counts as later.
    */
   written(absent: string, key: string | undefined, now: number, isSparing = false): void {
     const owners = decodeAbsent(absent).map(({ owner }) => owner)
@@ -91,8 +101,9 @@ export class Fallback {
   }
 
   /**
-   * Handles a write by another SDK, which names no absent owner. Any copy of the key that this node holds for an absent
-   * owner is old now, so it is deleted, and the owner gets a hint to drop its own copy.
+   * Handles a write by another GhostDB client than this package's, whose requests name no absent owner. Any copy of the
+   * key that this node holds for an absent owner is old now, so it is deleted, and the owner gets a hint to drop its
+   * own copy.
    */
   writtenByOtherSdk(key: string, now: number): void {
     if (!this.mayHoldEntries) return
@@ -107,20 +118,23 @@ export class Fallback {
   writtenOnOwner(key: string, at: number, now: number): void {
     const { fences, writes } = this.node
     for (const [storedKey] of this.#terms.storedKeysOf(key)) {
+      // A fence that dates from `at` still holds if nobody has written the key here since then.
       if (fences.holds(storedKey, fences.at(at)) && this.#drop(key, storedKey, now)) writes.written(key, now)
     }
   }
 
   /**
-   * Leases to a client the hints for `owner`, which are the keys written here in its place. Returns `busy` if another
-   * client holds the lease. With `isBack`, this node stops serving the owner's keys for this outage, so that no key is
-   * served in two places.
+   * Gives a client the hints for `owner`, to pass them on. They are only leased, and stay here until {@link confirm}.
+   * Returns `busy` if another client holds the lease. With `isBack`, the owner's term ends: this node stops serving its
+   * keys for this outage, so that no key is served in two places.
    */
   collect(owner: string, isBack: boolean, now: number): Omit<Hints, "awaits"> | typeof busy {
     const lease = this.#hints.lease(owner, now)
     if (lease === undefined) return busy
     if (isBack) this.#endedServing()
     else this.#terms.reached(owner)
+    // `listed` maps keys to the times of their writes, and is null if all keys count as written. `filter` is a Bloom
+    // filter of the keys that were too many to list.
     const { filter, listed } = lease.keys
     return {
       term: isBack ? this.#terms.returned(owner, now) : undefined,
@@ -133,6 +147,10 @@ export class Fallback {
     }
   }
 
+  /**
+   * Forgets the hints of the lease `id`, which the owner has received. It wakes the waiting polls of near caches, whose
+   * replies include `ownersWithHints`.
+   */
   confirm(owner: string, id: number): void {
     this.#hints.confirm(owner, id)
     this.node.writes.wakeWaiting()
@@ -160,6 +178,7 @@ export class Fallback {
     fences.written(storedKey)
     versions.removeVersionOf(key, storedKey, now, remove)
     const isDropped = remove(storedKey)
+    // A tag version is the entry that records a tag's expiry. A load that later misses it must learn that it was lost.
     if (isDropped && isTagVersion(key)) fences.tagLosses.lost(storedKey, now)
     return isDropped
   }
@@ -170,6 +189,7 @@ export class Fallback {
    * as its fallback nodes, so their hint tells them to drop all entries that they hold for other nodes.
    */
   #addHint(owners: ReadonlyArray<string>, key: string | undefined, now: number, time: number): void {
+    // Records on disk that the saved hints are now incomplete, in case the node crashes.
     this.node.fences.log?.hinted()
     for (const [at, owner] of owners.entries()) {
       this.#hints.add(owner, key === undefined || at === 0 ? key : fallbackPrefix, now, time)

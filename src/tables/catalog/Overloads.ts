@@ -95,7 +95,10 @@ export const mayHave = (usage: TypeUsage | undefined, seen: Seen): boolean =>
 export const mayNeed = (usage: TypeUsage | undefined, seen: Seen): boolean =>
   usage === undefined || mayHave(usage, seen) || isNamed(usage.takers, seen)
 
-/** Whether a call may resolve to a function. `f()` always may: the catalog query writes that for any call of `f`. */
+/**
+ * Whether a call with `args` may resolve to the overload with this signature. A call without arguments always may:
+ * where the catalog names a function `f`, our catalog query writes the call as `f()`, whatever its real arguments.
+ */
 export const mayResolve = (
   { isVariadic, required, types }: Signature,
   args: ReadonlyArray<Argument>,

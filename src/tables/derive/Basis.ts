@@ -1,7 +1,8 @@
 /**
- * The **basis** of a cached plan is a hash of all in the catalog that the plan may depend on. After DDL, a plan is kept
- * if its basis is the same. So after `alter table users add age int`, only the statements that use `users` are planned
- * again.
+ * The cache analyses a statement's query plan to learn which rows the statement reads, and keeps the result. The
+ * **basis** of such a cached plan is a hash of all in PostgreSQL's catalog that the plan may depend on. After DDL, a
+ * plan is kept if its basis is the same. So after `alter table users add age int`, only the statements that use `users`
+ * are planned again.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import type { Catalog } from "../catalog/Catalog.ts"
@@ -9,7 +10,10 @@ import type { Reach } from "../catalog/Reach.ts"
 import type { Relation } from "../catalog/Relations.ts"
 import type { Listed } from "./Listed.ts"
 
-/** Omits each column's `distinct`: that estimate changes without DDL, and only helps to choose among right answers. */
+/**
+ * Hashes a value as JSON. It omits each column's `distinct`, the estimated number of its different values, which
+ * changes without DDL, and only helps to choose among analyses that are all correct.
+ */
 const hashOf = (value: unknown) =>
   Sha256.hex(
     JSON.stringify(value, (key, part) =>
@@ -23,16 +27,22 @@ const hashOf = (value: unknown) =>
  */
 export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => string) => {
   const familyHashes = new Map<Relation, string>()
+  // Loose columns have a collation under which different texts are equal. `recordedOf` gives the columns whose values
+  // the cache's triggers record with each change.
   const describe = (one: Relation) => [one, catalog.isChild(one), catalog.looseColumnsOf(one), listed.recordedOf(one)]
+  // A family is a table and all that inherit from it, such as its partitions.
   const hashOfFamily = (root: Relation) =>
     familyHashes.getOrInsertComputed(root, () => hashOf(catalog.familyOf(root).map(describe)))
+  // `unnamed` changes with whatever a statement may depend on without naming it.
   const { extensions, schemas, unnamed } = catalog.answer
   return ({ hidden, relations, ...reach }) =>
     hashOf([
       [extensions, schemas, unnamed],
       reach,
-      // A word that has named nothing may have come to name a table or a function.
+      // `tagOf` hashes the versions of all that a word names. So it also shows if a word of the statement that named
+      // nothing has come to name a table or a function.
       [...reach.words, ...reach.definitions].map((word) => catalog.tagOf(word)),
+      // `hidden` has the tables that the statement may read although its plan does not show how.
       [relations, hidden].map((some) => Array.from(some, hashOfFamily))
     ])
 }

@@ -1,6 +1,6 @@
 /**
- * The private members of postgres.js 3 that the cache's wrapper of that driver (the hook) uses, each for a fault that
- * it would otherwise cause or make more likely. Version 4 needs none of this.
+ * The uses of private members of postgres.js 3 by the **hook**, the cache's proxy around that driver. Each prevents a
+ * fault that the hook would otherwise cause or make more likely. Version 4 needs none of this.
  */
 import * as Predicate from "effect/Predicate"
 
@@ -23,10 +23,13 @@ const closedError = () =>
   })
 
 /**
- * Makes the function that watches a reserved connection. If one has closed, postgres.js 3 still sends its queries, and
- * its `release` puts it back into the pool, either of which ends the process. The hook keeps a connection reserved
- * while its write waits, so it has to know. The option `onclose` tells a connection's id, and so does the option
- * `debug`, if it is set while a query's `handler` runs. Without `handler`, nothing is watched.
+ * Makes the function that watches a reserved connection. If such a connection has closed, postgres.js 3 still sends its
+ * queries, and its `release` puts it back into the pool. Either crashes the process. The hook keeps a connection
+ * reserved after a commit until the cache is invalidated, so it has to know of a close.
+ *
+ * The option `onclose` gets the id of the connection that has closed. To learn the reserved connection's id, the option
+ * `debug` is set while a query's private `handler` sends it, since the driver passes the id to `debug` too. If queries
+ * have no `handler`, nothing is watched.
  */
 export const reservations = (options: Options): (() => Reservation) => {
   /** The function to call when a connection closes, by the connection's id. */
@@ -48,7 +51,8 @@ export const reservations = (options: Options): (() => Reservation) => {
         listeners.set(id, onClosed)
         if (typeof debug === "function") debug(id, ...rest)
       }
-      // The option also makes an error show its query's values, so it is set only once the query has been built.
+      // A query that is built while `debug` is set shows its values in its errors. So the getter gives `tell` only once
+      // the query has been built, and has a `statement`.
       Object.defineProperty(options, "debug", { get: () => (!isKnown && Object(query).statement ? tell : debug) })
       try {
         send()
@@ -74,8 +78,9 @@ export const reservations = (options: Options): (() => Reservation) => {
 const stacks = new WeakMap<object, { stack?: string }>()
 
 /**
- * Records the frame that has called `trap`. postgres.js 3 appends a query's `origin` to the stack of its error, and
- * records only four frames for that, of which the hook's would take the last. With `debug` it records enough.
+ * Records the line of the user's code that has called `trap`, the proxy's handler for a tagged template. postgres.js 3
+ * appends a query's `origin`, the stack at its creation, to the stack of its error. It records only four frames for
+ * that, and the hook's own frame would push the user's out. With `debug` the driver records enough frames.
  */
 export const recordOrigin = (query: object, strings: object, trap: (...parts: never) => unknown): void => {
   if (!("origin" in query) || stacks.has(strings)) return

@@ -1,9 +1,11 @@
 /**
- * Tells by the call stack who reads an `AsyncLocalStorage`. A tracer (Sentry, dd-trace, OpenTelemetry) reads its
- * storage at each statement, and no cached result depends on that. But a program may get its user from there.
+ * Tells by the call stack who reads an `AsyncLocalStorage`. If the program reads one while it computes a cached result,
+ * the result may depend on the **store** (what `getStore` returns), and is not right for other callers. A tracer
+ * (Sentry, dd-trace, OpenTelemetry) reads its storage at each statement, and no result depends on that. But a program
+ * may also get its user from the tracer's storage.
  *
  * **A read is the tracer's own only if no code of the program can receive the store.** The frames on top of the stack
- * are then all the tracer's, and whoever has entered them has asked for no data:
+ * are then all the tracer's, and the code that has called them has asked for no data (`<` means "called by"):
  *
  * ```text
  * getStore < dd-trace < node:diagnostics_channel     the tracer's own: it has heard of a statement
@@ -61,7 +63,10 @@ const isOwn = ({ scriptName }: Frame, top: Frame | undefined): boolean => {
 /** Who reads: a tracer for itself, a program through a tracer, or a program directly. */
 type Reader = "tracer" | "through" | "direct"
 
-/** Gives undefined if more frames are needed. `isWholeStack` says that there are no more. */
+/**
+ * Finds the reader in the frames of a stack, the innermost first. Gives undefined if more frames are needed.
+ * `isWholeStack` says that there are no more.
+ */
 const readerIn = (frames: ReadonlyArray<Frame>, isWholeStack: boolean): Reader | undefined => {
   /** The outermost function of the tracer so far. */
   let entry: string | undefined
@@ -93,7 +98,7 @@ export const setTracing = (isOn: boolean): boolean => {
   return before
 }
 
-/** Whether the present read of a storage is a tracer's own. Call it inside the hook. */
+/** Whether the present read of a storage is a tracer's own. Call it inside the patched `getStore`, for its stack. */
 export const isTracersOwn = (storage: object): boolean => {
   const known = ofTracers.get(storage)
   if (known === false || getCallSites === undefined) return false

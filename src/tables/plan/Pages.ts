@@ -1,9 +1,15 @@
 /**
- * Finds the parts of a plan that only add columns to the result, and do not affect which rows are returned.
+ * Finds the parts of a query plan (from `EXPLAIN`) that only add columns to the result, and do not affect which rows
+ * are returned. The cache derives from a plan which rows a result depends on. The fewer those are, the fewer writes
+ * invalidate the result.
  *
  * Take `posts left join users on users.id = posts.author order by posts.id limit 20`, a **page** of posts. No change of
- * a user can change which 20 posts are returned. So the result depends only on the authors of those 20, and if it has
- * the column `author`, it names them itself, without a further query.
+ * a user can change which 20 posts are returned. So of all users, the result depends only on the authors of those 20.
+ * If the result has the column `author`, their ids can be read from it, without a further query.
+ *
+ * A **scan** is a node that reads a table, and its `path` leads from the plan's root down to it. An `Equality`
+ * describes the rows in which a column has one of some values. Its value `Output` stands for all values in the result's
+ * column number `at`. `output` has the plan's expressions for the result's columns.
  */
 import * as Conditions from "./Conditions.ts"
 import { type Column, childOf, isUnion, type Node, patternOf, type Scan, sideOf, textsOf, treeOf } from "./Nodes.ts"
@@ -19,7 +25,7 @@ const passesRowsThrough = ({ node: leaf, path }: Scan) =>
     return node === leaf || /^(?:Sort|Result|Nested Loop|Materialize)$/.test(type)
   })
 
-/** Whether the scan's rows reach the result in that way, and through a `LIMIT`. */
+/** Whether the scan's rows reach the result unchanged or not at all, and pass through a `LIMIT`. */
 export const isPaged = (scan: Scan): boolean =>
   passesRowsThrough(scan) && scan.path.some((node) => node["Node Type"] === "Limit")
 
@@ -29,22 +35,31 @@ export const isOrderedBy = (scan: Scan, column: string): boolean => {
   return isPaged(scan) && scan.path.some((node) => key.test(node["Sort Key"]?.[0] ?? ""))
 }
 
-/** Removes the outputs between a paged scan and the result. The columns still in use decide which rows are returned. */
+/**
+ * Copies a plan without the `Output` lists on the path to a paged scan. The columns that the copy still mentions, as in
+ * filters and sort keys, are those that decide which rows are returned.
+ */
 export const withoutOutputs = (node: Node, scan: Scan): Node =>
   scan.path.includes(node)
     ? { ...node, Output: [], Plans: (node.Plans ?? []).map((child) => withoutOutputs(child, scan)) }
     : node
 
-/** Equalities that name a scan's rows on the page by a join's column, if the result has either side of the join. */
-const shownByJoins = (condition: Conditions.Condition, output: ReadonlyArray<string>): ReadonlyArray<Equality> =>
+/**
+ * Equalities that identify a scan's rows on the page by a join condition, if the result has either of its columns. For
+ * `users.id = posts.author`, they are the users whose `id` is among the returned values of `author`.
+ */
+const rowsByJoins = (condition: Conditions.Condition, output: ReadonlyArray<string>): ReadonlyArray<Equality> =>
   Conditions.conjunctsOf(condition).flatMap(({ column, operands: [operand, ...others] }) => {
     if (operand?._tag !== "Column" || others.length > 0 || operand.column.kind !== column.kind) return []
     const at = Math.max(output.indexOf(column.text), output.indexOf(operand.column.text))
     return at < 0 ? [] : { column, values: [{ _tag: "Output", at }], nullMatchesAll: false }
   })
 
-/** Equalities that name them by a unique column in the result. No join rules out a null, so null matches too. */
-const shownByKeys = (scan: Scan, output: ReadonlyArray<string>, scope: Conditions.Scope): ReadonlyArray<Equality> =>
+/**
+ * Equalities that identify the page's rows by a unique column of the scan that is in the result. Unlike a join's
+ * column, it may be null in a returned row, so null is one of the values too.
+ */
+const rowsByKeys = (scan: Scan, output: ReadonlyArray<string>, scope: Conditions.Scope): ReadonlyArray<Equality> =>
   output.flatMap((text, at) => {
     const column = Conditions.columnOf(text, scope)
     if (column?.scan !== scan || !column.isUnique || column.text !== text) return []
@@ -58,7 +73,10 @@ const shownByKeys = (scan: Scan, output: ReadonlyArray<string>, scope: Condition
     }
   })
 
-/** The most selective equality that names a scan's rows on the page by a column of the result, if there is one. */
+/**
+ * The most selective equality that identifies a scan's rows on the page by a column of the result, if there is one.
+ * `isRecorded` says whether the triggers record a column's values, without which no write can be matched against it.
+ */
 export const shownOf = (
   scan: Scan,
   condition: Conditions.Condition,
@@ -66,8 +84,8 @@ export const shownOf = (
   scope: Conditions.Scope,
   isRecorded: (column: Column) => boolean
 ): Equality | undefined => {
-  const joins = shownByJoins(condition, output).toSorted((one, other) => other.column.distinct - one.column.distinct)
-  const all = [...joins, ...shownByKeys(scan, output, scope)].filter(({ column }) => isRecorded(column))
+  const joins = rowsByJoins(condition, output).toSorted((one, other) => other.column.distinct - one.column.distinct)
+  const all = [...joins, ...rowsByKeys(scan, output, scope)].filter(({ column }) => isRecorded(column))
   return all.find(({ column }) => column.isUnique) ?? all[0]
 }
 
@@ -95,6 +113,7 @@ const givesOneRowAtMost = (node: Node | undefined, scope: Conditions.Scope): boo
   }
 }
 
+/** Whether an operand has a single value, other than null, during one run of the scan `node`. */
 const isOneValue = (node: Node) => (operand: Conditions.Operand) =>
   operand._tag === "Column"
     ? operand.column.scan.node !== node
@@ -114,7 +133,8 @@ export const outputOnlyBranches = (source: Scan, scope: Conditions.Scope): Reado
     const isLimited = spine.slice(0, at).some((node) => node["Node Type"] === "Limit")
     return (parent.Plans ?? []).filter((node) => !spine.includes(node)).map((node) => ({ node, parent, isLimited }))
   })
-  // Under a limit, a join that multiplies a row pushes others off the page. A union hides the names of its columns.
+  // These left joins may only add columns. Under a limit, one that can match several rows does not qualify, since it
+  // pushes other rows off the page. Nor does one with a union, which hides the names of its columns.
   let joined = branches.filter(
     ({ isLimited, node, parent }) =>
       sideOf(node) === "Inner" &&
@@ -123,7 +143,8 @@ export const outputOnlyBranches = (source: Scan, scope: Conditions.Scope): Reado
       !treeOf(node).some(isUnion)
   )
   const subqueries = branches.filter(({ node }) => sideOf(node) === "SubPlan")
-  // A branch that feeds a filter, a sort or a deciding branch affects which rows are returned, so it decides too.
+  // A branch is **deciding** if it affects which rows are returned. A join whose columns a filter, a sort or a deciding
+  // branch uses is deciding too. Such joins are removed from `joined` until no more are found.
   for (;;) {
     const deciding = branches.filter((one) => !joined.includes(one) && !subqueries.includes(one))
     const nodes = deciding.flatMap(({ node }) => treeOf(node))
