@@ -32,7 +32,8 @@ export interface MemoryOptions {
 const maxEntries = 2 ** 23
 
 /**
- * A transport that calls the node directly. It ignores `earlier` requests, since the node's `put` needs no `delete`.
+ * A transport that calls the node directly. It ignores the `earlier` requests that a client may ask it to send first,
+ * such as a `delete` before a `put`, since this node's `put` needs none.
  */
 const connectionsTo = (node: CacheNode.CacheNode): Connections & LongPollConnections & { readonly isMemory: true } => ({
   isInProcess: true,

@@ -48,6 +48,7 @@ export class NoticeBoard {
   /** The notice that was written last, until it is seen on the board. */
   #posted: readonly [id: string, keys: Keys] | undefined
   readonly #seen = new Map<string, Notice>()
+  /** Until this time of the monotonic clock, the last poll lets the near cache answer from memory. */
   #trustedUntil = -Infinity
   readonly #isBoard = Schema.is(
     Schema.Array(Schema.Struct({ id: Schema.String, keys: Schema.NullOr(Schema.Array(Schema.String)) }))
@@ -91,8 +92,10 @@ export class NoticeBoard {
         const board = new Map(this.#isBoard(json) ? json.map(({ id, keys }) => [id, keys]) : [])
         const now = Fibers.now(clock)
         const news = this.#read(board, now)
+        // After too long a gap between two polls, notices may have come and gone, so all keys count as written.
         const keys = now > this.#trustedUntil || news.includes(null) ? null : news.flatMap((keys) => keys ?? [])
         this.#trustedUntil = sentAt + trustTime - 2 * interval
+        // The near cache drops these keys, and may serve the others until that time. Only a node's report has `owed`.
         this.report({ _tag: "Told", keys, until: this.#trustedUntil, owed: [] })
         const next = this.#nextBoard(board, now)
         if (next === undefined) return Effect.void

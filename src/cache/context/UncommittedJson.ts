@@ -1,8 +1,11 @@
 /**
- * Remembers the plain JSON that a client has put in **untracked** transactions, whose puts cannot wait for the commit,
- * and which may yet roll back. Other entries store a **flag** for that, the transaction's id
- * (`transactions/Uncommitted.ts`). Plain JSON has no room for it, so the client keeps the flag in memory, where other
- * clients cannot see it.
+ * Remembers the values that a client has put in **untracked** transactions: those whose rollback this package does not
+ * hear of, so that a put cannot wait for the commit. Such a value has a **flag**, its transaction's id, until the
+ * commit. A read that can load does not serve a flagged value, which may have been rolled back.
+ *
+ * Most entries store their flag (`transactions/Uncommitted.ts`). An entry in **plain JSON** is the bare value, with no
+ * room for one. So the client keeps that flag here, by key and checksum of the value, where other clients cannot see
+ * it.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -21,7 +24,10 @@ interface Put {
 
 const maxKeys = 10_000
 
-/** A key has several puts, since one may fail, and a user's own service may map one key to several entries. */
+/**
+ * Several puts of a key are remembered, since any of them may be what a read finds: a later put may fail, and a user's
+ * wrapper around the client may map one key to several entries.
+ */
 const maxPutsOfKey = 8
 
 const ofClient = perOwner<ClientContext, { puts?: Lru<string, ReadonlyArray<Put>> }>("UncommittedJson", () => ({}))
@@ -48,14 +54,20 @@ export const flagOf = (context: ClientContext, key: string, json: unknown): stri
   return puts.findLast((put) => put.checksum === checksum)?.flag
 }
 
-/** Records that the client has stored an entry outside transactions, which may equal one that was rolled back. */
+/**
+ * Records that the client has stored an entry outside transactions. Its value is valid, so it loses the flag of any
+ * equal value that was put in a transaction.
+ */
 export const stored = (context: ClientContext, { key, value }: Entry): void => {
   if (putsOf(context)?.get(key) === undefined) return
   const checksum = checksumOf(value)
   update(context, key, (puts) => puts.filter((put) => put.checksum !== checksum))
 }
 
-/** Forgets the puts of a transaction that has committed, and the equal values that they have replaced. */
+/**
+ * Forgets the puts of a transaction that has committed. Earlier puts of the value that it put last are forgotten too,
+ * or their flags would keep that committed value from being served.
+ */
 export const committed = (context: ClientContext, keys: Iterable<string>, flag: string): void => {
   for (const key of keys) {
     update(context, key, (puts) => {
@@ -65,7 +77,10 @@ export const committed = (context: ClientContext, keys: Iterable<string>, flag: 
   }
 }
 
-/** Runs the user's put or add of entries. `flag` is given in an untracked transaction. */
+/**
+ * Runs `write`, the user's put or add of `entries`, and records its values. `flag` is given in an untracked
+ * transaction.
+ */
 export const writing = (
   context: ClientContext,
   entries: ReadonlyArray<Entry>,
@@ -82,7 +97,8 @@ export const writing = (
     })
   }
   const own = entries.map(({ key, value }) => ({ key, put: { checksum: checksumOf(value), flag } }))
-  // A reader may find the value before the server's answer is here.
+  // The puts are recorded before the write, since a reader may find a value before the server's answer is here.
+  // Afterwards, each put becomes its key's latest, or is forgotten if the server has said that it stored nothing.
   for (const { key, put } of own) update(context, key, (puts) => [...puts, put])
   return Effect.onExit(write, (exit) =>
     Effect.sync(() => {

@@ -1,7 +1,8 @@
 /**
- * Answers lookups from a near cache, called **memory** here. Memory answers a key if it has the entry and the current
- * versions of all its tags, which show that the entry is valid. Memory is **consistent** if the servers report each
- * write to it, and a **confirmation** is a round trip which checks that it has heard of all earlier writes.
+ * Answers lookups from a near cache in this process, called **memory** here. Each tag has a **version**, a small entry
+ * that changes when the tag is expired. Memory answers a key if it has the entry and the current versions of all its
+ * tags, which show that the entry is valid. Memory is **consistent** if the servers report each write to it, and a
+ * **confirmation** is a round trip which checks that it has heard of all earlier writes.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -28,6 +29,7 @@ export const consult = <A, E, R, B, F, S>(
   const { backend, entries, readOptions } = call
   const { memory } = backend
   if (memory === undefined || readOptions.fresh === true || keys.length === 0) return next(none, readOptions)
+  // Memory may answer this fiber at once ("open"), after a confirmation, or not at all ("closed", as inside a load).
   const access = memory.accessOf(fiber)
   if (access === "open") return next(serve(call, memory, keys), readOptions)
   // A confirmation costs as much as a read, so a call waits for one only if memory has all its keys.
@@ -58,7 +60,10 @@ const serve = <A, E, R>(call: Call<A, E, R>, memory: Memory, keys: ReadonlyArray
   return held
 }
 
-/** Adds the versions of tags that the call names and the entry lacks. A later read would need a second confirmation. */
+/**
+ * The call's options may give a key tags that its entry lacks. This adds their versions to the reply now, while memory
+ * is confirmed, since reading them later would need a second confirmation.
+ */
 const withNamedTags = <A, E, R>(
   { asked, backend, entries, settings }: Call<A, E, R>,
   memory: Memory,
@@ -69,8 +74,12 @@ const withNamedTags = <A, E, R>(
 }
 
 /**
- * Runs the read of keys that memory has not answered. Their tag versions may still come from memory, unless a load may
- * follow and memory is not consistent. Those would be read twice more: to trust a mismatch, and for the load.
+ * Runs the read of keys that memory has not answered. It also fetches the versions of the tags that their entries are
+ * expected to have: those `named` by the options, and those `guessed` from earlier entries.
+ *
+ * The versions may still come from memory, unless a load may follow and memory is not consistent. Versions from such a
+ * memory may be old, so they would be read from the servers twice more: to check one that differs from the entry's, and
+ * for the load.
  */
 export const onServers = <A, E, R, B, F>(
   { asked, backend, mayStore }: Call<A, E, R>,

@@ -1,7 +1,10 @@
 /**
- * Remembers which entries in plain JSON this client has loaded. Such an entry has no envelope to say whether it was
- * loaded or put, so only its loader can tell, by a checksum. That matters where only loaded values may be dropped: on a
- * node that stands in for an unreachable one, and when a tenant's write invalidates the same key outside namespaces.
+ * Remembers which entries in **plain JSON** this client has loaded. Such an entry is the bare value, and does not say
+ * whether it was loaded (a **copy** of data that can be loaded again) or put (perhaps the only place that has the
+ * value). So only the client that has loaded it can tell, by a checksum. That matters where only copies may be dropped:
+ *
+ * - on a fallback node, which serves the keys of an unreachable node and may miss other clients' writes;
+ * - when a tenant writes a key in its namespace, which also invalidates the entry of that key without a tenant.
  */
 import * as Effect from "effect/Effect"
 import type { Results } from "../../core/backend/Backend.ts"
@@ -17,15 +20,19 @@ const maxKeys = 10_000
 
 interface Copy extends Loaded {
   readonly checksum: number
-  /** Whether a network partition can concern it. If not, it is recorded only for the writes of tenants. */
+  /** Whether it is checked for writes that a network partition has hidden. If not, only tenants' writes ask for it. */
   readonly mayBeAffected: boolean
 }
 
 type Copies = ReadonlyMap<string, Copy | undefined>
 
-/** The copies of keys that are being removed. A removal's first command has already dropped them from `copiesOf`. */
+/**
+ * The copies of keys that are being removed. A removal's first command counts as a write, and so has already dropped
+ * them from `copiesOf`.
+ */
 const beingRemovedOf = ClientContext.slot(() => new Set<Copies>())
 
+/** Each client's copies, by key. Any write of a key by that client makes it forget the key's copy. */
 const copiesOf = ClientContext.slot((context) => {
   const copies = new Lru<string, Copy>(maxKeys)
   context.writeListeners.push({
@@ -38,6 +45,7 @@ const copiesOf = ClientContext.slot((context) => {
   return copies
 })
 
+/** Whether the client now sends the keys of any dead node to a fallback node. */
 const usesFallback = (context: ClientContext.ClientContext) => (Gossip.of(context)?.absent.length ?? 0) > 0
 
 /** A checksum of JSON. It leaves out the order of members, which GhostDB's Go servers change. */
@@ -48,7 +56,10 @@ export const checksumOf = (json: unknown): number =>
     )
   )
 
-/** Records that a load, which began at `loadedAt`, has stored this JSON. */
+/**
+ * Records that a load, which began at `loadedAt`, has stored this JSON, if anything may ask later: a fallback node is
+ * in use, the key is a tenant's, or a tenant's write may have to remove the entry (`tenantsMayRemove`).
+ */
 export const stored = (
   context: ClientContext.ClientContext,
   { key, value }: { readonly key: string; readonly value: unknown },
@@ -60,7 +71,10 @@ export const stored = (
     copiesOf(context).set(key, { loadedAt, checksum: checksumOf(value), mayBeAffected })
 }
 
-/** Whether this JSON is from a load of this client that `isAffected`. */
+/**
+ * Whether this JSON is from a load of this client that may have missed a write, which `isAffected` decides from the
+ * load's time. It is false while the client uses no fallback node.
+ */
 export const isOfLoad = (
   context: ClientContext.ClientContext,
   key: string,
@@ -71,20 +85,27 @@ export const isOfLoad = (
   return copy?.mayBeAffected === true && isAffected(copy) && copy.checksum === checksumOf(json)
 }
 
-const among = (context: ClientContext.ClientContext, keys: ReadonlyArray<string>): Copies => {
-  const [copies, ending] = [copiesOf(context), [...beingRemovedOf(context)]]
-  return new Map(keys.map((key) => [key, copies.get(key) ?? ending.find((one) => one.get(key))?.get(key)]))
+const knownCopies = (context: ClientContext.ClientContext, keys: ReadonlyArray<string>): Copies => {
+  const [copies, removals] = [copiesOf(context), [...beingRemovedOf(context)]]
+  return new Map(keys.map((key) => [key, copies.get(key) ?? removals.find((one) => one.get(key))?.get(key)]))
 }
 
 const hasCopy = (copies: Copies, key: string, json: unknown) => copies.get(key)?.checksum === checksumOf(json)
 
-/** Call before a read. The result tells whether a key's JSON is from a load of this client, known then or now. */
+/**
+ * Call before a read. It returns a test of whether a key's JSON is from a load of this client. The test accepts the
+ * copies that were known before the read, which a write may have made the client forget, and those known by now.
+ */
 export const beforeRead = (context: ClientContext.ClientContext, keys: ReadonlyArray<string>) => {
-  const known = among(context, keys)
-  return (key: string, json: unknown): boolean => hasCopy(known, key, json) || hasCopy(among(context, [key]), key, json)
+  const known = knownCopies(context, keys)
+  return (key: string, json: unknown): boolean =>
+    hasCopy(known, key, json) || hasCopy(knownCopies(context, [key]), key, json)
 }
 
-/** Runs a removal that asks which JSON is from this client's loads. If it fails, they stay known for its retry. */
+/**
+ * Runs `remove`, and gives it a test of whether a key's JSON is from a load of this client. If the removal fails, the
+ * keys' copies are remembered again, for its retry.
+ */
 export const duringRemoval = (
   context: ClientContext.ClientContext,
   keys: ReadonlyArray<string>,
@@ -92,7 +113,7 @@ export const duringRemoval = (
 ): Results<unknown> =>
   Effect.suspend(() => {
     const copies = copiesOf(context)
-    const known = among(context, keys)
+    const known = knownCopies(context, keys)
     if (known.values().some((copy) => copy !== undefined)) beingRemovedOf(context).add(known)
     const removed = remove((key, json) => hasCopy(known, key, json))
     return Effect.onExit(removed, (exit) =>

@@ -22,8 +22,9 @@ export const isWorthIt = (entries: number, innerKeys: number): boolean =>
 const digestOf = (value: unknown) => Sha256.hex(JSON.stringify(value)).slice(0, 32)
 
 /**
- * Makes the record for the entries with these `keys` and this schema version. Its key derives from one of them, so that
- * a reload replaces the record. A hash of all `keys` picks that one, so different batches seldom collide.
+ * Makes the record for the entries with these `keys`. `version` is that of their schema. `tagKeys` are the keys of the
+ * inner keys' versions, and `seen` is what the load has found under each. The record's key derives from one of `keys`,
+ * so that a reload replaces the record. A hash of all `keys` picks that one, so different batches seldom collide.
  */
 export const make = (
   keys: ReadonlyArray<string>,
@@ -33,8 +34,9 @@ export const make = (
 ): { readonly name: RecordName; readonly entry: Entry } => {
   const sorted = keys.toSorted()
   const anchorKey = sorted[Number.parseInt(digestOf(sorted).slice(0, 8), 16) % sorted.length]
-  // With the key of a version, the record is treated as one by servers, near caches and listings.
+  // The record's key has the form of a version's key, so servers, near caches and listings treat it as a version.
   const key = KeyVersion.of(`${anchorKey}\u0001batch:${version}`)
+  // The record maps each inner key (the `ownerOf` its version's key) to the version that was seen.
   const pairs = tagKeys.map((tagKey, at) => [KeyVersion.ownerOf(tagKey), seen[at] ?? ""] as const)
   const inner = Object.fromEntries(pairs.sort(([one], [other]) => (one < other ? -1 : 1)))
   const digest = digestOf(inner)

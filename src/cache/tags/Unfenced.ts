@@ -7,7 +7,8 @@
  * 2. Another client expires the tag in between, and then looks for the flag.
  * 3. It finds one, so it takes the lock, expires the tag again, and removes the flag.
  *
- * A client that finds no flag has written before any further step 1 will read, or another has done step 3 since.
+ * If step 2 finds no flag, the expiry is safe: either step 1 has not read the version yet, and will read the new one,
+ * or a third client has done step 3 since.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

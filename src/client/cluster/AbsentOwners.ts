@@ -1,8 +1,9 @@
 /**
  * Tracks the nodes that a client cannot reach. A key's **owner** is its node on the ring, and a **fallback node**
  * serves the key while the owner is dead. Each request to a fallback node names the absent owners, each with its
- * **term**: the number that the fallback node has given to this absence. An owner's return begins a new term, so an
- * outdated term shows that the client has missed a return. Times are milliseconds of the monotonic clock.
+ * **term**: the number that the fallback node has given to this absence. An owner's return begins a new term. So if a
+ * client sends an outdated term, it has missed a return, and the fallback node redirects it (`NewTerm`) to try the
+ * owner again. Times are milliseconds of the monotonic clock.
  */
 import type * as Clock from "effect/Clock"
 import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../../core/model/FallbackFields.ts"
@@ -24,9 +25,12 @@ export interface Absence {
   /** Since when the owner has refused connections; undefined while it is live or silent. */
   downAt?: number | undefined
   /**
-   * Whether a fallback node has reported a new term, and the client's next try of the owner has failed without being
-   * refused. The owner may then be running, whatever its recorded cause of death says. A new term alone does not set
-   * this: a fallback node's own return also begins a term, and that node drops its entries if the owner may be running.
+   * True if the owner may be running again, even if it was found dead by a refused connection. The client then stops
+   * telling fallback nodes that the owner is down for everybody. It is set when a fallback node has reported a new
+   * term, and the client's next try of the owner has failed without being refused.
+   *
+   * A new term alone does not set it, since a fallback node's own return also begins a term. That node would needlessly
+   * drop the entries that it holds for the owner, as it does when told that the owner may be running.
    */
   mayBeBack?: boolean
   /** The terms that this client sends with its requests to the fallback nodes. */
@@ -98,6 +102,10 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     return diedAt === undefined ? undefined : Fibers.now(clock) - diedAt
   }
 
+  /**
+   * What this client has seen of an absent owner: how long ago it answered, for how long it has been unreachable, and
+   * whether it is down for everybody. A fallback node judges by this whether the owner may have served meanwhile.
+   */
   const sightingOf = (owner: string): Sighting => {
     const state = ref.current.nodes.get(owner)
     // A node times out only after an attempt has waited in vain, and no attempt waits beyond the deadline.
@@ -118,9 +126,10 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     of,
     inPlaceOf,
     deadFor,
-    // A node that has timed out may still serve other clients, so `"whenDown"` counts only from a refused connection.
-    // The default counts from any death, so that a lost machine does not make a returning owner hide its entries (a
-    // quarantine).
+    // An owner that returns hides its older entries while a dead peer may hold writes that were made in its place. A
+    // peer that has timed out may still serve other clients, so with `failover: "whenDown"` it counts as idle only from
+    // a refused connection. By default it does from any death, so that a lost machine does not keep those entries
+    // hidden.
     idleSince: (node) => absences.get(node)?.[failover === "whenDown" ? "downAt" : "diedAt"],
     answered: (node, startedAt) => {
       if (startedAt > (answeredAt.get(node) ?? -Infinity)) answeredAt.set(node, startedAt)
@@ -129,7 +138,8 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
       if (!ref.current.nodes.has(owner)) return false
       const absence = of(owner)
       const away = deadFor(owner)
-      // The attempt that found the owner dead began up to `attemptTimeout` before its death was recorded.
+      // The owner has returned `age` ms ago, which is news only if that was after this client lost it. The attempt that
+      // found the owner dead began up to `attemptTimeout` before its death was recorded.
       const mayBeBack = away !== undefined && age <= away + attemptTimeout && absence.terms.get(node) !== term
       const terms = mayBeBack ? absence.newTerms : absence.terms
       terms.set(node, term)
@@ -137,6 +147,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     },
     withAbsentOwners: (protocol, { fences, node }, key) => {
       const state = ref.current
+      // A node without fences (conditional writes) records no writes for absent owners, and raft members hold all keys.
       if (state.counts.dead === 0 || fences === false || protocol.dialect === "raft") return protocol
       const owners =
         key === undefined ? ClusterState.deaths(state).map(({ node }) => node) : Routing.deadOwnersOf(state, key)

@@ -87,6 +87,7 @@ export const poll = Effect.fnUntraced(function* (
       Effect.map(
         ask(self, node, (protocol) => protocol.getLeader, endsAt),
         (answer) => {
+          // A node that is no raft member has no vote, so `dismiss` lowers the number of voters.
           const address = Option.getOrUndefined(Option.flatten(answer))
           if (address !== undefined) votes.add(address)
           else if (isOfAnotherDialect(self, node)) votes.dismiss()

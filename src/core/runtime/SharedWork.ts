@@ -17,8 +17,9 @@ export type OnInterrupt = (key: string, deadline: number) => void
 /** Runs work for a key, and lets concurrent callers of that key share one run. */
 export interface SharedWork<A, E> {
   /**
-   * Joins the key's run in flight, or starts one, and waits for its end, but only until `deadline` (milliseconds of the
-   * monotonic clock), and without an interruption. If a caller leaves early, the run continues for the others.
+   * Joins the key's run in flight, or starts one, and waits for its end. At `deadline` (milliseconds of the monotonic
+   * clock), the caller gets the result `late`, and is not interrupted. If a caller leaves early, the run continues for
+   * the others.
    */
   readonly run: (key: string, deadline: number, onInterrupt?: OnInterrupt) => Effect.Effect<A, E>
 }
@@ -39,7 +40,7 @@ export const make = <A, E>(options: {
   readonly work: (key: string, deadline: number) => Effect.Effect<A, E>
   /** The most time for a run, in milliseconds. */
   readonly timeout: number
-  /** Whether each caller has its own run. */
+  /** Whether each caller has its own run, for platforms on which work may end with the request that has started it. */
   readonly isolated: boolean
   /** The result of a run that takes longer than `timeout`. Default: `late`. */
   readonly timedOut?: (key: string, endsAt: number) => Exit.Exit<A, E>

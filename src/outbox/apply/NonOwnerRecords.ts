@@ -1,9 +1,10 @@
 /**
- * Lets a writer read its own write when its table's change records (the triggers' log of changed rows) belong to
- * another cache, their owner. It invalidates their entries in this process's cache, and leaves the records for the
- * owner.
+ * Triggers log a table's changed rows as **change records**. Whoever invalidates a record's entries deletes the record,
+ * so only one cache can consume a table's records: their **owner**. This file serves a writer whose process uses
+ * another cache. It reads the records, invalidates their entries in this process's cache, and leaves the records for
+ * the owner.
  *
- * That matters if the process is wrong, and its cache is in fact the owner, as can happen after a flush. The owner's
+ * That matters when the process only believes that the owner is another cache, as can happen after a flush. The owner's
  * readers then use this very cache, and must see the write once the writer's call has returned.
  */
 import * as Effect from "effect/Effect"
@@ -14,12 +15,17 @@ import { inOrder, prepare, type Target } from "./Apply.ts"
 import type { Records } from "./Records.ts"
 
 export interface Settings {
+  /** Each rule, which maps a table's changed rows to cache entries, with the back end that holds those entries. */
   readonly targets: ReadonlyArray<Target>
   readonly records: () => Records
+  /** Knows which rules' records may belong to another cache (`unowned`). */
   readonly watch: CatalogWatch
 }
 
-/** Applies the records of the transactions from the id `since` on. It gives the reason if the cache is down. */
+/**
+ * Invalidates the entries for the unowned records of the transactions from the id `since` on. It gives the outage's
+ * message if the cache is down, and otherwise undefined.
+ */
 export const apply = Effect.fnUntraced(function* (
   { records, targets, watch }: Settings,
   since: number
@@ -34,6 +40,8 @@ export const apply = Effect.fnUntraced(function* (
       rows: found?.flatMap(({ rows, rule }) => (rule === target.rule.name ? rows : [])) ?? [unknownRows]
     }))
   let reason: string | undefined
+  // `prepare` pairs each change with the effect that invalidates its entries. Those run in the order of the rules,
+  // since a rule's values may be computed from those of earlier rules. Each step says whether it has reached the cache.
   yield* inOrder(yield* prepare(changes.filter(({ rows }) => rows.length > 0)), ([, applying]) =>
     Effect.map(applying, ({ outage }) => {
       reason ??= outage?.message

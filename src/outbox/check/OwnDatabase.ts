@@ -1,9 +1,11 @@
 /**
  * Keeps two databases that share a cache from getting each other's values. It tells the cache client's stores which
- * database the tables of `Outbox.table` are in, and warns if they keep finding entries of another.
+ * database the tables of `Outbox.table` are in. An entry records the id of that database, and is a miss for a process
+ * with another. A warning is logged if the stores keep finding such entries.
  *
- * A database's id is a stored format: `oid/start/branch`, followed by `/system/timeline` with `trustRestarts`. It has
- * no address or name, which poolers change. A field is empty if the server refuses it to the outbox's role.
+ * A database's id is a stored format: `oid/start/branch`, followed by `/system/timeline` with `trustRestarts`. `start`
+ * is when the server started, and `branch` tells Neon's branches apart. The id has no address or name, which poolers
+ * change. A field is empty if the server refuses it to the outbox's role.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -60,6 +62,7 @@ export const register = Effect.fnUntraced(function* ({
     ),
     id: idOf(serverInfo, trustsRestarts),
     mayBe: (id: string): boolean => mayBeSame(database.id, id),
+    // A store calls this when an entry is a miss only because it records other databases (`ids`) for this table.
     onForeign: (table: string, ids: ReadonlyArray<string>) => {
       if (!ids.some((id) => formerId !== undefined && mayBeSame(formerId, id))) foreignTables.add(table)
     }

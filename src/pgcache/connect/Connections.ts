@@ -1,7 +1,8 @@
 /**
  * Chooses the connections for the queries by which `PgCache.layer` asks what has changed. On the application's pool,
  * each hit would queue behind the application's queries. So the layer copies that pool, and closes the copy when it
- * ends. A wrapped driver is one that `PgCache.driver` has returned.
+ * ends. A **wrapped** driver is one that the program has passed through `PgCache.driver`, so that the cache sees its
+ * statements. That shows that the application uses it.
  *
  * | the layer gets                       | it uses                                           |
  * | ------------------------------------ | ------------------------------------------------- |
@@ -23,6 +24,7 @@ import type { PoolCopy } from "./Copy.ts"
 import * as DriverCopies from "./DriverCopies.ts"
 import * as EffectSqlCopy from "./EffectSqlCopy.ts"
 
+/** `sharesConnections` says whether the layer's queries may run between the application's on one connection. */
 export type Connections = Pick<Database, "pool" | "sharesConnections">
 
 /** The client or driver that the layer was given. */
@@ -33,12 +35,16 @@ interface Original extends Connections {
 }
 
 const ofDriver = (driver: Database): Original => {
+  // This tells the driver's wrapper that a layer starts on it. `driver.id` is the driver's own, unwrapped object.
   driver.onLayer()
   const copy = (size: number) => DriverCopies.of(driver.id, size)
   return { ...driver, isOfApplication: () => isWrapped(driver.id), isPGlite: "exec" in driver.id, copy }
 }
 
-/** A client of Effect is always copied. One that was made just for the layer stays unused, and opens no connection. */
+/**
+ * A client of Effect is always copied. One that was made just for the layer stays unused, and opens no connection.
+ * `EffectSql.follow` starts to watch the client's statements.
+ */
 const ofClient = (sql: SqlClient.SqlClient): Effect.Effect<Original> =>
   Effect.as(EffectSql.follow(sql), {
     pool: Pool.ofClient(sql),
@@ -94,6 +100,7 @@ export const make = Effect.fnUntraced(function* (
   )
   let isShared = false
   const copied: Pool.Pool = Effect.map(copy.pool, (connection) => ({ ...connection, isPrivate: true }))
+  // If the original has a single connection, it may lead to a PGlite, and is then used in place of the copy.
   const own = !copy.isOriginalSingle
     ? copied
     : Effect.flatMap(leadsToPGlite(original.pool), (isPGlite) => {

@@ -1,8 +1,9 @@
 /**
  * A cached result's tag names the rows that it has read. It may have a **condition**, so that only some changes of its
- * rows invalidate it. The condition names the columns which the query has read, and the values of its further
- * equalities. The second tag below survives an update of another column, and any change of an Ann in organization 8.
- * The entries that processes share hold such tags, so they are a stored format.
+ * rows invalidate it. The **plain** tag names one equality of the query. The condition adds the columns which the query
+ * has read, and its further equalities. The second tag below, for `where login = 'ann' and org = 7`, survives an update
+ * of an unread column, and any change of an Ann in organization 8. The entries that processes share hold such tags, so
+ * they are a stored format.
  *
  * ```text
  * outbox-table:users/login=ann                          the plain tag
@@ -91,7 +92,8 @@ export class Conditions {
     }
     if (condition === "") return tags
     const text = `/?${condition}`
-    // The tags for unknown rows and unknown values stay plain.
+    // Tags such as `users/` and `users/login` stay plain. They are expired by changes whose rows or values are not
+    // recorded one by one, such as `TRUNCATE`.
     return tags.map((tag) => (tag.includes("/") && !tag.includes("=") ? tag : withCondition(tag, text)))
   }
 
@@ -100,7 +102,10 @@ export class Conditions {
     return kept !== undefined && this.#names.get(partsOf(tag)[0] ?? "")?.every((name) => kept.has(name)) === true
   }
 
-  /** Whether a tag, or just its condition, ends with one of these rows, which all expire its plain tag. */
+  /**
+   * Whether one of these changed rows, which all expire the plain tag, also meets the tag's condition, and so
+   * invalidates its reader. `tag` may be just the condition.
+   */
   ends(tag: string, rows: ReadonlyArray<ChangedRow>): boolean {
     const further = partsOf(tag).slice(1)
     return rows.some((row) => !this.spares(tag, row.kept) && further.every((part) => mayHave(row, part)))

@@ -1,7 +1,7 @@
 /**
- * Collects the texts of `PgCache.stats` that say which writes end a query's entries. For each table, that is the
- * columns by which its statements select rows, as in "by org and login", or the reason why any write to the table ends
- * them.
+ * Collects the texts of `PgCache.stats` that say which writes invalidate a cached query's entries. A query is
+ * **narrowed** if it depends only on the rows with certain values in some columns. For each table, the text names those
+ * columns, as in "by org and login", or the **cause** for which any write to the table invalidates the entries.
  */
 import { tableOf } from "../../cache/tags/TableTagPrefix.ts"
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
@@ -13,7 +13,7 @@ interface Table {
   /** Its name as tags spell it. */
   readonly name: string
   readonly columns: Set<string>
-  /** Why a load has last depended on more rows than those columns name. */
+  /** The latest reason why a run of the query has depended on more rows than its equalities on `columns` select. */
   cause: string | undefined
 }
 
@@ -24,6 +24,10 @@ export class Narrowed {
   /** A plan's scans are the same object in each load, so they are read once. */
   readonly #seen = new WeakSet<ReadonlyArray<Scan>>()
 
+  /**
+   * Records what one run of the query has read: sets of `rows`, and the table scans in each statement's plan
+   * (`narrowings`). A scan's `whole` stands for all rows of its table, and serves here only to name that table.
+   */
   add({ narrowings, rows }: Derived): void {
     for (const some of rows) this.addCause(some)
     for (const scans of narrowings) {
@@ -38,15 +42,18 @@ export class Narrowed {
     if (rows.cause !== undefined) this.#of(rows).cause = rows.cause
   }
 
-  /** Describes each table, by its name in tags. `whole` has the tables on all of whose rows a result has depended. */
-  describe(whole: ReadonlySet<string>): ReadonlyMap<string, string> {
-    const described = new Map(Array.from(whole, (name) => [name, "all rows, because reads or an inner query has them"]))
+  /** Describes each table, by its name in tags. `wholeTables` are those on all of whose rows a result has depended. */
+  describe(wholeTables: ReadonlySet<string>): ReadonlyMap<string, string> {
+    const described = new Map(
+      Array.from(wholeTables, (name) => [name, "all rows, because reads or an inner query has them"])
+    )
     for (const { cause, columns, name } of this.#tables.values()) {
       const by = `by ${[...columns].join(" and ")}`
-      if (whole.has(name)) {
+      if (wholeTables.has(name)) {
         if (cause !== undefined) described.set(name, `all rows, because ${cause}`)
       } else if (columns.size > 0) {
-        // The query for a join's keys fails only now and then, as on a busy pool.
+        // `ofFailure` means that the cache's own query for the keys of a join has failed. That happens only now and
+        // then, as on a busy pool, so it is not reported.
         const isLasting = cause !== undefined && cause !== Causes.ofFailure
         described.set(name, isLasting ? `${by}, but not always, because ${cause}` : by)
       }
@@ -56,6 +63,7 @@ export class Narrowed {
 
   #of({ table, tagsFor }: Rows): Table {
     return this.#tables.getOrInsertComputed(table, () => ({
+      // Each tag of the rows begins with the table's name, so any tag will do.
       name: tableOf(tagsFor(noColumns)[0]) ?? table,
       columns: new Set(),
       cause: undefined

@@ -1,11 +1,14 @@
 /**
  * Finds and drops leftover triggers: those that a table has kept after it was renamed, swapped out or detached. They
- * cost each write a record that nobody reads, and name columns that the table may lose.
+ * cost each write a change record that nobody reads, and name columns that the table may lose.
  *
  * **A trigger is left over only if no program can resolve its declaration (a table as given to `PgCache`) to its table,
  * or to a parent of that.** So the declarations of other programs and releases keep working, also where a `search_path`
- * chooses among tables of one name. The function's name tells which table was declared: `todos@QUEUE.COLUMNS`, as
- * `RuleNames.ofTable` makes it.
+ * chooses among tables of one name.
+ *
+ * The name of the trigger's function tells which table was declared. It ends in `todos@QUEUE.COLUMNS`: the beginning of
+ * the table's name, and two hashes. `QUEUE` hashes the table's name, its schema if one was declared, and the option
+ * `cache`, which gives each of several caches of a table its own change records.
  */
 import { prefix as tagPrefix } from "../../cache/tags/TableTagPrefix.ts"
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
@@ -19,14 +22,19 @@ import { functionPrefix, type Names } from "./LogNames.ts"
 const queueOf = ({ schema, table }: Rule) =>
   RuleNames.queue(RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], [])).slice(-8)
 
-/** The same in SQL, for a name that needs no escape in a tag. */
+/** {@link queueOf} as an expression of SQL, for a name that needs no escape in a tag. */
 const queueIn = (name: string) =>
   `left(encode(sha256(convert_to('["${tagPrefix}' || ${name} || '",""]', 'UTF8')), 'hex'), 8)`
 
 /**
- * The condition that the function's declaration may mean the table `relname`. The hash decides, if it can be computed.
- * It cannot be for a name with escapes, nor if the declaration may have a `cache`, which a table by name never has. The
- * beginning of the table's name then decides, in which an underscore may stand for any other character.
+ * The SQL condition that a trigger function, whose name has the parts `beginning` and `queue`, may have been declared
+ * for the table `relname`:
+ *
+ * 1. It may if `queue` is the hash of the table's name, with or without its schema.
+ * 2. It cannot if `beginning` does not fit the table's name. An underscore may stand for any other character.
+ * 3. Otherwise it may only if the hash cannot be computed here: the name needs escapes, or the declaration may have the
+ *    option `cache`. That option is ruled out if `queue` is among this program's `queues`, or if the table was given by
+ *    its name alone, in which case the function's source lists the columns.
  */
 const mayBeDeclared = `case
           when queue in (${queueIn("relname")},
@@ -37,8 +45,11 @@ const mayBeDeclared = `case
             or queue <> all (queues) and (select cardinality(${FoundColumns.listedIn("prosrc")}) = 0 from pg_proc where oid = noter) end`
 
 /**
- * A query for each pair of a trigger function (`noter`) and a table (`member`), for the triggers that pass a test. It
- * needs a relation `listed` with the arrays `roots` and `queues`. Only its owner may drop a table's triggers.
+ * A query for each pair of a trigger function (`noter`) and a table (`member`), for the triggers that pass `test`. It
+ * needs a relation `listed` with the oids (`roots`) and the `QUEUE` hashes (`queues`) of this program's tables.
+ *
+ * `is_listed` says that the pair concerns one of those tables. `is_left` says that the triggers are left over, and that
+ * this role can drop them, which only the table's owner may.
  */
 const triggerTablesOf = (
   { schema }: Names,
@@ -75,9 +86,13 @@ const drop = `
     end`
 
 /**
- * Adds a step of `LockRetries` for each function with leftover triggers that concerns these tables: it has a trigger on
- * one of them, or declares one. A step looks for its tables again once it has locked them, since one may have been
- * renamed back. After the `patience`, an interval of SQL, it leaves a locked table for the next run.
+ * PL/pgSQL that adds a step to a migration for each function with leftover triggers that concerns these tables: it has
+ * a trigger on one of them, or declares one. A step is a query for the tables to lock (in the array `locks`) and the
+ * SQL to run then (in `works`). `LockRetries` runs the steps, and tries again while a table is busy.
+ *
+ * A step looks for its tables again once it has locked them, since one may have been renamed back. After the
+ * `patience`, an interval of SQL that counts from the step's first attempt (`$1`), it leaves a locked table for the
+ * next run.
  */
 export const steps = (names: Names, tables: ReadonlyArray<Rule>, patience: string): string => {
   const ofFunction = `with listed (roots, queues) as (select '{}'::oid[], %L::text[])

@@ -1,6 +1,9 @@
 /**
- * Hooks node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. The
+ * Wraps node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. The
  * cache thus sees each statement, and can hold a write's answer back until its entries are invalidated.
+ *
+ * Each statement goes through a `Sender`. Its `observe` records the statement. Its `runOrQueue` runs a function at
+ * once, or queues it while the cache has borrowed the connection to read what has changed (`isLent`).
  */
 import * as Predicate from "effect/Predicate"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
@@ -18,7 +21,11 @@ export interface Queryable {
 
 export const isCallback = (value: unknown): value is Callback => typeof value === "function"
 
-/** Binds a callback, which the driver calls from a socket, to the caller's cache loads and transaction. */
+/**
+ * Binds a callback, which the driver calls from a socket, to the caller's async context. Statements in the callback
+ * then count for the caller's transaction and loads (computations of cached values). `Callers.bound` does that only
+ * once a load has been observed, and until then returns the callback unchanged.
+ */
 export const bound = (callback: Callback): Callback => {
   const inLoads = Callers.bound(callback)
   if (inLoads !== callback) return inLoads
@@ -37,11 +44,14 @@ export const statementOf = (query: unknown, values: unknown): Statement => {
   return { text: typeof text === "string" ? text : undefined, parameters }
 }
 
-/** The columns of a result. `types` has the parsers, as a client and the member of that name in a query do. */
+/**
+ * Copies the columns of a result, whose values later tell which rows of a joined table a cached value depends on.
+ * `types` is anything with `getTypeParser`: a client, or the `types` of a query's config.
+ */
 const outputOf = (result: unknown, types: unknown) => {
   const { fields, rows } = Object(result)
   const parserAt = (at: number) => Object(types).getTypeParser?.(fields?.[at]?.dataTypeID, "text")
-  // A column is kept only if its parser leaves numbers and texts as the server has sent them.
+  // A column is copied only if its parser leaves numbers and texts as the server has sent them.
   return Outputs.of(rows, (at) => parserAt(at) !== undefined && Outputs.isPlain(parserAt(at)))
 }
 
@@ -53,6 +63,7 @@ export const hook =
     const isText = typeof query === "string"
     if (!isText && !Predicate.isObject(query)) return self.query(...parts)
     const statement = statementOf(query, values)
+    // `shortLived` returns its argument. It only keeps V8 from allocating the closure in the old generation.
     statement.outputOf = shortLived((result) => outputOf(result, Object(query).types ?? clientOf()))
     const isObjectOnClient = !isText && kind === "client"
     if (isObjectOnClient && Predicate.hasProperty(query, "submit")) {
@@ -68,8 +79,11 @@ export const hook =
     const callbackAt = parts.findIndex(isCallback)
     const callback = callbackAt > 0 || !isObjectOnClient ? parts[callbackAt] : query.callback
     if (!isCallback(callback)) return send(sender, statement, () => self.query(...parts))
+    // While no transaction is open, a pool's callback needs the caller's context only for the sake of loads.
     const onAnswer = kind === "pool" && DriverTransactions.open.size === 0 ? Callers.bound(callback) : bound(callback)
     return sender.runOrQueue(() => {
+      // If there is a completion hook, it is told of the statement's end. It may give a promise that resolves once the
+      // entries of what was committed are invalidated, and the callback waits for that.
       const completionHook = sender.observe(statement)
       if (completionHook === undefined && onAnswer === callback) return void self.query(...parts)
       // Some versions write the callback into the config object, whose own callback the caller may use again.

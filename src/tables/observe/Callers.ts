@@ -1,6 +1,7 @@
 /**
- * Finds the `Recording` of each load (a computation of a cached value) that the calling code is a part of, so that a
- * statement is recorded for the right loads. Loads nest, and the caller may be a fiber or a promise.
+ * Finds the `Recording` (the log of SQL statements) of each load (a computation of a cached value) that the calling
+ * code is a part of, so that a statement is recorded for the right loads. Loads nest, and the caller may be a fiber or
+ * a promise.
  */
 import * as Fiber from "effect/Fiber"
 import * as Watched from "../../cache/context/Watched.ts"
@@ -16,7 +17,7 @@ const shared = perProcess("Observe/callers", () => ({
   hasDrivers: false
 }))
 
-/** Says that a driver has been wrapped. */
+/** Records that a database driver has been wrapped, so that the cache sees the statements that are sent through it. */
 export const enable = (): void => {
   shared.hasDrivers = true
 }
@@ -56,7 +57,7 @@ export const recordings = (): ReadonlyArray<Recording> => recordingsOf(loads())
 export const bound = (callback: Callback): Callback => {
   if (!EnclosingLoads.hasCarried()) return callback
   const called = Promise.withResolvers<Array<unknown>>()
-  // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
+  // The call is made outside the promise chain, so that an exception in it is uncaught, as with an unwrapped driver.
   void called.promise.then((parts) => queueMicrotask(() => callback(...parts)))
   return (...parts) => called.resolve(parts)
 }

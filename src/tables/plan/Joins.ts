@@ -3,6 +3,10 @@
  * conditions of the joins above it in the plan, and the comparison of its subquery. A change of any other row need not
  * invalidate the result. In `a left join b on b.id = a.x`, a row of `b` without a partner has no effect, so `b` gets
  * the join's condition. Such a row of `a` is still returned, so `a` does not.
+ *
+ * The plan is that of `EXPLAIN`. A **scan** is a node that reads a table, and its `path` has the nodes from the root
+ * down to it. A node's **side** is its role for its parent, such as `Outer`, `Inner` or `SubPlan`. Leaving a condition
+ * out is always safe, since the result then only depends on more rows.
  */
 import * as Conditions from "./Conditions.ts"
 import { type Column, isUnion, type Node, type Scan, sideOf } from "./Nodes.ts"
@@ -25,13 +29,18 @@ const filteredSides: Readonly<Record<string, ReadonlyArray<string | undefined>>>
 const sharesSubquery = ({ path }: Scan, union: Node) =>
   path.slice(path.indexOf(union)).some((node) => sideOf(node) === "SubPlan")
 
-/** Whether an operand means what the plan prints. Under a union, a plan prints only the first branch's names. */
+/**
+ * Whether an operand, to which a column of `scan` is compared, means what the plan prints. For the columns of a union,
+ * a plan prints only the first branch's names, although the values may come from any branch.
+ */
 const isReliable = (operand: Conditions.Operand, scan: Scan, hasUnion: boolean): boolean => {
   // A branch of `UNION` may have a parameter where the others have a column. A partition cannot.
   if (operand._tag === "Parameter")
     return !hasUnion || !scan.path.some((node) => isUnion(node) && sharesSubquery(scan, node))
   if (operand._tag !== "Column") return true
   const source = operand.column.scan
+  // An operand that `isOrigin` was traced to one branch of a union, and each other branch has an operand of its own. So
+  // only the unions that also contain `scan` matter for it.
   const unions = source.path.filter((node) => isUnion(node) && (!operand.isOrigin || scan.path.includes(node)))
   return source !== scan && unions.every((union) => scan.path.includes(union) && !sharesSubquery(scan, union))
 }
@@ -50,7 +59,13 @@ const mayBeNulled = ({ path }: Scan) =>
     return node["Grouping Sets"] !== undefined || ((side === "Outer" || side === "Inner") && !isKept)
   })
 
-/** Walks from the scan to the root, and collects its conditions. `hasUnion`: the statement may have a `UNION`. */
+/**
+ * Walks from the scan to the root, and collects its conditions. `hasUnion` says that the statement may have a `UNION`.
+ *
+ * A subquery's **test** is the comparison with its rows, as in `org in (select …)`. `tests` has each test by the
+ * subquery's top node, and `implied` has the conditions that follow from a test. `paths` says where each alias stands
+ * in the plan.
+ */
 export const conditionOf = (
   scan: Scan,
   scope: Conditions.Scope,
@@ -58,7 +73,9 @@ export const conditionOf = (
   hasUnion: boolean
 ): Conditions.Condition => {
   const parts: Array<Conditions.Condition> = []
+  // For a column of a union or a subquery, this gives the expressions that its values may come from.
   const originsOf = (text: string) => Origins.of(text, scan.path, paths)
+  // Parses printed conditions, and adds their reliable equalities on this scan's columns that pass `test`.
   const add = (texts: ReadonlyArray<string | undefined>, test: (equals: Conditions.Equals) => boolean) => {
     const isUsable = (equals: Conditions.Equals) =>
       equals.column.scan === scan && equals.operands.every((one) => isReliable(one, scan, hasUnion)) && test(equals)
@@ -73,7 +90,8 @@ export const conditionOf = (
   let below = scan.node
   for (const node of scan.path.toReversed().slice(1)) {
     const side = sideOf(below)
-    // If `below` is the top of a subquery, its test is the comparison with the outer query, as of an `IN`.
+    // If `below` is the top of a subquery, its test limits the scan's rows too. With `nullMatchesAll`, as under `NOT
+    // IN`, a null on either side makes any row count. Such a test is useless if the plan itself may make the null.
     const { nullMatchesAll = false, text } = tests.get(below) ?? {}
     for (const equals of Conditions.conjunctsOf(Conditions.parse(text, scope))) {
       const { column, operands } = equals
