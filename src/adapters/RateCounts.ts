@@ -20,7 +20,7 @@ import type { Backend } from "../core/backend/Backend.ts"
 import * as Batch from "../core/backend/Batch.ts"
 import * as FailOpen from "../core/backend/FailOpen.ts"
 import type { KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
-import { after, type Found, isVersion, type Take, type Version } from "../core/model/RateCount.ts"
+import { countAfter, type Found, isVersion, type Take, type Version } from "../core/model/RateCount.ts"
 import { type Ttl, ttlForServer } from "../core/model/Ttl.ts"
 import * as Fibers from "../core/runtime/Fibers.ts"
 
@@ -150,7 +150,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
     for (let tries = 0; ; tries++) {
       const triedAt = Fibers.now(clock)
       const found: Found = { count: version?.count, now: yield* Clock.currentTimeMillis }
-      const count = after(takes, found.count, found.now)
+      const count = countAfter(takes, found.count, found.now)
       if (count === undefined || count === found.count) return found
       if (tries >= minTries && triedAt - startedAt > backend.context.deadline) {
         const message = "other processes were first until the deadline"

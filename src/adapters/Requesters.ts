@@ -160,6 +160,6 @@ export const withContext = <A, E, R>(
     const span = Context.getOrUndefined(ofBatch, Tracer.ParentSpan)
     // Once loads are also tracked by async context, a flag must say that this part's async context is the first
     // caller's. Services are added singly: a merge would copy the context, and `PgCache` would count them all as read.
-    const own = EnclosingLoads.hasCarried() ? Context.add(context, EnclosingLoads.IsPartOfBatch, true) : context
+    const own = EnclosingLoads.hasAsyncStorage() ? Context.add(context, EnclosingLoads.IsPartOfBatch, true) : context
     return span === undefined ? own : Context.add(own, Tracer.ParentSpan, span)
   })

@@ -56,7 +56,7 @@ const joined = (first: Error, findings: ReadonlyArray<Error>): Error => {
 
 /** Audits a client until the scope closes. */
 export const audit = Effect.fnUntraced(function* (context: ClientContext): Effect.fn.Return<void, never, Scope.Scope> {
-  Audited.of(yield* Auditing.local.get)?.clients.add(context)
+  Audited.testOf(yield* Auditing.local.get)?.clients.add(context)
   if (Audited.auditedOf(context) !== undefined) return
   const client = yield* Effect.acquireRelease(
     Effect.sync(() => Audited.switchOn(context)),

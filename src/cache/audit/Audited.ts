@@ -58,7 +58,14 @@ const { audited, running } = perProcess("Auditing/tests", () => ({
 
 export const begin = (auditing: Auditing | undefined, client: ClientContext | undefined): Test => {
   const clients = new Set(client && [client])
-  const test: Test = { findings: [], verdicts: [], outer: of(auditing), clients, missed: new Set(), isEnding: false }
+  const test: Test = {
+    findings: [],
+    verdicts: [],
+    outer: testOf(auditing),
+    clients,
+    missed: new Set(),
+    isEnding: false
+  }
   running.set(test.findings, test)
   return test
 }
@@ -71,7 +78,7 @@ export const isRunning = (test: Test | undefined): boolean => test !== undefined
 export const isAnyActive = (): boolean => running.size > 0 || audited.size > 0
 
 /** The test that a fiber belongs to. A server that was started in one test has none once that has ended. */
-export const of = (auditing: Auditing | undefined): Test | undefined =>
+export const testOf = (auditing: Auditing | undefined): Test | undefined =>
   auditing?.findings && running.get(auditing.findings)
 
 export const switchOn = (context: ClientContext): Audited => {
@@ -107,7 +114,7 @@ export const using = (client: Audited): ReadonlyArray<Test> =>
  * tests.
  */
 export const concerned = (client: Audited, auditing: Auditing | undefined): ReadonlyArray<Test> => {
-  const own = of(auditing)
+  const own = testOf(auditing)
   if (own !== undefined) return [own]
   const users = using(client)
   return users.length > 0 ? users : innermost()
@@ -123,7 +130,7 @@ export const report = (
   const tests = concerned(client, auditing)
   for (const { findings } of tests) findings.push(...found)
   if (tests.length > 0) return Effect.void
-  return Effect.forEach(found, ({ message }) => Redaction.fromSpans(Effect.logError(message)), { discard: true })
+  return Effect.forEach(found, ({ message }) => Redaction.withoutSpanEvent(Effect.logError(message)), { discard: true })
 }
 
 /** Records in all running tests that a fiber outside them has got a hit from a client that is not audited. */

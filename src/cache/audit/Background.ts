@@ -187,7 +187,7 @@ class Audit<A, E, R> {
       if (!isLast) return differing
       const [isServed, showsKeys] = [true, subject.backend.context.keysInLogs === true]
       for (const report of yield* Alarm.removeAndDescribe(subject, differing, isServed, showsKeys))
-        yield* Redaction.fromSpans(Effect.logWarning(report))
+        yield* Redaction.withoutSpanEvent(Effect.logWarning(report))
       return []
     })
   }

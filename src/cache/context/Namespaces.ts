@@ -84,7 +84,7 @@ interface Load {
  * Records that these loads have read a tenant's entry. A load that makes a value for all tenants is then flagged as
  * private, so that only its own caller gets the value, unless the load entered the namespace itself.
  */
-export const readBy = (namespace: Namespace, loads: ReadonlyArray<Load>): void => {
+export const recordTenantRead = (namespace: Namespace, loads: ReadonlyArray<Load>): void => {
   for (const load of loads) {
     if (load.holder.owner === Owners.everybody && !namespace.loads.includes(load)) load.isPrivate = true
   }

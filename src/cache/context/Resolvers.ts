@@ -87,7 +87,7 @@ const maxWait = { sameStore: 100, otherStore: 2000 }
  * while and returns false, since those loads may be waiting for its own batch. `isRecursive` says that one of them is
  * of the same store as the resolver's caller, which shortens the wait.
  */
-export const waitUnlessAsked = (wait: Effect.Effect<void>, isRecursive: boolean): Effect.Effect<boolean> =>
+export const waitWithLimitInBatch = (wait: Effect.Effect<void>, isRecursive: boolean): Effect.Effect<boolean> =>
   Effect.withFiber((fiber) => {
     const waited = Effect.as(wait, true)
     const frame = frameOf(fiber)

@@ -68,7 +68,7 @@ export const stored = (context: ClientContext, { key, value }: Entry): void => {
  * Forgets the puts of a transaction that has committed. Earlier puts of the value that it put last are forgotten too,
  * or their flags would keep that committed value from being served.
  */
-export const committed = (context: ClientContext, keys: Iterable<string>, flag: string): void => {
+export const forgetCommitted = (context: ClientContext, keys: Iterable<string>, flag: string): void => {
   for (const key of keys) {
     update(context, key, (puts) => {
       const last = puts.findLastIndex((put) => put.flag === flag)

@@ -169,7 +169,7 @@ const isBeingChanged = <A, E, R>(call: Call<A, E, R>, ownWrites: OwnWrites, foun
   // `ownerOf` turns the key of a version (the small entry by which outer entries depend on a key) into that key. `side`
   // makes a tenant's writes count for a reader without a tenant, and the reverse, where they invalidate its entries.
   const isAffected = (keys: ReadonlyArray<string>) =>
-    keys.some((one) => Changes.include(ownWrites.changes, KeyVersion.ownerOf(one), ownWrites.side))
+    keys.some((one) => Changes.include(ownWrites.changes, KeyVersion.versionedKeyOf(one), ownWrites.side))
   const shared = compared?.entry?.shared
   if (shared === undefined) return isAffected(keys)
   ownWrites.bySharedKeys ??= new Map()
@@ -182,10 +182,11 @@ const isSuspectInPartition = <A, E, R>({ backend: { context }, entries }: Call<A
   const entry = found.entry.success
   const tagKeys = found.compared?.entry?.tagKeys
   const shared = found.compared?.entry?.shared
-  if (shared !== undefined && MissedWrites.mayAffect(context, found, shared.tagKeys, entry)) return true
-  if (entries.format.hasEnvelope) return entry.isLoaded && MissedWrites.mayAffect(context, found, tagKeys, entry)
-  return PlainCopies.isOfLoad(context, found.key, found.json, (loaded) =>
-    MissedWrites.mayAffect(context, found, tagKeys, loaded)
+  if (shared !== undefined && MissedWrites.mayHaveMissedWrite(context, found, shared.tagKeys, entry)) return true
+  if (entries.format.hasEnvelope)
+    return entry.isLoaded && MissedWrites.mayHaveMissedWrite(context, found, tagKeys, entry)
+  return PlainCopies.isOfAffectedLoad(context, found.key, found.json, (loaded) =>
+    MissedWrites.mayHaveMissedWrite(context, found, tagKeys, loaded)
   )
 }
 

@@ -24,7 +24,7 @@ export interface Loaded {
 }
 
 /** Whether a value that was loaded for this key and these tags must be loaded again. */
-export const mayAffect = (
+export const mayHaveMissedWrite = (
   context: ClientContext,
   { key, origin }: Located,
   tagKeys: ReadonlyArray<string> | undefined,

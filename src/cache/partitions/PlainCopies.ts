@@ -60,7 +60,7 @@ export const checksumOf = (json: unknown): number =>
  * Records that a load, which began at `loadedAt`, has stored this JSON, if anything may ask later: a fallback node is
  * in use, the key is a tenant's, or a tenant's write may have to remove the entry (`tenantsMayRemove`).
  */
-export const stored = (
+export const recordLoaded = (
   context: ClientContext.ClientContext,
   { key, value }: { readonly key: string; readonly value: unknown },
   loadedAt: number,
@@ -75,7 +75,7 @@ export const stored = (
  * Whether this JSON is from a load of this client that may have missed a write, which `isAffected` decides from the
  * load's time. It is false while the client uses no fallback node.
  */
-export const isOfLoad = (
+export const isOfAffectedLoad = (
   context: ClientContext.ClientContext,
   key: string,
   json: unknown,

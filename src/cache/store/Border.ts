@@ -17,7 +17,7 @@ import { illegal, shown } from "../../core/model/shown.ts"
 import * as Namespaces from "../context/Namespaces.ts"
 import * as Owners from "../context/Owners.ts"
 import * as StoreUse from "../context/StoreUse.ts"
-import { type Entries, reachesTenants } from "../entry/Entries.ts"
+import { type Entries, outsideWritesReachTenants } from "../entry/Entries.ts"
 import type { Caller } from "../lookup/Caller.ts"
 import * as TenantMarkers from "../tags/TenantMarkers.ts"
 import * as Warnings from "../Warnings.ts"
@@ -66,7 +66,7 @@ const skipsOutside = <A, R, K>(store: Store<A, R, K>, client: Backend): boolean 
 const tenantBackend = <A, R, K>(store: Store<A, R, K>, client: Backend): Backend =>
   skipsOutside(store, client)
     ? client
-    : OutsideEntries.wrap(client, reloadableOf(store), reachesTenants(store.views.root.entries))
+    : OutsideEntries.wrap(client, reloadableOf(store), outsideWritesReachTenants(store.views.root.entries))
 
 /** A tenant's write. If it leaves a written entry outside, the user gets a warning, or for a removal a defect. */
 const planForTenant = <A, R, K>(
@@ -137,7 +137,7 @@ const planOutside = <A, R, K>({ onlyLoads, views }: Store<A, R, K>, client: Back
   // With `transactional: false`, which `declared` reflects, even a loaded value may be an only copy.
   const mayBeWritten = !onlyLoads || entries.origins.declared === false
   const refuse =
-    isRemoval && mayHaveTenants && mayBeWritten && reachesTenants(entries)
+    isRemoval && mayHaveTenants && mayBeWritten && outsideWritesReachTenants(entries)
       ? refusing(client, entries.name.text, kind)
       : undefined
   if (!views.expectsNamespace(context)) return { backend: client, withChecks: refuse }
@@ -165,5 +165,5 @@ export const planWrite = <A, R, K>(
   StoreUse.of(client.context, entries.name.text).isUsedOutside = true
   if (!Namespaces.isOutsideByChoice(caller.namespace)) return planOutside(store, client, kind)
   // The caller has chosen `withoutNamespace`, so it gets a back end that leaves the tenants' entries of its keys valid.
-  return { backend: reachesTenants(entries) ? SparedTenants.of(client) : client }
+  return { backend: outsideWritesReachTenants(entries) ? SparedTenants.of(client) : client }
 }

@@ -154,7 +154,7 @@ export const make = <Self, A, E, R, G>(
   args: Arguments.Arguments
 ): CachedFunction<Self, Args, A, E, R, G> => {
   // The signatures of cached functions have checked the arguments against the function.
-  const byKey = Arguments.taking(f as () => Effect.Effect<A, E, R>, args)
+  const byKey = Arguments.withKeyAndLoad(f as () => Effect.Effect<A, E, R>, args)
   const storeOf = Internals.byVariant(store)
   // A call's `variant` is what its key does not show: the order of members within its arguments, and whether it passes
   // more arguments than the option `args` describes (`hasFurther`). With `hasFurther`, its store bypasses the cache.

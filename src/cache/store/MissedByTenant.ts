@@ -55,7 +55,7 @@ const writtenOutside = Effect.fnUntraced(function* <A, R>(
 
 const warn = <A, R>({ client: { context }, entries: { name } }: Outside<A, R>): Effect.Effect<void> => {
   StoreUse.of(context, name.text).isWarned = true
-  return Warnings.missedOutside(context, name.text)
+  return Warnings.tenantWriteLeftOutsideEntry(context, name.text)
 }
 
 /** Warns if one of these keys of a tenant has a written entry outside any namespace too. */

@@ -92,7 +92,7 @@ export class Views<A, R, K> {
       owner,
       // Unless the store has the option `namespace` or caches a query, a write of a key outside any namespace, as by a
       // background job, is meant for each tenant's entry of that key too.
-      followsOutside: isTenant && Entries.reachesTenants(this.entries),
+      followsOutside: isTenant && Entries.outsideWritesReachTenants(this.entries),
       settings: Settings.ofOwner(this.entries.settings, owner),
       // A tenant's entry depends on the store's clear key both in its namespace and outside any. So a `clear` outside
       // any namespace ends the entries of all tenants, as an `expireTags` does.

@@ -54,7 +54,7 @@ const unflag = Effect.fnUntraced(function* ({ backend, keys, flag }: Uncommitted
     else exact.set(key, staleFor)
   }
   keys.clear()
-  UncommittedJson.committed(backend.context, plain, flag)
+  UncommittedJson.forgetCommitted(backend.context, plain, flag)
   let remaining: Remaining = { keys: exact, hasOutage: false }
   for (let attempt = 0; attempt < attempts && remaining.keys.size > 0 && !remaining.hasOutage; attempt++)
     remaining = yield* unflagOnce(backend, remaining.keys, flag)

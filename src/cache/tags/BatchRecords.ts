@@ -37,7 +37,7 @@ export const make = (
   // The record's key has the form of a version's key, so servers, near caches and listings treat it as a version.
   const key = KeyVersion.of(`${anchorKey}\u0001batch:${version}`)
   // The record maps each inner key (the `ownerOf` its version's key) to the version that was seen.
-  const pairs = tagKeys.map((tagKey, at) => [KeyVersion.ownerOf(tagKey), seen[at] ?? ""] as const)
+  const pairs = tagKeys.map((tagKey, at) => [KeyVersion.versionedKeyOf(tagKey), seen[at] ?? ""] as const)
   const inner = Object.fromEntries(pairs.sort(([one], [other]) => (one < other ? -1 : 1)))
   const digest = digestOf(inner)
   return { name: [key, digest], entry: { key, value: { digest, inner }, ttl: ttlForServer(lifetime) } }

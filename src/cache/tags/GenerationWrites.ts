@@ -162,7 +162,7 @@ export const hooksOf = ClientContext.slot(
  * Invalidates the entries that were loaded outside any namespace with the tags that a tenant is about to expire. Call
  * it first, since the tenant's entries may be built from them. Keys that are not a tenant's are ignored.
  */
-export const closeOutside = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
+export const invalidateOutside = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<void, CommandError> => {
   const outside = [...Generations.outsideOf(keys)]
   if (outside.length === 0) return Effect.void
   const keysOnFallback = () => outside.filter((key) => DeadOwners.outageOf(backend, key) !== undefined)

@@ -50,7 +50,7 @@ export const haveEnded = (seen: string, generations: Generations): boolean =>
 export const outsideOf = (keys: Iterable<string>): ReadonlySet<string> => {
   const outside = new Set<string>()
   for (const key of keys) {
-    const one = ReservedKeys.stripNamespace(KeyVersion.ownerOf(key))
+    const one = ReservedKeys.stripNamespace(KeyVersion.versionedKeyOf(key))
     if (one !== undefined) outside.add(KeyVersion.is(key) ? KeyVersion.of(one) : one)
   }
   return outside

@@ -30,7 +30,7 @@ export const expire = (
   keys: ReadonlyArray<string>
 ): Effect.Effect<ReadonlyMap<string, Use>, CommandError> =>
   Effect.flatMap(
-    Effect.andThen(GenerationWrites.closeOutside(backend, keys), TagVersions.expireWithoutPromise(backend, keys)),
+    Effect.andThen(GenerationWrites.invalidateOutside(backend, keys), TagVersions.expireWithoutPromise(backend, keys)),
     (before) => {
       const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
       // This fill stores nothing. It only finds out which servers have fences (conditional writes). On other servers,

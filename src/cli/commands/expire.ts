@@ -6,7 +6,7 @@ import { GhostDB } from "../../GhostDB.ts"
 import { type CacheOptions, underPrefix, withClient } from "../connect/client.ts"
 import { warningRole } from "../connect/ringNotes.ts"
 import * as ExpireTags from "../entries/ExpireTags.ts"
-import { ownerOf } from "../line/tenant.ts"
+import { tenantOf } from "../line/tenant.ts"
 import { NegativeAnswer } from "../terminal/exit.ts"
 import { escapeControls, print, printNote, toJson } from "../terminal/output.ts"
 
@@ -23,7 +23,7 @@ const invalidate = Effect.fnUntraced(function* <A, E>(
 ) {
   // The role warns if running programs map keys to other nodes than this command, and so may miss the invalidation.
   const role = warningRole()
-  const owner = yield* ownerOf(namespace)
+  const owner = yield* tenantOf(namespace)
   const scope = { namespace, owner, underPrefix: yield* underPrefix(connection), hasOtherRing: role.hasWarned }
   return yield* withClient(
     connection,

@@ -16,7 +16,7 @@ import * as Ring from "../../core/ring/Ring.ts"
 import { type ConnectionOptions, ringOf, withProbe } from "../connect/nodeClient.ts"
 import { noteSameServer, readNodes } from "../connect/nodeList.ts"
 import { noteOverride } from "../connect/ringNotes.ts"
-import { keyOf, ownerOf } from "../line/tenant.ts"
+import { keyOf, tenantOf } from "../line/tenant.ts"
 import { replicasTried, starved } from "../reports/starvedNodes.ts"
 import { NoAnswer, UsageError } from "../terminal/exit.ts"
 import {
@@ -181,7 +181,7 @@ const changed = Effect.fnUntraced(function* (ring: Ring.Ring, options: RingOptio
 })
 
 export const ring = Effect.fnUntraced(function* (options: RingOptions) {
-  const tenant = yield* ownerOf(options.namespace)
+  const tenant = yield* tenantOf(options.namespace)
   const stored = Option.map(options.key, (key) => keyOf(tenant, key))
   const { nodes, note, raft } = yield* options.live
     ? liveNodes(options, stored)

@@ -114,7 +114,7 @@ const stateOf = Effect.fnUntraced(function* (
     record
   })
   const ofKey = (version: string, record: string | undefined) => ({
-    of: { key: ReservedKeys.outOfNamespace(KeyVersion.ownerOf(version)).text },
+    of: { key: ReservedKeys.outOfNamespace(KeyVersion.versionedKeyOf(version)).text },
     key: version,
     record
   })

@@ -9,7 +9,7 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { UsageError } from "../terminal/exit.ts"
 
 /** The owner for `--namespace`. An empty name is refused, since it usually comes from an unset shell variable. */
-export const ownerOf = (namespace: Option.Option<string>): Effect.Effect<Owners.Owner, UsageError> =>
+export const tenantOf = (namespace: Option.Option<string>): Effect.Effect<Owners.Owner, UsageError> =>
   Option.contains(namespace, "")
     ? Effect.fail(new UsageError({ message: "--namespace is empty" }))
     : Effect.succeed(Option.match(namespace, { onNone: () => Owners.nobody, onSome: Owners.named }))

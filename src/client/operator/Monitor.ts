@@ -113,7 +113,7 @@ export const make = Effect.fnUntraced(function* ({
 
   const loops = yield* FiberMap.make<string>()
   const follow = (node: string) =>
-    Fibers.outside(Effect.repeat(probeOnce(node), Schedule.spaced(interval)), (loop) =>
+    Fibers.forkOutsideRequest(Effect.repeat(probeOnce(node), Schedule.spaced(interval)), (loop) =>
       FiberMap.run(loops, node, loop, { onlyIfMissing: true })
     )
   yield* Effect.forEach(nodes, follow, { discard: true })

@@ -79,7 +79,7 @@ export const take = (take: Take, count: Count | undefined, now: number): Taken =
     : fromBucket(take, count, now)
 
 /** The count after several calls, in their order. */
-export const after = (takes: ReadonlyArray<Take>, count: Count | undefined, now: number): Count | undefined =>
+export const countAfter = (takes: ReadonlyArray<Take>, count: Count | undefined, now: number): Count | undefined =>
   takes.reduce((count, one) => take(one, count, now)[1], count)
 
 /** Converts the times of a count to a clock that is `millis` ahead. */

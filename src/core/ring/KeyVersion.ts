@@ -15,4 +15,4 @@ export const of = (key: string): string => `${key}${suffix}`
 export const is = (key: string): boolean => typeof key === "string" && key.endsWith(suffix)
 
 /** The key that a version belongs to. Any other key is returned as it is. */
-export const ownerOf = (key: string): string => (is(key) ? key.slice(0, -suffix.length) : key)
+export const versionedKeyOf = (key: string): string => (is(key) ? key.slice(0, -suffix.length) : key)

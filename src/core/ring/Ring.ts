@@ -138,7 +138,7 @@ const sorted = (unsorted: Float64Array, replicas: number): readonly [points: Flo
  * key removes, must be on the same node, and so is hashed as the key itself.
  */
 const locate = (points: Float64Array, key: string): number => {
-  const hash = orderKey(crc32(KeyVersion.ownerOf(key)))
+  const hash = orderKey(crc32(KeyVersion.versionedKeyOf(key)))
   let low = 0
   let high = points.length
   while (low < high) {

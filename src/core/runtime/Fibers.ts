@@ -218,7 +218,7 @@ export const wait = <A, E>(
  * Forks the client's own background work outside any request's `AsyncLocalStorage` context. Otherwise the work would
  * keep the context of its first caller.
  */
-export const outside = <A, E, R, B, F, S>(
+export const forkOutsideRequest = <A, E, R, B, F, S>(
   work: Effect.Effect<A, E, R>,
   fork: (work: Effect.Effect<A, E, R>) => Effect.Effect<B, F, S>
 ): Effect.Effect<B, F, S> =>
@@ -228,16 +228,16 @@ export const outside = <A, E, R, B, F, S>(
     return exit ?? Effect.die("the fork has not ended")
   })
 
-/** `Effect.forkScoped` by {@link outside}. */
+/** `Effect.forkScoped` by {@link forkOutsideRequest}. */
 export const forkScoped = <A, E, R>(
   work: Effect.Effect<A, E, R>
-): Effect.Effect<Fiber.Fiber<A, E>, never, R | Scope.Scope> => outside(work, Effect.forkScoped)
+): Effect.Effect<Fiber.Fiber<A, E>, never, R | Scope.Scope> => forkOutsideRequest(work, Effect.forkScoped)
 
-/** `Effect.forkIn` by {@link outside}. */
+/** `Effect.forkIn` by {@link forkOutsideRequest}. */
 export const forkIn =
   (scope: Scope.Scope) =>
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<Fiber.Fiber<A, E>, never, R> =>
-    outside(work, Effect.forkIn(scope))
+    forkOutsideRequest(work, Effect.forkIn(scope))
 
 /**
  * Forks interruptible work that starts in this turn of the event loop, so that its request is sent together with the

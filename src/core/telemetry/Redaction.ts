@@ -85,7 +85,7 @@ export const pretty = (cause: Cause.Cause<unknown>): string => {
  * Logs a line without adding it to the current span as an event. It runs under an external span with the same ids, to
  * which a tracer adds no events.
  */
-export const fromSpans = (log: Effect.Effect<void>): Effect.Effect<void> =>
+export const withoutSpanEvent = (log: Effect.Effect<void>): Effect.Effect<void> =>
   Effect.flatMap(Effect.serviceOption(Tracer.ParentSpan), (span) => {
     if (span._tag === "None") return log
     const { sampled, spanId, traceId } = span.value

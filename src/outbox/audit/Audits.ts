@@ -16,7 +16,7 @@ export const layer = (rules: ReadonlyArray<Rule>): Layer.Layer<never, never, Gho
     Effect.gen(function* () {
       if (rules.length === 0) return
       const { context } = Service.backendOf(yield* tag)
-      yield* UndeclaredTables.watch(
+      yield* UndeclaredTables.registerRuleStores(
         context,
         rules.flatMap(({ store }) => store ?? [])
       )

@@ -78,7 +78,7 @@ export const make = <A, E, R>(
       misuse.effect("a cached function returns an effect", f(...args))
     )
   // `withKey(use)` is a function with the parameters of `f`, which calls `use` with the key and the load of its call.
-  const withKey = Arguments.taking(load, argsShape, f)
+  const withKey = Arguments.withKeyAndLoad(load, argsShape, f)
   const cachedIn = <Self>(store: Store<Self>) => {
     // A variant is what a result may depend on although the key does not show it: further arguments, or the order of
     // the arguments' properties.

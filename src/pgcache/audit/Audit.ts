@@ -48,7 +48,7 @@ export const make = Effect.fnUntraced(function* (
   return {
     // A confirmation is the layer's query for new changes. On a shared connection it would wait for an open
     // transaction, which may be waiting for this caller.
-    confirmationMayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
+    confirmationMayDeadlock: () => sharesConnections() && DriverTransactions.atLoadStart() !== undefined,
     aroundLoad: (call, load, effect) => {
       // A result from inside a transaction is never stored, so what it reads does not matter.
       if (!isChecked(call) || (Transaction.of(call.fiber.context) ?? DriverTransactions.of(call.fiber)) !== undefined)

@@ -107,7 +107,7 @@ const lookUp = Effect.fnUntraced(function* (
  * Replaces an entry's broad tags for its joins by those of the joined rows. It gives false instead if the entry has
  * ended, or may have. All callers of an entry share one lookup, which goes on if they are interrupted.
  */
-export const narrow = ({ cache, memoryKey, tally }: CallParts, entry: Entry): Effect.Effect<boolean> => {
+export const narrowToJoinedRows = ({ cache, memoryKey, tally }: CallParts, entry: Entry): Effect.Effect<boolean> => {
   const [{ log, memory }, { deferred }] = [cache, entry]
   if (log === undefined || deferred === undefined) return Effect.succeed(true)
   return Fiber.join(

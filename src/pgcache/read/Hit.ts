@@ -161,7 +161,8 @@ const find = <A, E, R>(
   if (reason === undefined && DriverTransactions.open.size > 0 && mayHideWrite(call, entry))
     return Miss.loadUncached(call, "transaction")
   if (reason === undefined && needsKeyLookup(entry)) {
-    if (mayLookUpKeys) return Effect.flatMap(DeferredLookups.narrow(call, entry), () => find(call, onMiss, false))
+    if (mayLookUpKeys)
+      return Effect.flatMap(DeferredLookups.narrowToJoinedRows(call, entry), () => find(call, onMiss, false))
     reason = "invalidated"
   }
   // How often the query's rows change is one input of `maySkipConfirmation`.
@@ -180,7 +181,7 @@ const missReasonOf = <A, E, R>(call: Call<A, E, R>, { content, tags }: Entry): M
 
 /** Whether an entry may hide a write of an open transaction, which the caller may be in. */
 const mayHideWrite = <A, E, R>({ fiber }: Call<A, E, R>, { tags, deferred }: Entry): boolean =>
-  DriverTransactions.mayHide(fiber, () => [...tags.keys, ...tagsOfJoins(deferred?.joins ?? [])])
+  DriverTransactions.mayHideOwnWrites(fiber, () => [...tags.keys, ...tagsOfJoins(deferred?.joins ?? [])])
 
 /** Counts a hit, and passes the entry's tags on to the loads around the call. */
 const hit = <A, E, R>(call: Call<A, E, R>, entry: Entry, value: A): Effect.Effect<A, never, R> => {
@@ -244,7 +245,7 @@ const asInnerRead = <A, E, R>(outer: ReadonlyArray<Load>, read: Effect.Effect<A,
 
 /** If a load has started this fiber by `runPromise`, its wait for that promise does not keep it from being stored. */
 const observingPromise = <A, E, R>(fiber: Fiber.Fiber<unknown, unknown>, read: Effect.Effect<A, E, R>) => {
-  const load = EnclosingLoads.carried(fiber)
+  const load = EnclosingLoads.ofAsyncContext(fiber)
   if (load === undefined) return read
   const begin = Effect.sync(() => Waits.startDriverWait(Callers.recordingsOf([load])))
   return Effect.acquireUseRelease(begin, () => read, Effect.sync)

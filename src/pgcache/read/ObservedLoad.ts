@@ -93,7 +93,7 @@ const returnsAtOnce = <A, E, R>(
   unseen?.kind === "unseen/promise" &&
   statements.length === 0 &&
   !hasAwaitedInput &&
-  (Callers.hasDrivers() || tally.hasShownStatement)
+  (Callers.hasWrappedDrivers() || tally.hasShownStatement)
 
 /** A refusal that concerns this load alone, since the `ttl` or `reads` of an outer query may excuse it. */
 const ownRefusalOf = <A, E, R>(
@@ -239,7 +239,7 @@ const observed = <A, E, R>(
     watch(call, load, waits, Watched.supervised(context))
   )
   const own = EnclosingLoads.aroundFork([load], forked, storing ? [storing.flight] : [])
-  const begun = Callers.hasDrivers() && !query.hasReads ? Effect.andThen(ownTick, own) : own
+  const begun = Callers.hasWrappedDrivers() && !query.hasReads ? Effect.andThen(ownTick, own) : own
   return Effect.flatMap(Effect.exit(begun), (exit) => {
     if (!checkResult(call, load, recording, exit) || storing === undefined || Exit.isFailure(exit)) {
       passRecordingOut(call, load, recording)

@@ -71,7 +71,7 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
     return storage && TracerData.of(storage, AsyncStorage.read(storage))
   }
   // This package wraps the statement transformer to observe statements. Only the user's own transformer counts.
-  return key.key === Statement.CurrentTransformer.key ? EffectSql.usersOf(value) : value
+  return key.key === Statement.CurrentTransformer.key ? EffectSql.userTransformerOf(value) : value
 }
 
 /**

@@ -203,7 +203,7 @@ export class Caller<A, E, R> implements Waiter {
     // A call inside a `RequestResolver` gives up on this wait after a while, since the flights may be waiting for that
     // resolver's batch. It gives up sooner inside a load of the same query.
     const isRecursive = call.outer.some(({ holder }) => holder.name === call.query.name)
-    const waited = Resolvers.waitUnlessAsked(this.#wait(others, Math.min(until, deadline) - now), isRecursive)
+    const waited = Resolvers.waitWithLimitInBatch(this.#wait(others, Math.min(until, deadline) - now), isRecursive)
     return Effect.flatMap(waited, (hasWaited) => (hasWaited ? this.#lookAgain() : this.#lead()))
   }
 
@@ -272,7 +272,7 @@ export class Caller<A, E, R> implements Waiter {
   /** Answers with another caller's result, unless this caller may be in a transaction whose writes that would hide. */
   #take({ loadCost }: Flight, outcome: Outcome): Effect.Effect<A, E, R> {
     const [{ call }, { result }] = [this, outcome]
-    if (DriverTransactions.mayHide(call.fiber, () => knownTags(outcome))) {
+    if (DriverTransactions.mayHideOwnWrites(call.fiber, () => knownTags(outcome))) {
       // A leader has to wait for its own load, which may be using its transaction.
       if (this.#ownFlight === undefined) return Miss.loadUncached(call, "transaction")
       return Effect.flatMap(this.#wait([]), () => this.#lookAgain())

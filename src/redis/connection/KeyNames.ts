@@ -11,7 +11,7 @@ import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 export const ofVersion = (name: string): string => KeyVersion.of(name) + (/[{}]/.test(name) ? "" : `{${name}}`)
 
 export const of = (prefix: string, key: string): string =>
-  KeyVersion.is(key) ? ofVersion(`${prefix}${KeyVersion.ownerOf(key)}`) : `${prefix}${key}`
+  KeyVersion.is(key) ? ofVersion(`${prefix}${KeyVersion.versionedKeyOf(key)}`) : `${prefix}${key}`
 
 /** The key that has this name. */
 export const keyOf = (prefix: string, name: string): string => {

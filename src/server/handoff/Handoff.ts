@@ -305,7 +305,7 @@ export class Handoff {
     writes.allWritten()
     this.#filtersInUse++
     entries.removeWhere(
-      (key) => fitsFilter(key) && (filter.mayHave(key) || filter.mayHave(KeyVersion.ownerOf(key))),
+      (key) => fitsFilter(key) && (filter.mayHave(key) || filter.mayHave(KeyVersion.versionedKeyOf(key))),
       (removed) => {
         this.#filtersInUse--
         onDrop("written_while_away", removed)

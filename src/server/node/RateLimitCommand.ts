@@ -91,7 +91,7 @@ export const count = (
       ? RateCount.shifted(last.count, now - last.count.at)
       : last?.count
   const reply = JSON.stringify({ now, count: found })
-  const next = RateCount.after(takes, found, now)
+  const next = RateCount.countAfter(takes, found, now)
   if (next === undefined || (isByNode && next === stored.count)) return { reply: valueOf(dialect, reply) }
 
   const others = receipts.filter((receipt) => receipt !== marker && receipt[0] !== sender && receipt[2] > now)

@@ -42,7 +42,7 @@ export const keyLengthOf = (memory: BlockMemory, entry: number): number =>
 /** The first byte of this package's internal keys, such as those of tag versions, as opposed to its users' keys. */
 export const ownKeyByte = 1
 
-export const hasOwnKey = (memory: BlockMemory, entry: number): boolean =>
+export const hasInternalKey = (memory: BlockMemory, entry: number): boolean =>
   keyLengthOf(memory, entry) > 0 && memory.byte(entry, headerBytes) === ownKeyByte
 
 export const usedAtOf = (memory: BlockMemory, entry: number): number => memory.word(entry, usedAt) >>> 0

@@ -16,7 +16,7 @@
 
 import type { Origin } from "../node/Keyspace.ts"
 import type { BlockMemory } from "./BlockMemory.ts"
-import { hasOwnKey, keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.ts"
+import { hasInternalKey, keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.ts"
 import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from "./GhostQueue.ts"
 import { SecondChances } from "./SecondChances.ts"
 
@@ -253,7 +253,7 @@ export class EvictionOrder {
    * that tag are worthless without it.
    */
   private deservesChance(entry: number): boolean {
-    return (this.flagsOf(entry) & useBits) !== 0 && (this.has(entry, wasLoaded) || hasOwnKey(this.memory, entry))
+    return (this.flagsOf(entry) & useBits) !== 0 && (this.has(entry, wasLoaded) || hasInternalKey(this.memory, entry))
   }
 
   private get isLimitedByCount(): boolean {

@@ -78,7 +78,7 @@ const warningPeriod = 14 * 24 * 60 * 60 * 1000
 const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo)
 
 /** When the server's own certificate, the first of its chain, expires, in milliseconds since the epoch. */
-export const end = ({ cert }: Certificates): number | undefined => certificatesIn(cert).map(expiryOf)[0]
+export const expiresAt = ({ cert }: Certificates): number | undefined => certificatesIn(cert).map(expiryOf)[0]
 
 const day = (time: number): string => new Date(time).toISOString().slice(0, 10)
 

@@ -119,7 +119,7 @@ export const of = (
     // The equality that names the page's rows by a column of the result, such as `id` in the returned ids.
     const shown =
       isBroad && condition
-        ? Pages.shownOf(scan, condition, options.output, options.scope, options.isRecorded)
+        ? Pages.equalityFromResult(scan, condition, options.output, options.scope, options.isRecorded)
         : undefined
     if (shown !== undefined) pages.push(make(scan, { ...table.all, reads: all, cause: Causes.ofValues }, [[shown]]))
     const cause = terms === undefined ? Causes.of(scan, options, narrowing) : Causes.ofValues

@@ -25,7 +25,7 @@ import * as Parsed from "../text/Parsed.ts"
 import type * as Steps from "../text/Steps.ts"
 import type { Lease, Lendable, Lender } from "./Lender.ts"
 import * as Observed from "./Observed.ts"
-import { type Holder, OpenTransaction } from "./OpenTransaction.ts"
+import { type Checkout, OpenTransaction } from "./OpenTransaction.ts"
 import { Order } from "./Order.ts"
 import {
   type CompletionHook,
@@ -177,7 +177,7 @@ export class HookedConnection implements Sender, Lendable {
   }
 
   /** Records that a caller holds the connection from now on. A connection outside a pool is held for ever. */
-  hold(holder?: Holder): this {
+  hold(holder?: Checkout): this {
     this.#holder = { waiting: 0 }
     this.#steps.holder = holder
     return this

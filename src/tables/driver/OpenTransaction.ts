@@ -36,7 +36,7 @@ const isCallerTracked = (): boolean => {
 }
 
 /** What is known of the code that has taken a connection from its pool. */
-export interface Holder {
+export interface Checkout {
   readonly isTracked: boolean
   readonly flag?: Flags.Flag | undefined
 }
@@ -45,7 +45,7 @@ export interface Holder {
  * Flags the code that asks a pool for a connection. Most libraries do so before their first `await`, so the body of
  * their transaction inherits the flag. Code inside a load gets no flag, so that the load's own cached reads still hit.
  */
-export const flagHolder = (): Holder => ({
+export const flagCheckout = (): Checkout => ({
   isTracked: isCallerTracked(),
   flag: Callers.loads().length > 0 ? undefined : new Flags.Flag().enter()
 })
@@ -81,7 +81,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   readonly #changed = new ChangedTables()
   readonly #deadlockDetector: Standstill | undefined
 
-  constructor(writer: Writer, deadlockDetector: Standstill | undefined, holder?: Holder) {
+  constructor(writer: Writer, deadlockDetector: Standstill | undefined, holder?: Checkout) {
     this.#writer = writer
     this.#deadlockDetector = deadlockDetector
     // A helper of `Transactions` sets a flag just before its library begins a transaction. If that flag has no

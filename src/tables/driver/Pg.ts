@@ -18,7 +18,7 @@ import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
 import { HookedConnection, ofPool, type PoolActivity } from "./HookedConnection.ts"
 import { Lender } from "./Lender.ts"
-import { flagHolder, type Holder } from "./OpenTransaction.ts"
+import { type Checkout, flagCheckout } from "./OpenTransaction.ts"
 import { backendPidsOf } from "./PgInternals.ts"
 import * as Leases from "./PgLeases.ts"
 import * as PoolClients from "./PgPoolClient.ts"
@@ -173,7 +173,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     const { begin, end, isOn } = PoolClients.install(client, connection, (parts) => sessions.onQuery(client, parts))
     WrappedClients.add(client, connection)
     let [release, hookedRelease]: [PoolClient["release"], unknown] = [client.release, undefined]
-    const onCheckout = (checkedOutBy: Holder) => {
+    const onCheckout = (checkedOutBy: Checkout) => {
       // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace
       // it with one that commits, and gives a promise of that.
       if (client.release !== hookedRelease) release = client.release
@@ -214,7 +214,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   const connect = (callback?: Query.Callback) => {
     // The caller's async context gets a flag, by which the cache knows the code that runs in this connection's
     // transaction. Its loads are marked as waiting for the driver, since an unexplained wait keeps a load uncached.
-    const [checkedOutBy, endWait] = [flagHolder(), Waits.startDriverWait(Callers.recordings())]
+    const [checkedOutBy, endWait] = [flagCheckout(), Waits.startDriverWait(Callers.recordings())]
     const checkOut = (client: PoolClient): PoolClient => {
       endWait()
       hookOf(client).onCheckout(checkedOutBy)

@@ -18,7 +18,7 @@ import * as Facade from "./Facade.ts"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.ts"
 import { HookedConnection, inCallback, ofPool } from "./HookedConnection.ts"
 import { Lender, outsideTransactionOnly } from "./Lender.ts"
-import { flagHolder, type Holder, type OpenTransaction } from "./OpenTransaction.ts"
+import { type Checkout, flagCheckout, type OpenTransaction } from "./OpenTransaction.ts"
 import * as Internals from "./PostgresJsInternals.ts"
 import * as Leases from "./PostgresJsLeases.ts"
 import * as Query from "./PostgresJsQuery.ts"
@@ -82,7 +82,7 @@ const hook = <A extends Sql>(
   more: Facade.Members,
   guard?: (query: object) => object
 ): A => {
-  const follow = (query: object, source: Source.Source) => Query.follow(guard?.(query) ?? query, source, route)
+  const follow = (query: object, source: Source.Source) => Query.hookQuery(guard?.(query) ?? query, source, route)
   const hookUnsafe =
     (name: "unsafe" | "file") =>
     (first: unknown, ...rest: Array<unknown>) => {
@@ -235,7 +235,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   // postgres.js 3 ends the process if a reserved connection that has closed is queried or released, so `guard` and
   // `isClosed` watch for that. The test leaves out version 4, which has `batch`, and Bun's client, without `transform`.
   const watchReservation = "transform" in options && !("batch" in client) ? Internals.reservations(options) : undefined
-  const hookReserved = (sql: Reserved, endCheckout: () => void, checkedOutBy: Holder) => {
+  const hookReserved = (sql: Reserved, endCheckout: () => void, checkedOutBy: Checkout) => {
     const { guard = <A>(query: A) => query, isClosed } = watchReservation?.() ?? {}
     const lease = async () =>
       outsideTransactionOnly(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
@@ -257,7 +257,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
     // `flagHolder` flags the caller's async context, so that the cache can tell which code may be in this connection's
     // transaction.
-    const [checkedOutBy, endWait] = [flagHolder(), Waits.startDriverWait(Callers.recordings())]
+    const [checkedOutBy, endWait] = [flagCheckout(), Waits.startDriverWait(Callers.recordings())]
     const reserved = original.then(
       (sql) => {
         endWait()

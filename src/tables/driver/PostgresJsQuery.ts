@@ -135,7 +135,7 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
   },
   join(given: Iterable<unknown>) {
     const items = [...given]
-    return follow(Object(callDriver(this, "join", [items])), Source.ofJoin(this, items), this[key].route)
+    return hookQuery(Object(callDriver(this, "join", [items])), Source.ofJoin(this, items), this[key].route)
   },
   readable(...parts) {
     return stream(this, "readable", parts)
@@ -160,7 +160,7 @@ const prototypeOver = (base: object): object => {
 }
 
 /** Hooks a query that the driver has just made. `source` has the parts that it was written from. */
-export const follow = (query: object, source: Source.Source, route: Route): object => {
+export const hookQuery = (query: object, source: Source.Source, route: Route): object => {
   const base = Object.getPrototypeOf(query)
   Object.setPrototypeOf(query, prototypes.getOrInsertComputed(base, prototypeOver))[key] = {
     route,

@@ -5,13 +5,13 @@
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Callers from "../observe/Callers.ts"
 import type { Step } from "../text/Steps.ts"
-import { type Holder, OpenTransaction } from "./OpenTransaction.ts"
+import { type Checkout, OpenTransaction } from "./OpenTransaction.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 
 export class TransactionSteps {
   /** Who has checked the connection out of its pool. */
-  holder: Holder | undefined
+  holder: Checkout | undefined
   /**
    * True once a load, the computation of a cached value, has used this connection, which has no pool. All callers'
    * loads are then taken to use it, so every caller counts as inside its transactions.

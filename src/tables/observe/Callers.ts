@@ -18,11 +18,11 @@ const shared = perProcess("Observe/callers", () => ({
 }))
 
 /** Records that a database driver has been wrapped, so that the cache sees the statements that are sent through it. */
-export const enable = (): void => {
+export const recordWrappedDriver = (): void => {
   shared.hasDrivers = true
 }
 
-export const hasDrivers = (): boolean => shared.hasDrivers
+export const hasWrappedDrivers = (): boolean => shared.hasDrivers
 
 export const register = (load: EnclosingLoads.Load, recording: Recording): void =>
   void shared.recordings.set(load, recording)
@@ -55,7 +55,7 @@ export const recordings = (): ReadonlyArray<Recording> => recordingsOf(loads())
  * from a socket, or from another caller's `release`. If no load was ever observed, the callback is left as it is.
  */
 export const bound = (callback: Callback): Callback => {
-  if (!EnclosingLoads.hasCarried()) return callback
+  if (!EnclosingLoads.hasAsyncStorage()) return callback
   const called = Promise.withResolvers<Array<unknown>>()
   // The call is made outside the promise chain, so that an exception in it is uncaught, as with an unwrapped driver.
   void called.promise.then((parts) => queueMicrotask(() => callback(...parts)))

@@ -285,7 +285,7 @@ const wrapped = <A extends object>(outer: A, wrap: (outer: A) => A): A => {
 }
 
 /** The user's own transformer, without this module's wrapper. It is undefined if the user has none. */
-export const usersOf = (transformer: unknown): unknown =>
+export const userTransformerOf = (transformer: unknown): unknown =>
   transformer === observed ? undefined : (instruments.get(Object(transformer)) ?? transformer)
 
 /** A context in which the statements are observed. Where tracing is off, nobody else hears of their spans. */

@@ -78,5 +78,5 @@ export const statements = <A, E, R>(
   effect: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
   inOwnFiber(load, recording, effect, (context) =>
-    Context.add(EffectSql.instrumented(context), SharedBatches.Owner, recording)
+    Context.add(EffectSql.instrumented(context), SharedBatches.LoadRecording, recording)
   )

@@ -19,21 +19,21 @@ import type { Recording } from "./Recording.ts"
  * The recording of the load whose context this is. A batch inherits it from its first caller. Setting it also keeps the
  * load's own fiber from passing for a batch, which is recognized by having no parent and only its starter's services.
  */
-export const Owner = Fibers.reference<Recording | undefined>("effect-ghostdb/Observe/owner", undefined)
+export const LoadRecording = Fibers.reference<Recording | undefined>("effect-ghostdb/Observe/owner", undefined)
 
 /**
  * Runs when `fiber` gets the answer to a request. The fiber that is running then, `answerer`, is usually the batch.
  * `isAnnounced` says that the batch knew of `fiber`: as its first caller, or because its resolver tracks its callers.
  */
 const onAnswer: Watched.OnAnswer = (fiber, isAnnounced) => {
-  const own = fiber.getRef(Owner)
+  const own = fiber.getRef(LoadRecording)
   if (own === undefined) return
   // `recordings` are those of all loads that `fiber` runs inside, since loads nest.
   const [answerer, recordings] = [Fiber.getCurrent(), Callers.recordingsOf(EnclosingLoads.of(fiber))]
   // If a promise answers, no fiber is running, and nothing shows the batch. If a batch with this load's context is
   // under way, the answer is assumed to come from that one.
-  const isOwnBatch = answerer === undefined && Watched.hasBatch((batch) => batch.getRef(Owner) === own)
-  const batchRecording = isOwnBatch ? own : answerer?.getRef(Owner)
+  const isOwnBatch = answerer === undefined && Watched.hasBatch((batch) => batch.getRef(LoadRecording) === own)
+  const batchRecording = isOwnBatch ? own : answerer?.getRef(LoadRecording)
   if (batchRecording === own) {
     // The flag keeps the recording open for a microtask after the load ends, so that the other loads can still copy it.
     own.hasBegunBatch = true

@@ -77,7 +77,7 @@ const rowsByKeys = (scan: Scan, output: ReadonlyArray<string>, scope: Conditions
  * The most selective equality that identifies a scan's rows on the page by a column of the result, if there is one.
  * `isRecorded` says whether the triggers record a column's values, without which no write can be matched against it.
  */
-export const shownOf = (
+export const equalityFromResult = (
   scan: Scan,
   condition: Conditions.Condition,
   output: ReadonlyArray<string>,

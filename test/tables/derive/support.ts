@@ -130,7 +130,10 @@ export const processOn = (
         const holds = Effect.gen(function* () {
           const entry = memory.find(slot)
           if (entry === undefined || entry.tags.changed !== undefined) return false
-          return !needsKeyLookup(entry) || (yield* DeferredLookups.narrow({ cache, memoryKey: slot, tally }, entry))
+          return (
+            !needsKeyLookup(entry) ||
+            (yield* DeferredLookups.narrowToJoinedRows({ cache, memoryKey: slot, tally }, entry))
+          )
         })
         return {
           ...derived,

@@ -12,7 +12,7 @@ import { withForwarding } from "../../entries/forwarded.ts"
 import { inspectKey } from "../../entries/inspectKey.ts"
 import * as QueryEntry from "../../entries/QueryEntry.ts"
 import { parseValue } from "../../line/jsonValue.ts"
-import { keyOf, ownerOf } from "../../line/tenant.ts"
+import { keyOf, tenantOf } from "../../line/tenant.ts"
 import * as values from "../../line/values.ts"
 import { UsageError } from "../../terminal/exit.ts"
 import { withCliOptionNames } from "../../terminal/faults.ts"
@@ -24,7 +24,7 @@ import type * as Server from "./server.ts"
 import type { KeyLookup, Written } from "./wire.ts"
 
 /** The request's key as the servers store it, under the tenant that the request's namespace names. */
-const fullKeyIn = (body: unknown) => Effect.zipWith(ownerOf(namespaceIn(body)), keyIn(body), keyOf)
+const fullKeyIn = (body: unknown) => Effect.zipWith(tenantOf(namespaceIn(body)), keyIn(body), keyOf)
 
 /** If no server has served a command, this appends `text` to its error, to say what that means for the operator. */
 const explainOutage = (text: string) =>
@@ -37,7 +37,7 @@ const hint = "ask ghostdb get --explain --clearable PREFIX"
 export const lookup = (source: Source): Server.PageHandler =>
   Effect.fnUntraced(
     function* (body) {
-      const [tenant, key] = [yield* ownerOf(namespaceIn(body)), yield* keyIn(body)]
+      const [tenant, key] = [yield* tenantOf(namespaceIn(body)), yield* keyIn(body)]
       const db = yield* source.reader
       const { json, now, ofQueries, ofStores, place } = yield* inspectKey(db, tenant, key, undefined, (key) =>
         source.locationOf(db, key)
@@ -83,7 +83,7 @@ export const writers = (source: Source, underPrefix: string): Readonly<Record<st
   const { db } = source
   // `hasOtherRing` says that running programs map keys to other nodes than this command does.
   const scopeIn = (body: unknown) =>
-    Effect.zipWith(ownerOf(namespaceIn(body)), source.hasOtherRing, (owner, hasOtherRing) => ({
+    Effect.zipWith(tenantOf(namespaceIn(body)), source.hasOtherRing, (owner, hasOtherRing) => ({
       namespace: namespaceIn(body),
       owner,
       underPrefix,
