@@ -89,13 +89,14 @@ const sweep = (backend: Backend, links: ReadonlyArray<Link>) =>
   )
 
 export interface RateCounts {
-  /** Counts calls on a key, in their order. */
+  /** Counts the rate limiter's calls (`takes`) on a key, in their order. Gives the count from before them. */
   readonly count: (key: string, takes: ReadonlyArray<Take>) => Effect.Effect<Found, CountError>
   readonly latest: (key: string) => Effect.Effect<Version | undefined, NoMoreServers | KeyError>
 }
 
 /** Makes the counts of a client. While the scope is open, a background fiber removes the links that they add. */
 export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Return<RateCounts, never, Scope.Scope> {
+  // An outage must not look like an empty count, so these commands fail even if the client has `failOpen`.
   const backend = FailOpen.strict(client)
   const write = (command: "put" | "add", key: string, value: unknown, ttl: Ttl) =>
     Batch.only(backend[command]([{ key, value, ttl }]))
@@ -133,7 +134,9 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
       return yield* new NotCounted({ message: "the cluster does not store the count: the key may be too long" })
     }
     yield* removeLater({ key, entry, number: next.number })
-    // The `add` may have succeeded only because the true successor's link was removed. `first` identifies the chain.
+    // The `add` may have succeeded only because the true successor's link was removed. So if a head is as far as
+    // `next`, the change is tried again from that head: if there was time for such a removal (`isLate`), or if the head
+    // is of another chain of versions. `first` is the id of a chain's first version.
     const isLate = Fibers.now(clock) - readAt >= minLinkLife
     if (head !== undefined && head.number >= next.number && (isLate || head.first !== next.first)) return head
     if (laterOf(next, head) === next) yield* Effect.ignore(write("put", headOf(key, next.number), next, ttl))

@@ -160,6 +160,7 @@ class Audit<A, E, R> {
       if (cause !== undefined && Cause.hasInterruptsOnly(cause)) return Effect.void
       return Effect.forEach(differing, () => Alarm.failed(subject, cause), { discard: true })
     }
+    // With `endInBackground`, the timeout returns at once, even if the interrupted loads are slow to end.
     const limited = Effect.matchCauseEffect(Effect.timeoutOption(Later.endInBackground(rounds), backgroundLimit), {
       onFailure: giveUp,
       onSuccess: (ended) => (Option.isSome(ended) ? Effect.void : giveUp(undefined))
@@ -178,6 +179,8 @@ class Audit<A, E, R> {
       const candidates = isLast ? yield* Round.afterOutboxes(subject, this.candidates) : this.candidates
       const differing = yield* Round.run(subject, candidates, {
         findings: undefined,
+        // The last round also reloads the cached entries that the load reads, if they may be newer than the audited
+        // one.
         reloadsNewer: isLast,
         visited,
         onFailure: (key, cause) => this.#stopAfterFailure(key, cause)
@@ -185,6 +188,7 @@ class Audit<A, E, R> {
       const { grace } = subject.settings.audit
       this.#due ??= [Math.min(pauses.beforeSecondRound, grace), grace].map((pause) => Fibers.now(subject.clock) + pause)
       if (!isLast) return differing
+      // `isServed` makes the reports say that callers have got these entries as hits.
       const [isServed, showsKeys] = [true, subject.backend.context.keysInLogs === true]
       for (const report of yield* Alarm.removeAndDescribe(subject, differing, isServed, showsKeys))
         yield* Redaction.withoutSpanEvent(Effect.logWarning(report))

@@ -1,7 +1,8 @@
 /**
  * What a client does in one exchange of gossip, by which clients learn that they do not all reach the same nodes. It
- * reads each node's membership record, **reports** the nodes that it cannot reach, and withdraws other clients' reports
- * on nodes that it does reach. A **fallback node** serves a key for the clients that cannot reach its owner.
+ * reads each node's **membership record** (a cache entry with all clients' reports), **reports** the nodes that it
+ * cannot reach, and withdraws other clients' reports on nodes that it does reach. A **fallback node** serves a key for
+ * the clients that cannot reach its owner.
  *
  * A value that was loaded on a fallback node is trusted only while the report from before its load stands. So if the
  * owner is in fact alive and takes writes, a client that reaches it withdraws the report, and such values become
@@ -186,6 +187,7 @@ export class NodeReports {
       if (isAbsent && stands && reached.some(({ record }) => Membership.reportOf(record, node)?.round === held.round))
         continue
       this.#adopted.delete(node)
+      // This records the period in which the report stood, since a load in that period may have used an old entry.
       this.#merge(Membership.ended(held, this.#wallTime))
       if (!isAbsent) continue
       if (stands) this.#report(node)
@@ -227,7 +229,7 @@ export class NodeReports {
     this.#merge(Membership.report(this.record, node, this.#wallTime))
   }
 
-  /** Relies on the report on an unreachable node, making one if none stands, and adds this client's list to it. */
+  /** Relies on the report on an unreachable node, making one if none stands, and adds `#listChecksum` to it. */
   #adoptReport(node: string): void {
     if (Membership.reportOf(this.record, node) === undefined) this.#report(node)
     const report = Membership.reportOf(this.record, node)
@@ -236,6 +238,7 @@ export class NodeReports {
     this.#merge(Membership.withNodeList(report, this.#listChecksum))
   }
 
+  /** Stores this client's record on a node, unless it would add nothing to the node's copy. */
   #write(node: string, peer: Peer): Effect.Effect<void> {
     const { record } = this
     const addresses = Ring.nodes(this.#view.ring)

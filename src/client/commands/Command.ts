@@ -116,7 +116,8 @@ export const handshake = (
  *
  * - A read from the raft leader renews the leader's lease.
  * - A write to a node that stands in for the key's dead owner is remembered, so that the key is deleted there later.
- *   That is skipped if the write is too large to be sent, or if the node has `fences` and so drops the key by itself.
+ *   That is skipped if the write is too large to be sent, or if the node drops the key by itself, as the nodes of this
+ *   package do. They are recognized by `fences`, their support for conditional writes.
  */
 export const prepare = (
   { cluster, settings }: Environment,
@@ -190,7 +191,10 @@ export class Outgoing<A> {
     return body
   }
 
-  /** Turns a fault into `cutOff` if this request is over the nodes' limit, so that its size may be the cause. */
+  /**
+   * A node breaks the connection of a request over 4 MiB, which is no sign that the node is dead. So for such a
+   * request, a reset or status 400 becomes the fault `cutOff`, which says that the size may be the cause.
+   */
   blamingSize(fault: Fault | Protocol.Redirected): Fault | Protocol.Redirected {
     return this.#isOverNodeLimit ? NodeLimit.blamingSize(fault) : fault
   }

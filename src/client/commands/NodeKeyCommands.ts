@@ -1,11 +1,11 @@
 /**
- * The commands on keys, on nodes. Each makes its request, and has `Execute` or `MultiKeyCommand` run it.
+ * `get`, `put`, `add` and `delete` on GhostDB's nodes. Each makes its request, and `runKeyed` or `runMany` sends it.
  *
- * A **fence** is a token that is taken before a load, so that the node can refuse the loaded value if the key was
- * written meanwhile. GhostDB's Go servers have none, and a **gateway** (`fencesByKey`) passes on those of the server
- * behind it. A fence's text also carries flags for the write. A **fill** stores a loaded value: after a miss
- * (`"load"`), or at a user's request (`"replace"`). A write on a node with fences also removes the **key's version**: a
- * small entry beside the key, whose removal ends the cached values that were computed from it.
+ * A **fence** is a token that is taken before a load. A write of the key **voids** it, and the node then refuses the
+ * loaded value. GhostDB's Go servers have none, and a **gateway** (`fencesByKey`) passes on those of the server behind
+ * it. A fence's text also carries flags for the write. A **fill** stores a loaded value: after a miss (`"load"`), or at
+ * a user's request (`"replace"`). A write on a node with fences also removes the **key's version**: a small entry
+ * beside the key, whose removal ends the cached values that were computed from it.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -89,9 +89,10 @@ export const commands = (
   }
 
   /**
-   * Flags a fence so that its write voids other loads' fences. A `purpose` says whether the write stores a user's value
-   * or removes a loaded one, so that a node can compare it with the writes that another took in an outage. A gateway
-   * takes none.
+   * Flags the fence of an explicit write, such as a `refresh`, which voids other loads' fences, unlike a load after a
+   * miss. A `purpose` says whether the write stores a user's value or removes a loaded one. A node needs that to
+   * compare the write with those that another node took in an outage. It is left out for a gateway, which takes none,
+   * and for a server of which the client does not know yet whether it is a gateway.
    */
   const flaggedAsWrite = (key: string, fence: Fence.Fence, purpose: Fence.Purpose | undefined) => {
     if (purpose === undefined) return Fence.forWrite(fence)
@@ -143,9 +144,10 @@ export const commands = (
   }
 
   /**
-   * An `add` with a TTL of 0, which tells whether keys are free, and voids the fences of free keys. A server without
-   * fences would keep the expired entry for minutes, so there the keys are only read. If the client does not know that
-   * the node has fences, it finds out by taking some.
+   * An `add` with a TTL of 0 stores nothing. Removals use it to keep the running loads of keys without an entry from
+   * storing, since it voids their fences, and to learn which keys have an entry. A server without fences would keep the
+   * expired entry for minutes, so there the keys are only read. If the client does not know that the node has fences,
+   * it finds out by taking some.
    */
   const addNothing: Commands["add"] = Effect.fnUntraced(function* (entries, options) {
     const [state, keys] = [env.cluster.state.current, entries.map(({ key }) => key)]
@@ -169,6 +171,7 @@ export const commands = (
         access: "read",
         keys,
         onResult: options?.onResult,
+        // Guesses are prefetched keys, for which the read does not wait long once the needed keys are answered.
         guesses: Guesses.of(options),
         toRequest: (protocol, index) => protocol.get(keys[index] ?? "", options)
       }),
@@ -269,6 +272,7 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
       const releaseAll = Effect.suspend(() =>
         release(env, forkWrite)([...found].flatMap(([key, fence]) => (fence === undefined ? [] : { key, fence })))
       )
+      // The server behind a gateway stores something for each fence, which an interrupted caller must still release.
       const hasGateway = [...groups.keys()].some(({ fencesByKey }) => fencesByKey === true)
       return Effect.map(hasGateway ? outlivingCaller(asked, releaseAll, forkWrite) : asked, () =>
         keys.map((key) => (found.has(key) ? found.get(key) : Fence.broken))

@@ -80,7 +80,8 @@ export const make = Effect.fnUntraced(function* ({
 
   /**
    * A transaction's records are applied in the order of the rules. This waits until the workers of the rules before
-   * this lane's have finished their batches, or for `retryDelay` in case one hangs.
+   * this lane's have finished their batches, or for `retryDelay` in case one hangs. A lane of new records does not wait
+   * for lanes of postponed ones.
    */
   const afterEarlier = ({ earlier, isPostponed }: Lane) => {
     const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
@@ -97,6 +98,7 @@ export const make = Effect.fnUntraced(function* ({
   const work = (found: PendingLane) =>
     Effect.gen(function* () {
       let worked = yield* batches.ofLane(found)
+      // `isBlocked`: some records had to wait for those of an earlier rule. `isFull`: more records probably wait.
       if (worked.isBlocked && !(worked.isFull && worked.hasProgressed)) {
         yield* afterEarlier(found.lane)
         worked = yield* batches.ofLane(found)
@@ -118,8 +120,11 @@ export const make = Effect.fnUntraced(function* ({
    * sends no more queries than the database answers.
    */
   const take = Effect.fnUntraced(function* (since: number, before: number, isLeased: boolean) {
+    // `awaitsReplicas` makes `rest` include the records that have been applied once, but stay in the table to be
+    // applied again when a PostgreSQL replica has caught up.
     const { rest, taken } = yield* lanes.take({ since, before, isLeased, awaitsReplicas: true })
-    // Leased records are deleted at once, since their writers wait for that. The delete of the others may come later.
+    // `ofPeek` applies the taken records and deletes them. Leased records are deleted at once, since their writers wait
+    // for that. Its second argument lets the delete of unleased records come later.
     if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchCause(batches.ofPeek(taken, !isLeased), onFailure))
     return rest?.found ?? []
   })
@@ -133,9 +138,11 @@ export const make = Effect.fnUntraced(function* ({
    * second leases only those that are left, such as large ones.
    */
   const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, pollMillis: number) {
-    // No transaction from the id `next` on had ended at the poll. But a record from another server's dump may name one.
+    // No transaction from the id `next` on had ended at the poll, so the take stops there. But a lane's `position` (its
+    // first record's transaction id) may be higher if the record comes from another server's dump.
     const before = found.some(({ position }) => position >= next) ? Cursor.maxXid : next
     yield* RealTime.sleep(Math.min(2 * pollMillis, longestGrace))
+    // After a quick poll, the database is not slow, so one query leases all records.
     if (pollMillis < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, true))
     const rest = yield* take(0, before, false)
     if (rest.length > 0) yield* take(Math.min(...rest.map(({ position }) => position)), before, true)
@@ -144,6 +151,7 @@ export const make = Effect.fnUntraced(function* ({
   const poll = Effect.fnUntraced(function* (isSweep: boolean) {
     const askedAt = RealTime.now()
     const result = yield* isSweep ? lanes.sweep : lanes.poll
+    // `found` has the lanes with records. `needsPerLane` says that the records are many, or that some are postponed.
     const { found, isPartial, needsPerLane } = result
     if (isSweep) failedSweeps = 0
     if (found.length > 0 && !needsPerLane && !batches.hasWaited(slowCacheMillis)) {

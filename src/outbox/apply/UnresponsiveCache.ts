@@ -1,8 +1,9 @@
 /**
- * Lets writers stop waiting for their invalidations ("give way") if the cache is unresponsive, or the queries of
- * `Outbox.layer` are stalled. A database library keeps its connection until its commit has returned, so these writers
- * would leave the application's other callers without a connection. A transaction that awaits such a writer could also
- * reach `idle_in_transaction_session_timeout`.
+ * A **writer** is a caller who has committed a change, and waits until the outbox has invalidated its cache entries.
+ * This file lets writers stop waiting ("give way") if the cache is unresponsive, or the queries of `Outbox.layer` are
+ * stalled. A database library keeps its connection until its commit has returned, so these writers would leave the
+ * application's other callers without a connection. A transaction that awaits such a writer could also reach
+ * `idle_in_transaction_session_timeout`.
  *
  * The outbox's own commands cannot tell that the cache is unresponsive: they may be queued behind large replies of a
  * healthy server, or another process may have leased the writer's rows of the outbox table. So a writer's long wait
@@ -99,6 +100,7 @@ export const make = Effect.fnUntraced(function* (
     for (let waited = 0; ; waited += checkInterval) {
       const reason = reasonAfter(waited)
       unloggedReason = reason ?? unloggedReason
+      // This starts the probes, and the timer that finds out whether the layer's queries are stalled.
       if (waited >= pause || reason !== undefined) yield* Effect.andThen(isAwaited.open, stalls.watch)
       if (reason !== undefined) return reason
       const result = yield* RealTime.joinWithin(waiting, checkInterval)

@@ -53,7 +53,7 @@ export class Admission {
   /** How many skipped calls are running, by their keys in memory. */
   readonly #skipped = new Map<string, number>()
   /** How many of the query's last loads in a row could not be shared. */
-  #refusals = 0
+  #privateLoads = 0
   /** How many results it has loaded for repeated keys. */
   #repeatedLoads = 0
   /** For how many milliseconds its last result was stored. A key that comes again later counts as new. */
@@ -70,7 +70,7 @@ export class Admission {
 
   /** Whether its callers can expect to use each other's loads. */
   get isShareable(): boolean {
-    return this.#refusals < 2
+    return this.#privateLoads < 2
   }
 
   /** Admits a miss, or gives undefined to skip it. `isAwaited` says that others are waiting for a load of its key. */
@@ -80,7 +80,9 @@ export class Admission {
     const isRepeated = keys.isRepeated(hash, clock.currentTimeMillisUnsafe(), this.#lifetime)
     // Other keys may have evicted this key from `keys` while it had only hits.
     if (last?.isRead === true && !last.hasEnded) keys.onRead(hash)
+    // This miss shows that the key's last result is over. If nobody has read it, its price becomes its account's waste.
     last?.end()
+    // A recent result of the key was read (rule 1 above), so this load is charged to no account.
     if (keys.hasEarnedLoad(hash)) return new LoadCost(undefined, hash)
     const account = isRepeated ? this.#repeatedKeys : this.#newKeys
     if (isRepeated) this.diagnosis.onRepeat()
@@ -124,11 +126,12 @@ export class Admission {
     // A load that has returned without any statement says nothing of the query's other keys.
     const isEarlyReturn = load.refusal?.reason === "no_statement"
     if (isEarlyReturn && call.tally.hasShownStatement) return
-    if (content !== undefined && !isEarlyReturn) this.#refusals = load.isPrivate ? this.#refusals + 1 : 0
+    if (content !== undefined && !isEarlyReturn) this.#privateLoads = load.isPrivate ? this.#privateLoads + 1 : 0
     // A load that could not rely on a query for new changes, as in an outage, cannot be stored, and is not charged.
     if (loadCost === undefined || !reliesOnConfirmation) return
     this.#layer.keys.onLoaded(loadCost.hash)
     const isLost = content === undefined || load.isPrivate
+    // The first results for repeated keys are free, since a test or a short job gains nothing by skipping the cache.
     if (!isLost && loadCost.account === this.#repeatedKeys && this.#repeatedLoads++ < limits.freeLoads) return
     // A slow load is cheaper, since a hit saves more. But a private result is never stored, and so can have no hit.
     loadCost.charge(load.isPrivate ? limits.price : priceOf(load.millis))

@@ -120,14 +120,15 @@ const addDerivedRows = <A, E, R>(
   const { definitions, lookups, readsSettings, refusal } = derived
   const time = refusalOfTime(derived)
   cache.auditor?.onRowsDerived(load, derived)
-  // `tally` has the query's statistics.
+  // `tally` has the query's statistics. `narrowed` reports there which writes invalidate the query's entries.
   if (refusal === undefined) call.tally.narrowed.add(derived)
-  // The rows of the option `reads` are expired by any change, so a tag that is limited to some columns or filters would
-  // only repeat theirs.
+  // The rows of the option `reads` are expired by any change. So a derived tag that is limited to some columns (a row
+  // set's own `reads`) or by further filters (`also`) would only repeat their tags, and those limits are dropped.
   const rows = query.hasReads
     ? derived.rows.map((some) => ({ ...some, also: undefined, reads: undefined }))
     : derived.rows
-  // A batch's statement also reads other callers' rows. If `reads` names this load's own, the rest would cost hits.
+  // The statement of a resolver's batch also reads other callers' rows. If `reads` names this load's own, the rest
+  // would cost hits. A tag with `=` names particular rows, as in `todos/org=7`, and not a whole table.
   const isDeclared = (some: Rows) =>
     cache.log &&
     load.tables.has(some.table) &&
@@ -143,6 +144,7 @@ const addDerivedRows = <A, E, R>(
     const change = source.refusalOf(derived.names, since, readsSettings)
     if (change !== undefined) load.refuse(change)
   }
+  // `unmigrated`: the database lacks the function that finds a statement's rows. The declared `reads` then suffice.
   const isExcused = refusal?.reason === "unmigrated" && query.hasReads
   if (refusal !== undefined && !isExcused) load.refuse(refusal)
   // A value that changes with time passes its expiry on to the values that are made of it.
@@ -170,6 +172,7 @@ const checkResult = <A, E, R>(
   const { refusal, statements } = recording
   // The name of a service whose data has changed since the load read it, if there is one.
   const changed = load.spy?.end()
+  // The key includes the services that the query reads, so it is computed again from the services as they are now.
   call.refreshKey()
   if (changed !== undefined) load.refuse(Refusal.make("mutated", StoreReads.describe(query, changed)))
   if (!query.hasArgs && !call.hasSameArguments()) load.refuse(Refusal.make("mutated", "an argument"))
@@ -192,6 +195,8 @@ const checkResult = <A, E, R>(
   if (ownRefusal !== undefined) load.keepPrivate(ownRefusal)
   // The result ends at the first future time in its rows, since the function may have compared that with the clock.
   Deadlines.apply(call, load, recording, exit)
+  // The result is also private, with no refusal to report, if the load has run in an outer load's transaction, whose
+  // settings other callers lack, or if an outage has left its rows unknown.
   if (recording.isInOuterTransaction || (load.position === undefined && !query.hasReads)) load.keepPrivate(undefined)
   load.isTimed ||= recording.readsClock
   call.tally.hasShownStatement ||= statements.length > 0
@@ -202,6 +207,8 @@ const checkResult = <A, E, R>(
 const watch = <A, E, R>({ query }: Call<A, E, R>, load: Load, waits: Waits.Waits, context: Context.Context<R>) => {
   const spy = new Spies.Spy(context, waits)
   load.spy = spy
+  // A newly read service joins the query's keys. If the load's first caller has left, `load.onRead` checks that a
+  // waiting caller still holds every service that was read. `shortLived` returns its argument, and only helps V8's GC.
   spy.onRead = shortLived((name) => {
     query.services.learn([name], context)
     load.onRead?.()
@@ -214,6 +221,7 @@ const watch = <A, E, R>({ query }: Call<A, E, R>, load: Load, waits: Waits.Waits
 
 /** What a load needs whose result may be stored. The rows of any other are not derived. */
 export interface Storing<A, R> {
+  /** The shared run of the load, which all concurrent callers of its key wait for. */
   readonly flight: Framed
   /** Runs a derivation that has to wait for plans. */
   readonly whilePlanning: (loaded: A, derivation: Effect.Effect<Derived>) => Effect.Effect<Derived, never, R>
@@ -230,11 +238,16 @@ const observed = <A, E, R>(
   const { cache, outer, query } = call
   const recording = new Recording(outer.map((other) => other.recording).filter((other) => other !== undefined))
   const waits = Waits.watch(recording)
+  // A key lookup is a further query that finds which rows of a joined table the result depends on. It is put off until
+  // that table changes, so a derivation whose plans are all known needs no round trip, and gives an `Exit`.
   const defersKeyLookups = true
   const derive = deriver.begin(defersKeyLookups)
   load.recording = recording
   Deadlines.begin(call, load, recording)
+  // A result that may be stored is copied while the load is still observed.
   const copied = storing ? Effect.flatMap(effect, (loaded) => Values.copyInLoad(call, load, loaded)) : effect
+  // `supervised` has the fibers that the function forks watched too. `aroundFork` makes this load, and its flight,
+  // enclose whatever the function calls, so that inner queries pass their tags to it.
   const forked = Observe.inOwnFiber(load, recording, copied, (context) =>
     watch(call, load, waits, Watched.supervised(context))
   )
@@ -255,6 +268,8 @@ const observed = <A, E, R>(
       load.keepPrivate(Refusal.make("no_statement"))
       passRecordingOut(call, load, recording)
     }
+    // The load has awaited a promise, but the query has never shown a statement, and the load has called no other query
+    // (`hasInner`). It probably uses a pool that `PgCache.driver` has not wrapped, whose statements are invisible.
     const isUnwrapped = recording.hasUnseenPromise && !load.hasInner && !call.tally.hasShownStatement
     return afterWarning(isUnwrapped ? warnOnce(cache.context, unwrappedPoolWarning, query.name) : undefined)
   })

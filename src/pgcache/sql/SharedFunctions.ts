@@ -94,7 +94,9 @@ const makeNote = () => {
 }
 
 /**
- * The function that makes a record and writes it. A trigger calls it up to three times, with these values of `step`:
+ * The function that makes a record and writes it. `declaration` names the `PgCache.table` whose rows have changed. It
+ * returns null (`nothing`) if no record is left to write. A trigger calls it up to three times, with these values of
+ * `step`:
  *
  * 1. Null, in an exception block. It writes the record if that is the transaction's first, and otherwise returns it.
  * 2. The SQLSTATE, if the first call has failed (`55P03` is a lock timeout). It tries again. After {@link tooManyRows},

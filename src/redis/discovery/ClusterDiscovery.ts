@@ -64,7 +64,7 @@ const isAmong = (addresses: ReadonlyArray<Address>, address: Address) =>
 
 /**
  * The addresses of the masters that `one` has and `other` lacks. Such a master knows its own role best, so it is asked
- * before it is dropped.
+ * before it is dropped. A layout's `fingerprint` is a text of its masters, with their addresses and slots.
  */
 const mastersOnlyIn = (one: Layout.Layout, other: Layout.Layout): ReadonlyArray<Address> =>
   one.masters.filter(({ id }) => !other.fingerprint.includes(id)).map(({ address }) => address)
@@ -75,6 +75,10 @@ const endpointsOf = ({ socket }: Connection, queriedNode: Address): ReadonlyArra
   { host: socket?.remoteAddress ?? queriedNode.host, port: socket?.remotePort ?? queriedNode.port }
 ]
 
+/**
+ * Makes the discovery for one client. It calls `changed` to ask for a new query, which begins with the given node, if
+ * any. `moved` says that the seeds lead to another Cluster, so that a query under way is about the wrong one.
+ */
 export const source =
   ({ dial, seeds, translate }: ClusterOptions): MakeSource =>
   ({ changed, moved, warn }, timeouts) => {
@@ -132,6 +136,10 @@ export const source =
     const isUnknownNode = ({ queriedNodeId }: Layout.Layout, endpoints: ReadonlyArray<Address>) =>
       !seenNodeIds.has(queriedNodeId) && !endpoints.some((endpoint) => seenAddresses.has(nameOf(endpoint)))
 
+    /**
+     * Finds out whether a seed leads to the Cluster in use (`Confirmed`), or to an unknown one (`Elsewhere`). Any other
+     * answer is `Unclear`, and starts a query, since slots may have moved, unless the seed is known to be foreign.
+     */
     const checkSeed = async (connection: Connection, seed: Address): Promise<SeedCheck<Layout.Layout>> => {
       const answer = await layoutAt(connection, seed, Layout.haveSameOwners)
       if (current === undefined) return { _tag: "Unclear" }
@@ -152,6 +160,7 @@ export const source =
       foreignNodes.add(nameOf(foreignNode))
     }
 
+    /** `Seeds` calls this when most seeds lead to another Cluster. While only a few do, it calls `ignore`. */
     const follow = (layout: Layout.Layout, movedSeeds: ReadonlyArray<Address>) => {
       // A query for the masters may have switched to this Cluster meanwhile, because the old one is gone.
       if (current !== undefined && Vote.mayBeSameCluster(current, layout)) return
@@ -216,8 +225,14 @@ export const source =
       }
     }
 
+    /**
+     * Makes one query. Its runner calls `ask` for the `candidates` in their order, for as long as answers are
+     * `missing`. Once the answers would do, `gracePeriod` says how long to wait for further ones, and `conclude` gives
+     * the result.
+     */
     const createQuery = (queryContext: QueryContext): MasterQuery => {
       const answers: Array<Layout.Layout> = []
+      // The node whose report has caused the query is asked first.
       const first = queryContext.from === undefined ? [] : [queryContext.from]
       const { isConfirmed } = queryContext
       const isStart = current === undefined
@@ -244,6 +259,7 @@ export const source =
         // After the start, the seeds are asked last. They help when all known nodes have moved to other addresses.
         candidates: () =>
           isStart ? [...seedAddresses, ...discovered] : [...first, ...discovered, ...knownNodes, ...seedAddresses],
+        // At the start, one seed more than needed is asked at once, so that a silent seed delays nothing.
         extraRequests: isStart && seedAddresses.length > quorum ? 1 : 0,
         missing: () => {
           const ownLayout = reference()

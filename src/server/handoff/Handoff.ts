@@ -38,8 +38,12 @@ import { fitsFilter } from "./WrittenKeys.ts"
 export interface HandoffNode {
   readonly dialect: Dialect
   readonly entries: Keyspace
-  /** Must learn of each write, so that a load that began before the write cannot store its value. */
+  /**
+   * A **fence** is a token that a client takes before a load. A write of the key **breaks** it, and the node then
+   * refuses the loaded value. So `fences` must learn of each write, also of those that only a hint tells of.
+   */
   readonly fences: Fences
+  /** A key's version is a small entry whose removal ends the cached values that were computed from the key. */
   readonly versions: KeyVersions
   /** The list of written keys that near caches poll. */
   readonly writes: RecentWrites
@@ -128,6 +132,7 @@ export class Handoff {
     const lostAt = "away" in message && message.away !== undefined ? now - message.away : undefined
     switch (message._tag) {
       case "Collect": {
+        // This node is the peer here. With `isBack`, it also stops serving the keys of `owner`, the returning node.
         const hints = this.fallback.collect(message.owner, message.isBack, now)
         if (hints === Messages.busy) return Messages.encodeHints(hints)
         return Messages.encodeHints({ ...hints, awaits: this.#awaits, incarnation: this.#incarnation })
@@ -159,6 +164,7 @@ export class Handoff {
         if (message.incarnation !== this.#incarnation) break
         this.#apply(HandoffState.reported(this.#state, reportsOf(message.peers, now)), now)
         break
+      // `Status` only asks for the reply below. The messages about fences are meant for a gateway, and not for a node.
       case "Status":
       case "TakeFences":
       case "ReleaseFences":
@@ -210,6 +216,8 @@ export class Handoff {
     if (quarantine === undefined || !quarantine.hides(key)) return
     if (this.node.entries.apply({ _tag: "Delete", key }, now)) this.node.fences.tagLosses.removed(key)
     quarantine.verify(key)
+    // The quarantine remembers each key that it has stopped hiding (`verify`). If those have become too many and the
+    // wait is long, the node gives up on the peer's hints.
     if (!quarantine.isOverdue(now)) return
     this.#apply({ state: HandoffState.dropped(this.#state), actions: ["DropHiddenEntries"] }, now)
   }
@@ -223,6 +231,7 @@ export class Handoff {
   #enter(state: HandoffState.HandoffState): void {
     if (this.#state._tag === "Returning") this.#servingSince = this.node.monotonic()
     this.#state = state
+    // The node's log of writes, if it has one, records since when the node may have missed writes.
     this.node.fences.log?.behind(HandoffState.behindSince(state))
   }
 
@@ -235,6 +244,7 @@ export class Handoff {
     const { fences, writes } = this.node
     switch (action) {
       case "HideEntries":
+        // The awaited peer may have written any key, so no running load may store its value.
         fences.breakAll()
         this.quarantine = new Quarantine(now, (key) => fences.tagLosses.removed(key))
         break
@@ -301,9 +311,12 @@ export class Handoff {
       this.#invalidateAll(now)
       return
     }
+    // A filter cannot list its keys, so running loads and near caches must take all keys as written.
     fences.unlistedWritten()
     writes.allWritten()
     this.#filtersInUse++
+    // `fitsFilter` spares the keys that peers always list instead, such as tag versions. A key's version is removed if
+    // the filter may have the key to which it belongs.
     entries.removeWhere(
       (key) => fitsFilter(key) && (filter.mayHave(key) || filter.mayHave(KeyVersion.versionedKeyOf(key))),
       (removed) => {

@@ -1,5 +1,6 @@
 /**
- * Decides which entry a full node evicts. There are two lists, each with the least recently used entry first.
+ * Decides which entry a full node evicts. There are two lists, each with the least recently used entry first. An
+ * `entry` is given by its block number in the node's memory, and 0 stands for none.
  *
  * - A value that a program has loaded after a miss is in the probation list until it is read. Entries are evicted from
  *   that list first while it takes more than its share of the node, so that a scan does not flush the rest.
