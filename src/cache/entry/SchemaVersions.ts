@@ -68,7 +68,10 @@ const formatOf = (version: () => string, otherwise?: (json: Json) => StoredEntry
  */
 const automaticName = /^[\da-z]{4,7}$/
 
-/** How many versions were stored under a key after this one. It is a member, since servers may reorder JSON members. */
+/**
+ * How many versions were stored under a key after this one. The order of JSON members cannot tell that, since servers
+ * may reorder them.
+ */
 const rankOf = (entry: Json): number => Number(membersOf(entry).rank ?? 0)
 
 /**

@@ -72,7 +72,7 @@ class NodeKeeper implements Keeper {
   /** The client's placement. It is `none` where every node has every key: with raft, and behind gateways. */
   #own = none
   #lacksHints = false
-  /** Nodes in this process have no other clients that need telling, until the first fault. */
+  /** True for nodes that run in this process, until the first fault: they have no other clients to sync with. */
   #skipsSyncs: boolean
   /** The holder that the last sync has left. */
   #holder = none
@@ -155,6 +155,9 @@ class NodeKeeper implements Keeper {
     // Only Go servers lack fences (conditional writes). The client forgets that whenever a node's connection ends.
     this.#lacksHints =
       !isReplicated && states.some(({ fences }) => fences === false || (lackedHints && fences === undefined))
+    // Whether the option `failover` sends this node's keys to the next node, with no hints kept: `standIn` does so for
+    // any dead node, and `whenDown` only for one that refuses connections. The client's placement leaves such nodes
+    // out.
     const failsOver = (one: NodeView) =>
       this.#lacksHints && (failover === "standIn" ? one.death !== undefined : failover === "whenDown" && isDown(one))
     const absent = states.filter(failsOver).map(({ node }) => node)

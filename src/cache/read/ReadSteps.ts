@@ -6,7 +6,8 @@
  * (`"start"`), or has joined `"during"` or `"after"` its work, and may then know of a write that the work has missed.
  * It is `"earlier"` if the call began before the flight, and `"unsure"` if the flight may be about another tenant's
  * entry. A flight's `role` is `"first"`, unless it is a **takeover**: a background load in place of an interrupted or
- * hung one.
+ * hung one. A takeover becomes `"abandoned"` when the caller who started it, its **leader**, is interrupted. `wokenBy`
+ * says why a flight's callers were woken before its end: it seems `"hung"`, or the key has got a value from elsewhere.
  *
  * A **kept** value was invalidated with `keepStale`, and may be served until it is reloaded. A caller who `hasGivenUp`
  * joins no further loads. A call may run inside other entries' loads, which inherit a result's tags, its `ingredient`.
@@ -36,6 +37,10 @@ import { LoadTimeout } from "../options/LoadTimeout.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
 import type { Reader } from "./Reader.ts"
 
+/**
+ * What the caller, a `Reader`, does next. `Ask` looks the key up. `Judge` turns a lookup's reply into a **verdict**: a
+ * hit, a stale value, a miss, or a cached failure or absence. `Load` loads the key, and `Wait` waits for a flight.
+ */
 export type Step<A, E> =
   | { readonly _tag: "Ask" }
   | { readonly _tag: "Judge"; readonly replied: Lookup.Replied }
@@ -70,15 +75,17 @@ const noValue: Next<never, never, never> = Effect.succeed({ _tag: "Answer" })
 // After a verdict
 
 export const afterVerdict = <A, E, R>(reader: Reader<A, E, R>, key: string, verdict: Verdict<A, E>): Next<A, E, R> => {
-  // A new reply may show that the kept value has been invalidated since.
+  // Any reply but an outage replaces the kept value that the caller remembers, which may have been invalidated since.
   if (verdict._tag !== "Miss" || verdict.outage === undefined) reader.kept?.delete(key)
   if (verdict._tag === "Absence") return noValue
   if (verdict._tag === "Failure") return answer(Exit.fail(verdict.error))
   if (verdict._tag === "Miss") {
+    // With `error`, the call's key or options make it fail instead of loading.
     if (verdict.error !== undefined) return failure(reader, key, Cause.fail(verdict.error))
     if (verdict.kept === undefined) return Effect.succeed({ _tag: "Load", missing: verdict })
     // Reloads pause after one has failed, to spare a source that is in trouble.
     if (ReloadPauses.isPaused(reader, verdict)) return fallBack(reader, verdict.kept)
+    // A kept value counts as a miss for a caller inside another load, who falls back on it only if the reload fails.
     reader.kept = (reader.kept ?? new Map()).set(key, verdict.kept)
     return Effect.succeed({ _tag: "Load", missing: { ...verdict, isReload: true } })
   }
@@ -86,10 +93,12 @@ export const afterVerdict = <A, E, R>(reader: Reader<A, E, R>, key: string, verd
   // the reload only if the value is stale, and at most until the soft timeout.
   const { found, previous, value } = verdict
   if (previous === undefined || found.isReplaced === true) return answer(Exit.succeed(value))
+  // A reload takes a miss, which `unusable` makes of the old entry.
   const old = { ...unusable(found, reasonOfOld(found)), previous }
   if (ReloadPauses.isPaused(reader, old)) return answer(Exit.succeed(value))
   const { soft } = reader.settings
   return Effect.flatMap(Reload.joinOrStart(reader, old), (joined): Next<A, E, R> => {
+    // A `Hit` is still fresh, and is only reloaded ahead of its expiry, so its caller does not wait.
     if (joined === undefined || verdict._tag === "Hit" || soft === 0) return answer(Exit.succeed(value))
     const until = joined.flight.startedAt + soft
     if (until <= Fibers.now(reader.caller.clock)) {
@@ -126,7 +135,8 @@ export const afterLoad = <A, E, R>(
   EnclosingLoads.use(reader.caller.loads, result.ingredient)
   reader.addNotStoredReason(result.notStored)
   if (result._tag === "Absent") return noValue
-  // A kept value hides a failure, unless the call's option `failure` names that failure, and has `replacesStale`.
+  // A kept value is served in place of a failure, unless the call's option `failure` names that failure, and says that
+  // it replaces old values (`replacesStale`).
   if (result._tag === "Failed")
     return replacesStale(reader, result) ? answer(Exit.failCause(result.cause)) : failure(reader, key, result.cause)
   if (result.outage !== undefined && reader.settings.onOutage === "fail")
@@ -144,12 +154,14 @@ const withValue = <A, E, R>(reader: Reader<A, E, R>, key: string, loaded: Loaded
   const { json, notStored, pristine, value } = loaded
   const deliver = (delivered: A) => {
     reader.answeredBy = loaded
-    // This caller may name other tags than the caller that has loaded the value. The loads around it inherit those too.
+    // This caller may name other tags than the caller that has loaded the value. `pending.loaded` passes those further
+    // tags to the loads around this caller.
     if (!isOwn) {
       reader.pending?.loaded(() => [
         ...new Set(reader.tagKeysOf(key, [value])).difference(new Set(loaded.ingredient?.tagKeys()))
       ])
     }
+    // `onValue` is set only in tests that check that callers leave shared values unchanged.
     reader.onValue?.(reader, { key, value: delivered, json, isLoadersObject: delivered === value, notStored })
     return answer<A, E>(Exit.succeed(delivered))
   }
@@ -158,6 +170,7 @@ const withValue = <A, E, R>(reader: Reader<A, E, R>, key: string, loaded: Loaded
     if (json === undefined) loaded.pristine = entries.project(value).value
     return deliver(value)
   }
+  // `copy` is the value as decoded from its JSON. `roundTrip` makes another, which `isSeparate` if it shares no part.
   if (isOwn && loaded.copy !== undefined) return deliver(loaded.copy)
   return Effect.flatMapEager(entries.roundTrip(pristine ?? value, json, backend.context), (copy) => {
     if (isOwn || copy.isSeparate) return deliver(copy.value)
@@ -172,7 +185,10 @@ export const freezeIfJoined = ({ isJoined }: Flight, reply: Reply): void => {
   if (isJoined && reply._tag === "Found") JsonValue.freeze(reply.json)
 }
 
-/** Makes the step that judges a reply. It freezes the reply's JSON, because other callers may share it. */
+/**
+ * Makes the step that judges a reply, which has come `via` another caller's lookup, or a second read under the key's
+ * lock. It freezes the reply's JSON, because other callers may share it.
+ */
 const judgeStep = (key: string, reply: Reply, via: Lookup.Replied["via"]): Next<never, never, never> => {
   if (reply._tag === "Found") JsonValue.freeze(reply.json)
   return Effect.succeed({ _tag: "Judge", replied: { key, reply, via } })
@@ -198,6 +214,7 @@ export const afterWaiting = <A, E, R>(reader: Reader<A, E, R>, one: Awaited<A>, 
     return isUseless ? Effect.succeed(askStep) : judgeStep(key, reply, "caller")
   }
   const result = ended as LoadResult<A, E> | undefined
+  // The caller has waited for a reload. It answers with its stale value unless the reload has a result that it may use.
   if (stale !== undefined) {
     const isCurrent = one.since !== "unsure" && !isOutdated(reader, one)
     if (!isReplacement(reader, result) || !isCurrent || isPrivate(reader, one, result))
@@ -216,6 +233,7 @@ export const afterWaiting = <A, E, R>(reader: Reader<A, E, R>, one: Awaited<A>, 
   if (result === undefined || isUnusable(reader, one, result)) return askAgain(reader, one, result)
   if (result._tag === "Found") return judgeStep(key, result, isShared === true ? "caller" : "lock")
   if (isShared === true) reader.report("Shared", key)
+  // A takeover runs its leader's effect in the background, so the leader has waited too, but the value is its own.
   return afterLoad(reader, key, result, one.since === "start" && flight.role !== "first")
 }
 
@@ -244,6 +262,7 @@ const askAgain = <A, E, R>(
     (flight.state._tag === "ended" && (result === undefined || hasFailedAbandoned(one, result)))
   if (since === "start" && !isWoken && !reader.hasGivenUp) reader.nextLoad = "caller"
   else if (isCutShort && flight.kind === "load" && reader.nextLoad === "usual") reader.nextLoad = "takeover"
+  // A caller waits only once for a flight that may be another tenant's, or all tenants would load one after the other.
   reader.hasWaitedUnsure ||= since === "unsure"
   // A private result is only for the caller who loaded it. The next load's would be private too, so this caller stops
   // joining loads. Otherwise the callers would load one after the other.

@@ -150,7 +150,8 @@ class Batch<A> implements GroupOwner {
       Telemetry.recordBatch(this.command.operation, this.env.registry, results, elapsed(this.env, this.#startedAt))
       // The results are dropped here, since Effect keeps the batch reachable until the next full garbage collection.
       this.#results = []
-      // Only a key that has failed for lack of an answer leaves an error here.
+      // Only a key that has failed for lack of an answer leaves an error here. That can happen without any I/O, so
+      // `beforeFailing` yields to the event loop, which a caller that retries in a loop would otherwise starve.
       return this.#errors === undefined ? Effect.succeed(results) : Effect.as(this.env.beforeFailing, results)
     })
     return Effect.catchCause(proceed, (cause) => {
@@ -202,7 +203,8 @@ class Batch<A> implements GroupOwner {
       }
       const write: ToRequest<A> | undefined =
         command.access === "write" ? (protocol) => command.toRequest(protocol, index) : undefined
-      // `prepare` also does the attempt's bookkeeping, such as noting a write to a node that stands in for a dead one.
+      // `prepare` gives undefined for an empty key that the node's protocol forbids. It also does the attempt's
+      // bookkeeping, such as noting a write to a node that stands in for a dead one.
       const protocol = prepare(env, to.dialect, key, to, time, write)
       if (protocol === undefined) {
         this.#settle(index, Result.fail(new KeyError({ key, reason: "Empty" })))
@@ -278,6 +280,7 @@ class Batch<A> implements GroupOwner {
   }
 
   onFault({ protocol: { dialect }, to: { node } }: Group, index: number, original: Failed["fault"]): void {
+    // A node resets or refuses a request that is over its limit, so such a fault is blamed on the request's size.
     const fault = this.#overNodeLimit?.has(index) === true ? NodeLimit.blamingSize(original) : original
     const nodeSince = this.env.cluster.state.current.nodes.get(node)?.since
     this.#pending.push({ index, node, dialect, fault, nodeSince, ordinal: ++this.#failures })

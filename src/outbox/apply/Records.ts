@@ -2,10 +2,12 @@
  * The queries on `ghostdb_outbox`, the table of change records, whose columns `RecordsTable.ts` explains. A trigger
  * writes a record for some changed rows, and to apply it is to invalidate their cache entries. A rule maps one table's
  * rows to entries, and rules are applied in the order of their list. A peek is one query that reads a few records of
- * all rules. A cursor names the transaction ids at which there may still be records.
+ * all rules. A cursor names the transaction ids at which there may still be records: all from some id on, and those of
+ * earlier transactions that were still `open`. The SQL calls a record a `note`.
  *
  * To **take** a record is to fetch it for applying, often under a short lease that keeps other processes away. A record
- * that must be applied again is **postponed**, and one that would only fail again is rejected, or set aside.
+ * that would only fail again is rejected, or set aside. One that must be applied again is **postponed**: after an
+ * outage of the cache, or while a replica of the database lacks it, since a load from there could store the old row.
  *
  * A **writer** is a caller that has committed, and waits until its records are applied. A record's **position** in its
  * queue is the id of the transaction that wrote it, or that postponed it. If several caches share a database, each
@@ -108,7 +110,10 @@ export interface VersionedSnapshot {
   readonly epoch?: string | undefined
 }
 
-/** How many records a query has changed. It changes none if the database's `epoch` is not the expected one. */
+/**
+ * How many records a query has changed, and the database's epoch. The query changes none if that is not the expected
+ * epoch, since the records may then be another cache's.
+ */
 export interface FencedWrite {
   readonly count: number
   readonly epoch: string | undefined
@@ -238,6 +243,7 @@ const earlierRecords = (records: string) => `
     where exists (select from with_postponed)
   )`
 
+/** The same two queries without rows, for the first rule. */
 const noEarlierRecords = `
   held as (select 0 as writer from jsonb_array_elements($2::text::jsonb) where false), early as (table held)`
 
@@ -284,8 +290,9 @@ const takeable = (seen: ReadonlyArray<Peek.PeekedRecord>, span: XidRange) => {
 }
 
 /**
- * Makes the queries for the outbox in `schema`. `coarseVersion` is the SQL for that of {@link VersionedSnapshot}.
- * `byFunction` runs a query through an optional function in the database, which saves its planning, or else as a text.
+ * Makes the queries for the outbox in `schema`. `coarseVersion` is the SQL expression that gives {@link
+ * VersionedSnapshot.coarseVersion}. `byFunction` runs a query through a function in the database, which saves its
+ * planning, or sends the query's text if there is no such function.
  */
 export const make = (
   query: Session,
@@ -301,6 +308,7 @@ export const make = (
   // A record that another process has locked is left to it, so that two processes never wait for each other.
   const unlocked = `note.ctid = any (array(select ctid from ${records} where ${hasGivenKey} for update skip locked))`
 
+  /** Sends a peek or the delete. Its text depends on `extent`: its limit, and whether the cursor has open ids. */
   const sendFrequent = (name: FrequentQueries.Name, extent: Peek.Extent, ...parameters: ReadonlyArray<string>) => {
     const sendText = () => {
       const variant = { ...extent, schema, coarseVersion, fence, isRepeatableRead: query.isRepeatableRead() }
@@ -310,6 +318,10 @@ export const make = (
     return extent.limit === Peek.maxRecords ? byFunction(name, parameters, fence, sendText) : sendText()
   }
 
+  /**
+   * There are three peeks. `lease` takes the wanted records in the database. `wait` only reads their content, and
+   * `takeable` chooses among them. `poll` takes nothing.
+   */
   const sendPeek = (
     rules: ReadonlyArray<string>,
     cursor: Cursor.Cursor,
@@ -327,6 +339,8 @@ export const make = (
       sendPeek(rules, cursor, wanted, limit).pipe(
         Effect.map(([row]) => {
           const [versioned, all] = [versionedSnapshotOf(row), Peek.parseRecords(row?.seen)]
+          // A peek finds records by their ids, which are made of transaction ids and can wrap around. `reaches` is
+          // false if they have done so since the cursor's start, so that the latest records may be missing.
           const isComplete = all.length <= limit && Peek.reaches(cursor, versioned.snapshot)
           const seen = all.filter(({ rule }) => rules.includes(rule))
           const isUnleased = wanted?.isLeased === false
@@ -343,6 +357,7 @@ export const make = (
         })
       ),
     heads: (parts, skipsApplied = false) => {
+      // The subquery for the first record of one range. A `0` in `replicas` is a replica that lacks the record.
       const head = (isPostponed: boolean) => {
         const { filter, position } = queueSql(isPostponed, "low", "high", "before")
         const isAwaited = isPostponed
@@ -384,7 +399,9 @@ export const make = (
     },
     take: ({ earlier, isPostponed, rule }, from, before = Cursor.maxXid) => {
       const { filter, position } = queueSql(isPostponed, `${from}`, `${Cursor.maxXid}`, `${before}`)
-      // If no record is taken, the query still returns one row, with a null `id`, to report `is_held`.
+      // `next` locks the queue's first due records. `counted` leaves out those whose transaction is `held` by an
+      // earlier rule, and adds up their rows, so that `taken` leases about `batchSize` rows. If no record is taken, the
+      // query still returns one row, with a null `id`, to report `is_held`.
       return query<(Stored | { readonly id: null }) & Record<"xid" | "is_early" | "is_held", string>>(
         `with next as (
            select ctid as address, size, xid from ${records}

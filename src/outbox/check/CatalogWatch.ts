@@ -21,6 +21,7 @@ export interface Settings {
   readonly option: string | undefined
   readonly rules: ReadonlyArray<Rule>
   readonly read: Installation.Reader
+  /** Settles in the database which queues this cache owns. */
   readonly negotiator: Negotiator
   readonly health: Health
   /** Runs after each check. */
@@ -84,11 +85,14 @@ export const make = Effect.fnUntraced(function* ({
   yield* health.checked(current)
   const isUsed = yield* Latch.make(false)
   const names = rules.map(({ name }) => name)
+  // An SQL expression whose value changes when one of the outbox's tables or trigger functions is made, dropped or
+  // renamed.
   const exactVersion = CatalogVersions.exact(option, names)
   const [withStart, withoutStart] = [
     CatalogVersions.coarseWithStartTime(option, true),
     CatalogVersions.coarseWithStartTime(option, false)
   ]
+  // The server's start time shows a restart or another server. The SQL leaves it out if the server refuses to tell it.
   const start = () => (current.serverInfo.startedAt === undefined ? "null" : startTime)
   const coarseVersion = () => (current.serverInfo.startedAt === undefined ? withoutStart : withStart)
   const checkAndAnnounce = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
@@ -106,6 +110,7 @@ export const make = Effect.fnUntraced(function* ({
       `select ${exactVersion} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
     )
     if (row?.stamp !== current.exactVersion || row.start !== (current.serverInfo.startedAt ?? "")) return yield* check
+    // Nothing that matters has changed, so the coarse version's new value is accepted without a check.
     current = { ...current, coarseVersion: row.rough }
   })
   const run = Effect.all([Effect.sleep(checkInterval), isUsed.await, isUsed.close, check]).pipe(

@@ -43,19 +43,21 @@ export interface Auditor {
 
 /** The state of one layer. */
 export interface Cache {
-  /** It holds the statistics and the warnings, as for a client. */
+  /** Holds the layer's statistics and warnings. */
   readonly context: ClientContext
   readonly memory: Memory
-  /** It is undefined under `layerOff`. */
+  /** Sends the confirmations. It is undefined under `layerOff`, which caches nothing. */
   readonly log: Log | undefined
-  /** The servers of `layerShared`. */
+  /** The cache servers through which `layerShared` shares results among processes. */
   readonly servers: Backend | undefined
+  /** Computes the part of a key on those servers that stands for the caller's services. */
   readonly sharedKeys: SharedKeys | undefined
+  /** Watches the application's pools, and drops all entries when one changes its state, as by `SET search_path`. */
   readonly sources: Sources | undefined
-  /** The option `release` of `layerShared`. */
+  /** The code's version, from `layerShared`. A query without a `version` is shared only within one release. */
   readonly release: string | undefined
   readonly auditor: Auditor | undefined
-  /** In milliseconds. */
+  /** The layer's option `timeout`, in milliseconds. */
   readonly timeout: number
   /** The milliseconds for which the entries of a query without a `ttl` live, if the layer has that option. */
   readonly ttl: number | undefined
@@ -91,7 +93,7 @@ export class Call<A, E, R> {
   isConfirmed = false
   /** Whether it is known to miss, and so loads without waiting for that confirmation. */
   skipsConfirmation = false
-  /** It is set once `Admission.ts` has found the miss worth caching. */
+  /** What the load is charged to its query, to judge whether caching pays. Set once the miss is found worth caching. */
   loadCost: LoadCost | undefined
   readonly clock: Clock.Clock
   readonly #recorder: StoreStats.Recorder
@@ -132,6 +134,7 @@ export class Call<A, E, R> {
     return this.#memoryKey
   }
 
+  /** The query's counts of why it misses, for the layer's `stats`. */
   get tally(): Tally.Tally {
     return Tally.of(this.#recorder)
   }
@@ -139,20 +142,21 @@ export class Call<A, E, R> {
   /** Recomputes its key in memory from the services as they are now. */
   refreshKey(): void {
     const { memoryKeyPrefix, sameName, services } = this.query
-    // While only one query has this name, its entries may come from the servers. Once a second has it, those entries
-    // may be the other function's, so the key gets a prefix that leaves them behind.
+    // `memoryKeyPrefix` tells apart queries with the same name, and is empty for the first. While that is the only one,
+    // its entries may come from the servers. Once there is a second, those entries may be the second's results, so the
+    // first gets a prefix too, and no longer finds them.
     const own =
       memoryKeyPrefix === "" && this.cache.servers !== undefined && sameName.count > 1 ? "%#1:" : memoryKeyPrefix
     this.#memoryKey = services.prefixOf(this.context) + own + this.key
     this.#serviceCount = services.known.length
   }
 
-  /** Whether its key still stands for its arguments. An instance among them is the caller's own, which may change. */
+  /** Whether the arguments still give the same key. The caller may have changed a class instance among them. */
   hasSameArguments(): boolean {
     try {
       return this.key.endsWith(this.query.encodeKey(this.args).key)
     } catch {
-      // A call whose arguments were no key from the start has none.
+      // The arguments cannot be encoded. That is no change if they never could be, in which case the key is empty.
       return this.key === ""
     }
   }
@@ -167,7 +171,10 @@ export class Call<A, E, R> {
     return this.outer[0]?.rerun !== undefined
   }
 
-  /** Whether its services are still open. Inside a load they are those of its first caller, who may have left. */
+  /**
+   * Whether the call's Effect services are still open. Inside a load, they are borrowed from that load's first caller,
+   * who may have left. They stay open while some waiting caller, the load's owner, has them too.
+   */
   hasOwner(): boolean {
     return this.outer.every((load) => load.hasOwner())
   }
@@ -188,7 +195,10 @@ export class Call<A, E, R> {
     if (!this.isOfAudit) this.#recorder.loaded(1, millis, hasFailed)
   }
 
-  /** The metrics have one reason for all refusals, which only the layer's `stats` tell apart. */
+  /**
+   * Counts a result that was not stored. A `refusal` says what made the load unfit for caching, such as a write. The
+   * metrics have one `reason` for all refusals, which only the layer's `stats` tell apart.
+   */
   notStored(reason: NotStoredReason, refusal?: Pick<Refusal, "reason">): void {
     if (this.isOfAudit) return
     this.tally.onNotStored(refusal?.reason ?? reason)
@@ -208,6 +218,7 @@ export class Call<A, E, R> {
         ...(this.#notStored && { "ghostdb.cache.not_stored": this.#notStored })
       })
     )
+    // `guard` hides the result from the tracer, and any error message that holds a key or a value.
     return Redaction.spanned((guard) => Effect.withSpan(guard(Effect.ensuring(read, annotate)), spanName, spanOptions))
   }
 

@@ -220,7 +220,8 @@ export class Caller<A, E, R> implements Waiter {
       this.#resume = shortLived(() => {
         stop()
         resume(Effect.void)
-        // Reads in `PgCache.together` share a confirmation until their fiber has waited. This makes that wait count.
+        // The reads inside `PgCache.together` share one confirmation until their fiber has waited, since a write may
+        // have happened meanwhile. This makes the present wait count as such.
         ReadGroups.endTurn()
       })
       const timer = millis === undefined ? undefined : setTimeout(this.#resume, Math.ceil(millis))

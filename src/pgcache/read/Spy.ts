@@ -111,7 +111,7 @@ class RecordingMap extends Map<string, unknown> implements Fibers.Lister {
     if (Option.isNone(found)) this.#absent = name
     const value = Option.getOrUndefined(found)
     if (muted === 0) this.spy.onGet(name, value, this.behind)
-    // That is the type of this reference.
+    // The cast is safe, since `CurrentLoggers` holds a set of loggers.
     return value !== undefined && name === Logger.CurrentLoggers.key ? quiet(value as Loggers) : value
   }
 
@@ -174,7 +174,10 @@ export class Spy implements Waits.Reader {
     waits.reader = this
   }
 
-  /** The same services, whose reads are recorded. */
+  /**
+   * The same services, whose reads are recorded. The high `maxDepth` keeps Effect from copying them into a plain map
+   * after a few services have been added.
+   */
   around<R>(context: Context.Context<R>): Context.Context<R> {
     return Context.makeUnsafe(new RecordingMap(this, context), { maxDepth: 1000 })
   }
@@ -219,6 +222,7 @@ export class Spy implements Waits.Reader {
       const name = Services.nameOfStorage(storage)
       this.#recordForBatches(name)
       if (!this.read.has(name)) record(name)
+      // This lets the query's other loads notice that a shared DataLoader may have run with this caller's store.
       StoreReads.record(query, name, this.read.get(name) ?? "")
     })
   }
@@ -364,6 +368,7 @@ export class Spy implements Waits.Reader {
     fiber.setContext = shortLived((context) => {
       const isSeen = !this.#waits.recording.isOpen || this.sees(context)
       if (!isSeen && this.#isCopying()) this.#pendingCopy = undefined
+      // `instrumented` makes the context record the load's statements, clock reads and waits too.
       setContext.call(fiber, isSeen ? context : Observe.instrumented(this.around(context)))
     })
   }

@@ -177,6 +177,7 @@ const receive = (
     // Once the reply is decided, the request's body is still read but not kept, so that the connection can be reused.
     if (problem !== undefined) return
     body.add(chunk, expected)
+    // A small body, no longer than a request's head, is accepted even when the memory is used up.
     if (memory.bytes <= memory.limit || body.length <= maxHeadLength) return
     memory.refused++
     problem = noRoom

@@ -56,6 +56,7 @@ export interface PoolActivity {
   readonly transactions: InFlight
   /** Whether a caller is queued for a connection. */
   readonly hasQueue: () => boolean
+  /** Notices a transaction that holds a connection while it awaits a load, which in turn waits for a connection. */
   readonly deadlockDetector: Standstill
 }
 

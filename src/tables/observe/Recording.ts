@@ -18,12 +18,13 @@ import type { Source } from "./Source.ts"
 export type Output = (at: number, width?: number) => ReadonlyArray<unknown> | undefined
 
 export interface SentStatement {
+  /** The client or pool through which it was sent. */
   readonly source: Source
   text: string
   parameters: ReadonlyArray<unknown>
   /** The local settings of its transaction. */
   readonly settings: ReadonlyArray<readonly [name: string, value: string]>
-  /** Its source's `version` when it was sent, which tells whether a session change may have affected it. */
+  /** The source's `version` when it was sent, which tells whether a session change, such as `SET role`, affects it. */
   readonly since: number
   output: Output | undefined
   /** The recent and future times in its rows, in milliseconds since 1970. */
