@@ -20,7 +20,8 @@ export const trustTime = 950
 const gap = 25
 
 /**
- * The gap while confirmations report the writes anyway. An idle node holds a poll as long, which `trustTime` allows.
+ * The gap while confirmations report the writes anyway. A node without writes holds a poll for this long too, and
+ * `trustTime` allows for that delay.
  */
 const longGap = 300
 

@@ -84,7 +84,7 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
   // An entry from another database on the same cache is a miss, and the load does not get it as the previous value.
   if (databases !== undefined && Databases.isForeign(backend.context, databases, found.isInvalidated))
     return unusable(found, reasonOfEnded({ ...found, isInvalidated: true }))
-  // The query now declares rows whose tags the entry lacks, so the entry has missed their changes.
+  // An `Outbox.query` may now declare rows whose tags an older entry lacks, so that the entry has missed their changes.
   if (
     found.entry._tag === "Success" &&
     settings.query?.isCovered(found.entry.success.tags, asked.idOf(found.key)) === false
@@ -166,7 +166,7 @@ const isBeingChanged = <A, E, R>(call: Call<A, E, R>, ownWrites: OwnWrites, foun
   )
     return false
   const keys = [key, ...(compared?.entry?.tagKeys ?? []), ...call.tagKeysOf(key, [])]
-  // `ownerOf` turns the key of a version (the small entry by which outer entries depend on a key) into that key. `side`
+  // An entry depends on another key through a small version entry, and `versionedKeyOf` gives that other key. `side`
   // makes a tenant's writes count for a reader without a tenant, and the reverse, where they invalidate its entries.
   const isAffected = (keys: ReadonlyArray<string>) =>
     keys.some((one) => Changes.include(ownWrites.changes, KeyVersion.versionedKeyOf(one), ownWrites.side))
@@ -207,7 +207,8 @@ const afterGossip = <A, E, R>(call: Call<A, E, R>, found: Found, random: number)
 /** Why an entry that has expired or was invalidated is a miss. */
 export const reasonOfEnded = (found: Found): MissReason => {
   const { compared, entry } = found
-  // The placeholder `nothing` is left by a repeated removal, or stands for a key with only other schema versions.
+  // The placeholder `nothing` is a failure that has long expired. A repeated removal leaves it, and it also stands for
+  // a key that has only other schema versions.
   if (Result.isSuccess(entry) && entry.success._tag === "Failure" && entry.success.expiresAt === nothing.expiresAt)
     return isNothing(found.json) ? "absent" : "version"
   const isUnreachable = (key: string) => {

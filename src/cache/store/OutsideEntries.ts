@@ -46,6 +46,7 @@ const removeLoaded = Effect.fnUntraced(function* (
   const results = new Map<string, KeyResult<unknown>>(added)
   const occupied = [...added].flatMap(([key, one]) => (Result.isSuccess(one) && one.success !== "STORED" ? key : []))
   if (occupied.length === 0) return [...results.values()]
+  // The keys to remove, each with what its removal spares: here every written value, however old (`allWritten`).
   const due = new Map<string, Sparing.Spare>()
   // A key with only a written entry is left alone. Even a removal that spares the entry counts as a write, and would
   // keep a running `refresh` of it from storing.
@@ -92,6 +93,7 @@ export type Reloadable = "all" | "flagged" | "plain"
 const removers: Record<Reloadable, Remove> = { all: deleteAll, flagged: removeFlagged, plain: removePlain }
 
 const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean): Backend => {
+  // The back end for the removal outside. `SparedTenants` keeps that removal from ending other tenants' entries too.
   const strict = FailOpen.strict(sparesTenants ? SparedTenants.of(backend) : backend)
   const removeReloadable = removers[reloadable]
   /**
@@ -105,7 +107,7 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
         return outage === undefined ? [] : [[key, outage] as const]
       })
     )
-  /** Removes the entries of keys outside. It gives the outages, and the keys that are `due` for a retry. */
+  /** Removes the entries of keys outside. It gives the outages, and as `due` all keys that need a retry. */
   const removeOutside = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     const before = unreachableAmong(keys)
     const answers = [...Batch.zip(keys, yield* removeReloadable(strict, keys))]
@@ -118,7 +120,11 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
   const retry = BorderRetries.make(backend, (keys) =>
     Effect.map(removeOutside(keys), ({ due }) => withOutages(keys, keys.map(Result.succeed), due))
   )
-  /** Runs a tenant's write beside the removal outside. If the write itself fails, its caller does the retry. */
+  /**
+   * Runs a tenant's write and the removal outside concurrently. It gives the write's results, and the removal's outages
+   * by the tenant's keys. The removal is queued for a retry only if the tenant's write was carried out: a failed write
+   * is retried by its caller, through this middleware again.
+   */
   const onBothSides = Effect.fnUntraced(function* <A extends string>(
     keys: ReadonlyArray<string>,
     options: WriteOptions | undefined,
@@ -135,7 +141,7 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
       isDropped = true
       options?.onDropped?.()
     }
-    // A retry may have the same key of several tenants.
+    // A retry's batch may have the same key for several tenants, and one removal outside serves them all.
     const removal = removeOutside([...new Set(pairs.map(({ outside }) => outside))])
     const [results, { due, outages }] = yield* Effect.zip(write({ ...options, onDropped }), removal, {
       concurrent: true
@@ -174,8 +180,8 @@ const make = (backend: Backend, reloadable: Reloadable, sparesTenants: boolean):
         }
       )
   return withWrites(backend, {
-    // A removal that is sent a second time comes as a strict `add`, and so must reach the key outside too. Any other
-    // `add` replaces nothing, and so removes nothing.
+    // A strict `add` is a repeated removal in the form of `emptyEntry`, and so must reach the key outside too. Any
+    // other `add` replaces nothing, and so removes nothing.
     add: (entries, options) => (options?.strict === true ? storing("add") : backend.add)(entries, options),
     put: storing("put"),
     delete: (keys, options) =>

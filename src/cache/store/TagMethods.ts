@@ -34,14 +34,19 @@ const versionsOf = (iterable: Iterable<string>): KeysOf => {
   return (owner) => Owners.expired(owner, Writes.distinctTags(tags))
 }
 
-/** The methods need no namespace, since a caller outside any namespace reaches all tenants. */
+/**
+ * Makes the methods. They need no namespace, since a caller outside any namespace reaches all tenants. `usual` are the
+ * write operations outside a transaction. `operationsFor` swaps them for a caller inside one, so that an expiry waits
+ * for the transaction's end, or is repeated after its commit.
+ */
 export const make = <Self>(
   withCaller: Enter<Self>,
   usual: Operations,
   options: TransactionRule.Options & Pick<StoreKeyOptions<Expiry>, "namespace">
 ) => {
   const ownerOf = ({ namespace: { owner } }: Caller) => {
-    // The caller may work for any tenant, and an expiry for all would also destroy the values that others have put.
+    // Unless the store is common to all tenants, `everybody` means that the caller's tenant is unknown. An expiry for
+    // all tenants would also destroy the values that the others have put, so it is refused.
     if (owner === Owners.everybody && options.namespace !== "common")
       throw Namespaces.ambiguousWrite("a tag or a store is expired")
     return owner
@@ -66,6 +71,7 @@ export const make = <Self>(
       return <A, E, R>(write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R | Self> =>
         withCaller((service, caller) => {
           const [backend, keys] = [backendOf(service), keysOf(ownerOf(caller))]
+          // `afterWrite` expires the tags, however the write ends. `source` describes the store for a retry of that.
           const { afterWrite, source } = TransactionRule.operationsFor(caller, usual, options)
           return AfterWrite.invalidating(write, { ...source, backend, kind: "tags", keys }, afterWrite)
         })

@@ -8,8 +8,9 @@
  *    node forget them.
  * 3. `Settle` lets the owner serve again.
  *
- * The messages are alike in all dialects. Times are sent as ages in milliseconds, so that no two clocks need agree.
- * `server/handoff/README.md` explains the handoff.
+ * The messages are alike in all dialects (versions of GhostDB's protocol). Times are sent as ages in milliseconds, so
+ * that no two clocks need agree. A **gateway** is a node that holds nothing itself, and answers from another store,
+ * such as Redis. `server/handoff/README.md` explains the handoff.
  */
 import * as Schema from "effect/Schema"
 import { isRecord } from "./JsonCodec.ts"
@@ -35,10 +36,10 @@ export type Message =
   /** Asks a fallback node for its {@link Hints}. With `isBack`, the node also stops serving the owner's keys. */
   | { readonly _tag: "Collect"; readonly owner: string; readonly isBack: boolean }
   /**
-   * Makes an owner drop keys that were written on a fallback node. With `renewsVersions`, the client says that the
-   * small entries which record tags' expiries may expire, since it renews them. `times` has, for each key, a time of
-   * the owner's {@link Status.clock} by which that write had happened. A value that was written on the owner after it
-   * stays.
+   * Makes an owner drop keys that were written on a fallback node. `times` has, for each key, a time of the
+   * owner's {@link Status.clock} by which that write had happened. A value that the owner got later stays. A tag's
+   * version (the small entry that tagged entries must match) is replaced instead of dropped. With `renewsVersions`, the
+   * new version may expire, since the client extends the lifetimes of versions.
    */
   | {
       readonly _tag: "Invalidate"
@@ -75,7 +76,9 @@ export type Message =
   | {
       readonly _tag: "TakeFences"
       readonly keys: ReadonlyArray<string>
+      /** Whether the entries carry their own expiry, so that an old one may be kept until the load is over. */
       readonly isExact: boolean
+      /** Asks for fences that survive other loads of their keys. Only a `put` or `add` without a fence voids them. */
       readonly isWatch?: true
     }
   /** Gives a gateway back the fences that no `put` has used. */
@@ -232,7 +235,10 @@ export const decodeStatus = (document: unknown): Status | undefined =>
 
 /** The reply to `Collect`: which keys a fallback node has written for an owner. */
 export interface Hints extends Pick<Status, "clock" | "incarnation"> {
-  /** If the owner is back, the sequence number (term) that requests must name during its next absence. */
+  /**
+   * A fallback node numbers an owner's absences, so that values of one outage are never served in the next. If the
+   * owner is back, this is the number that requests must name during its next absence.
+   */
   readonly term: number | undefined
   readonly id: number
   /** For how many milliseconds back the node's hints are complete. */

@@ -43,8 +43,9 @@ export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
 export interface LocalValues {
   /** What a store calls in place of the servers, to find and keep such values in this memory. */
   readonly pathOn: (memory: Memory) => LocalPath
-  /** Takes each key that is reported, or that this process has written itself. */
+  /** Takes each key that is reported, or that this process has written itself (`isOwn`). */
   readonly written: (key: string, isOwn?: boolean) => void
+  /** Ends all values, and keeps running loads from storing theirs, as after a flush. */
   readonly allWritten: () => void
 }
 
@@ -61,6 +62,7 @@ class Local {
 /** The bytes of the objects around a value, without its key, its JSON and its tags. */
 const bytesOfLocal = 1200
 
+/** A local value records no tag versions (`seen`), since reports end it, and not a comparison of versions. */
 const noRecords: ReadonlyArray<string> = []
 
 /**
@@ -98,21 +100,26 @@ export const make = (host: Host): LocalValues => {
     }
   }
   const written = (key: string, isOwn = false) => {
-    // Many callers may try to make the marker at once, and the channel reports the one write that succeeds.
+    // A report of the marker may mean a flush. This process's own attempts to create it do not count: many callers may
+    // try at once, and the channel reports the one write that succeeds.
     if (key === ReservedKeys.localMarker && !isOwn) return allWritten()
     if (!ReservedKeys.isTagVersion(key)) return
     for (const { index, watches } of sides) {
       index.written(key)
       watches.written(key, isOwn)
     }
-    // The tags of database tables are written by tenants' loads, and expired outside namespaces.
+    // A tenant's expiry also ends the values outside with that tag. The tags of database tables are exempt: a tenant's
+    // loads write their versions, but they are expired outside namespaces.
     const outsideKey = ReservedKeys.stripNamespace(key)
     if (outsideKey === undefined || TableTagPrefix.isKey(outsideKey)) return
     outside.index.written(outsideKey)
     outside.watches.written(outsideKey, isOwn)
   }
 
-  /** A reported flush fails all confirmations. Callers ask again, or they would not share one load of their value. */
+  /**
+   * Waits for a confirmation, and asks once more if a reported flush has failed it. A flush fails all waiting callers,
+   * who would otherwise not share one load of their value.
+   */
   const confirmOn = (memory: Memory, readTimeout: number) => {
     const before = resets
     return Effect.flatMap(memory.confirm(readTimeout), (isConfirmed) =>
@@ -121,6 +128,7 @@ export const make = (host: Host): LocalValues => {
   }
 
   const pathOn = (memory: Memory): LocalPath => ({
+    // Begins each read. It gives true once all earlier writes are reported, and false if the servers must be used.
     enter: ({ backend, entries }, fiber) => {
       // Memory may answer this fiber at once ("open"), after a confirmation, or not at all ("closed"), as in a load.
       const access = memory.accessOf(fiber)
@@ -142,16 +150,19 @@ export const make = (host: Host): LocalValues => {
       }
       host.missed(1)
       if (local === undefined) return miss
-      // The ended value stays, so that the statistics can tell why it is loaded again.
+      // An ended value is returned as an invalidated entry, so that the statistics can tell why it is loaded again.
       const states = new Map(Array.from(inDoubt ?? [], (tagKey) => [tagKey, TagState.unknown]))
       return { ...local.found, isInvalidated: true, compared: { ...local.found.compared, states } }
     },
 
+    // Watches a running load (`flight`), whose tags so far are `known`. If this process expires one of them, `retire`
+    // stops further callers from joining the load.
     watch: (use, known, flight) =>
       sideOf(use).watches.start(known, host.isLossless() && marker?.isThere !== false, () =>
         SingleFlight.of(context).retire(flight)
       ),
 
+    // Keeps a loaded value whose watch has seen no write of its tags. It gives the reason if the value is not kept.
     keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
       const [memoryKey, tags] = [memoryKeyOf(use, key), sideOf(use).index.add(tagKeys)]
       JsonValue.freeze(json)

@@ -126,6 +126,7 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   // the words before a parenthesis. The plan may add a number to it.
   const isRenamed = ({ Alias = "" }: Node) =>
     [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
+  // From PostgreSQL 17 on, a plan prints each comparison with a subquery's rows, and so shows the columns in it.
   const { printsTests } = catalog.answer
   const [usedBy, readsAll] = [UsedColumns.make(root, reach, printsTests), ReadColumns.areUnknown(catalog, reach)]
   // For each scan of a listed table: its declarations, and the columns that it reads, unless any may matter.

@@ -1,12 +1,15 @@
 /**
  * Wraps a `Pool` or a `Client` of node-postgres in a proxy, the **hook**. It records the statements of loads
- * (computations of cached values), and holds back a commit's result until the outbox has invalidated the cache (see
- * `HookedConnection.ts`).
+ * (computations of cached values), and holds back a commit's result until the **outbox**, which reads the changes that
+ * triggers have recorded, has invalidated the cache. A `HookedConnection` does both for one connection.
  *
  * `Outbox.layer` or `PgCache.layer` ("a layer") gets connections for its own queries from the driver's **lender**. If
  * writers hold all connections while their commits wait for those queries, none is left. So the lender then borrows a
  * waiting writer's connection, whose own statements queue during that **loan**. `usage.isWrapped` is true once the
  * application has asked for the proxy, and so uses the driver too. `onLayer` is called when a layer starts on it.
+ *
+ * A `Writer` is the driver's identity and address, by which a write finds the outboxes that it must wait for.
+ * `Facade.make` gives a proxy with some members replaced.
  */
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
@@ -123,12 +126,14 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
     // `end` must not overtake the statements that are queued during a loan.
     end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
   })
+  // Tells `Transactions` that this client's commits wait for the outbox already, so that it need not wait again.
   WrappedClients.add(proxy, connection)
   // The errors of a shared client are the application's, which may rely on them to end the process.
   void usage.wrapped.then(() => client.off("error", ignore))
   return { proxy, lender, writer, connections: "one", onLayer: () => void (usage.isWrapped || ignoreErrors(client)) }
 }
 
+/** Hooks a pool, and each client that is checked out through its proxy. */
 export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   // Only a client knows which server the connection string and the environment name. A `stream` may lead anywhere.
   let address: string | undefined
@@ -143,6 +148,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   let leasing = 0
   const hasQueue = () => pool.waitingCount - leasing > pool.idleCount
   const isFull = () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0)
+  // Detects that a transaction holds a connection while it waits for a load, which in turn waits for a connection.
   const deadlockDetector = new Standstill(isFull)
   // The hook does not see `pool.query` return its connection, but a pool stays full only by handing that out again.
   pool.prependListener?.("acquire", deadlockDetector.onProgress)
@@ -202,6 +208,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   // The hook precedes the application's listeners, so that it is the `query` which they save and later restore.
   const onConnect = (client: PoolClient) => void (usage.isWrapped && hookOf(client))
   pool.prependListener?.("connect", Object.assign(onConnect, { [hookMarker]: true }))
+  /** The client that was checked out last. The pool's `query` needs any client, for its type parsers. */
   let lastClient: PoolClient | undefined
   pool.prependListener?.("acquire", (client) => {
     if (!usage.isWrapped) return
@@ -258,7 +265,9 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     proxy,
     lender,
     writer,
+    // The hook tells the connections apart, and tracks each one's session.
     connections: "known",
+    // Completes a warning about the writes that can be lost if a layer shares the application's pool.
     atRisk: "a transaction that is sent by pool.query",
     // The layer's polls keep connections open that the pool would have closed, so their errors are its business too.
     onLayer: () => ignoreErrors(pool)
