@@ -79,7 +79,10 @@ export const make = (backend: Backend, tier: Tier): Reads => {
       Effect.withFiber((caller) => confirmations?.confirm(caller, readTimeout) ?? Effect.succeed(true))
   }
 
-  /** Runs a read, after a confirmation if that is needed. If memory must not answer, an option makes it bypass that. */
+  /**
+   * Runs a read, after a confirmation if that is needed. If memory must not answer, the read gets `skipsMemory`, or
+   * `fresh`, which also asks the leader of a raft cluster.
+   */
   const whenMemoryAllowed = <A, E>(
     keys: ReadonlyArray<string>,
     options: ReadManyOptions | undefined,

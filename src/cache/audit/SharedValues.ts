@@ -36,7 +36,10 @@ const awaitingReload = new WeakMap<Asked, Map<string, (fresh: unknown) => void>>
 export const watcherOf = (backend: Backend): OnValue | undefined =>
   backend.sharesValues === true && Audited.auditedOf(backend.context) !== undefined ? watch : undefined
 
-/** Whether a near cache would answer this call with a shared value, once it holds the entry. */
+/**
+ * Whether a near cache would answer this call with a shared value, once it holds the entry. It answers no read inside a
+ * load. A value that went unstored only by chance, in an outage or for a write during its load (`overtaken`), counts.
+ */
 const mayBeShared = <A, E, R>({ backend, caller, readOptions }: Call<A, E, R>, { notStored }: Delivery<A>) =>
   caller.loads.length === 0 &&
   caller.auditing?.load === undefined &&

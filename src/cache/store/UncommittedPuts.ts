@@ -58,6 +58,7 @@ const unflag = Effect.fnUntraced(function* ({ backend, keys, flag }: Uncommitted
   let remaining: Remaining = { keys: exact, hasOutage: false }
   for (let attempt = 0; attempt < attempts && remaining.keys.size > 0 && !remaining.hasOutage; attempt++)
     remaining = yield* unflagOnce(backend, remaining.keys, flag)
+  // Later attempts run in the background, but only if the client's closing will end them.
   if (remaining.keys.size > 0 && ClientContext.willClose(backend.context))
     yield* ClientContext.fork(backend.context, unflagLater(backend, remaining.keys, flag))
 })

@@ -1,6 +1,7 @@
 /**
- * `PgCache`'s option `migrate`: runs the migration for each table whose rows in the catalog have changed since its last
- * migration. A declaration (a `Rule`) is one table as the user has listed it.
+ * `PgCache`'s option `migrate`: runs the migration, which installs the triggers that log a table's changes, for each
+ * table whose rows in the catalog have changed since its last migration. A declaration (a `Rule`) is one table as the
+ * user has listed it.
  *
  * A **pass** reads the catalog, and then migrates the tables that are due. One runs at the layer's start, after each
  * confirmation (the query for changes that precedes a hit) that has found another catalog, and every few seconds while

@@ -1,6 +1,7 @@
 /**
- * Notices the Redis masters that may lack removals, after a restart from a snapshot or a replica's promotion, and
- * begins a new **epoch** for their keys. Each loaded entry records its epoch, and one of an earlier epoch is a miss.
+ * After a **fault**, a restart from a snapshot or a replica's promotion, a Redis master may have entries again that had
+ * been removed. This file notices such masters, and begins a new **epoch**, a rising number, for their keys. Each
+ * loaded entry records its epoch, and one of an earlier epoch is a miss.
  *
  * The **ledger** maps each **scope** (all keys, or a master's slots) to its latest epoch, and each master stores a
  * copy. A **history** is a run of writes on one server, which each restart and promotion ends. A copy's `holder` is
@@ -55,6 +56,7 @@ interface Predecessor extends Visit {
 }
 
 export class LedgerKeeper implements Keeper {
+  /** Holds the client's own ledger, checks entries against it, and calls {@link sync} when that is due. */
   readonly faultEpochs: FaultEpochs
   /**
    * After a fault, the copies are read this often, in milliseconds, to keep Redis from evicting them. A new client
@@ -88,6 +90,7 @@ export class LedgerKeeper implements Keeper {
     return maxAge
   }
 
+  /** Whether a key belongs to a scope, such as `slots 0-5460,6000-6100`. */
   covers(scope: string, key: string): boolean {
     if (!scope.startsWith(slotsPrefix)) return true
     const slot = slotOf(KeyNames.of(this.#prefix, key))
@@ -100,13 +103,14 @@ export class LedgerKeeper implements Keeper {
       })
   }
 
+  /** Reads all masters' copies. `onRead` lets the cache's reads go on, whose replies come after the copies. */
   sync(onRead: () => void): void {
     for (const master of this.#servers.masters) this.#readCopy(master)
     if (this.#inquiries.size === 0) onRead()
     else void Promise.all(this.#inquiries).then(onRead)
   }
 
-  /** Reads the copies of the masters that have a new connection. */
+  /** Reads the copies of the masters that have a new connection, unless the program uses no store (`isUsed`). */
   onNewMasters(): void {
     if (!this.faultEpochs.isUsed) return
     for (const [server, { unhide }] of this.#visits) {
@@ -119,6 +123,7 @@ export class LedgerKeeper implements Keeper {
     }
   }
 
+  /** Remembers a replaced master as the predecessor of those that took its keys. A restarted one succeeds itself. */
   onPossibleLoss(server: Server, successors: ReadonlyArray<Server>): void {
     const visit = this.#visits.get(server)
     if (visit === undefined) return
@@ -132,6 +137,7 @@ export class LedgerKeeper implements Keeper {
     return `${slotsPrefix}${this.#servers.slotsOf(master).map((range) => range.join("-"))}`
   }
 
+  /** Gives a connection's visit. A new visit hides the master's entries if the master may have had a fault. */
   #visit(master: Server, connection: Connection): Visit {
     const before = this.#visits.get(master)
     if (before?.connection === connection) return before
@@ -146,6 +152,7 @@ export class LedgerKeeper implements Keeper {
     return visit
   }
 
+  /** Merges a master's copy into the client's ledger, checks the master if its entries are hidden, and updates it. */
   #readCopy(master: Server): void {
     const { connection } = master
     const key = connection && this.#servers.keyOn(master, `${this.#prefix}${Ledger.key}`)
@@ -192,13 +199,18 @@ export class LedgerKeeper implements Keeper {
       isOtherHistory && (history.parent !== undefined || seenAt - history.uptime < before.seenAt)
     if (history.hasCompleteStart) return mayHaveOverlapped
     const accountedAt = accountedSince(copy, history)
-    // Another client has dealt with the fault, but this one may have gone on writing to the former master.
+    // If the copy accounts for the history, another client has dealt with the fault. But this client may have gone on
+    // writing to the former master after that.
     return accountedAt === undefined
       ? !this.#accountedHistories.has(history.id)
       : mayHaveOverlapped && before.lastWriteAt > accountedAt
   }
 
-  /** Asks a promoted master's predecessor for writes that the master lacks. No answer counts as missing writes. */
+  /**
+   * Asks a promoted master's predecessor how far it had written, since a failover that has lost nothing needs no epoch.
+   * Writes count as missing if the predecessor does not answer or has restarted (another `runId`). So they do, without
+   * asking, if the predecessor's own check had not ended, or if the master has taken its address.
+   */
   #askPredecessor(master: Server, visit: Visit, end: (mayLackRemovals: boolean) => void): void {
     const { history } = visit
     const { address, unhide, history: former } = this.#predecessors.get(master) ?? {}
@@ -215,12 +227,14 @@ export class LedgerKeeper implements Keeper {
       end(formerNow?.runId !== former.runId || !hasAllWritesOf(history, formerNow))
     })
     this.#inquiries.add(inquiry)
+    // This makes reads wait for a new `sync`, and so for the answer.
     this.faultEpochs.expire()
   }
 
   /** Ends a master's check: begins an epoch if it may lack removals, and stops hiding its entries. */
   #conclude(master: Server, visit: Visit, mayLackRemovals: boolean): void {
     const formerId = this.#predecessors.get(master)?.history?.id
+    // `settle` begins an epoch for the given scope, and for any whose fault was reported to `faultEpochs`.
     this.faultEpochs.settle(...(mayLackRemovals ? [this.#scopeOf(master)] : []))
     if (mayLackRemovals) this.#warn(warning, { node: master.name })
     if (visit.history !== undefined) this.#accountedHistories.add(visit.history.id)

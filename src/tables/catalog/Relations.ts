@@ -1,7 +1,10 @@
 /**
  * The query that reads the relations and functions of PostgreSQL's system catalog as one JSON value, and the types of
- * that answer. A **listed** table is one that the user has given to `PgCache.layer` or `Outbox.layer` ("the layer"), so
- * that triggers record its changes.
+ * that answer. The cache works out from a statement's `EXPLAIN` plan which rows a cached result depends on. The catalog
+ * tells it what the plan hides, such as the tables that a function reads, and which equalities in it can be trusted.
+ *
+ * A **listed** table is one that the user has given to `PgCache.layer` or `Outbox.layer` ("the layer"), so that
+ * triggers record its changes.
  */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import {
@@ -43,7 +46,7 @@ export interface Relation {
   readonly name: string
   /** The letter of `pg_class.relkind`. */
   readonly kind: string
-  /** Where this table, and then the tables that it inherits from, stand in the layer's list. It is null if nowhere. */
+  /** The indexes, in the layer's list, of this table and then of those that it inherits from. It is null if none. */
   readonly listed: ReadonlyArray<number> | null
   /** Whether it is an unlisted table that an extension has brought. */
   readonly isOfExtension: boolean
@@ -83,6 +86,7 @@ export interface Routine {
   readonly takesRow: boolean
   /** Whether one of PostgreSQL's own functions has its name. */
   readonly isOverload: boolean
+  /** Its input parameters, if it has overloads. They help to rule out those that a statement cannot call. */
   readonly signature: Overloads.Signature | null
   /** The types of its parameters and its result. */
   readonly types: ReadonlyArray<number>
@@ -100,14 +104,20 @@ export interface Operator {
 }
 
 export interface Answer {
+  /** A hash of the catalog, by which a cheaper query tells whether this answer is outdated. */
   readonly version: string
+  /** Identifies the server and the database. A standby has another identity, and so has a restarted server. */
   readonly server: string
-  /** Changes with what a statement may depend on without naming it. Shared entries hold a hash of it. */
+  /**
+   * Changes with what a statement may depend on without naming it, such as casts and collations. The entries on cache
+   * servers hold a hash of it.
+   */
   readonly unnamed: string
-  /** Changes with the extensions. Only plans depend on that, since results have the tags of an extension's objects. */
+  /** Changes with the extensions. It outdates only plans, since a result is tagged with each object that it uses. */
   readonly extensions: string
   /** The schemas of the layer's `search_path`. The texts of views and policies leave those out. */
   readonly schemas: ReadonlyArray<string>
+  /** Whether the migration has installed the **planning function**, by which the cache runs `EXPLAIN`. */
   readonly hasPlanFunction: boolean
   /** Whether a collation calls different texts equal. */
   readonly hasLooseCollation: boolean
@@ -115,11 +125,14 @@ export interface Answer {
   readonly hasOwnEquality: boolean
   /** Whether plans print each comparison with a subquery's rows, as they do from PostgreSQL 17 on. */
   readonly printsTests: boolean
+  /** The types that change a comparison without a sign in the plan, such as a domain that ignores case. */
   readonly types: Types.Types
+  /** What a write sets off, such as cascading foreign keys and triggers, by which it may change further tables. */
   readonly sideEffects: SideEffects.SideEffects
   readonly relations: ReadonlyArray<Relation>
   readonly routines: ReadonlyArray<Routine>
   readonly operators: ReadonlyArray<Operator> | null
+  /** Where a value of each user's type can come from. A statement without such a value calls no overload for it. */
   readonly origins: ReadonlyArray<Overloads.TypeUsage> | null
 }
 
@@ -169,7 +182,10 @@ const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'sche
 
 const callOf = (routine: string) => `(select quote_ident(proname) || '()' from pg_proc where oid = ${routine})`
 
-/** Only an immutable function that is built in, an extension's or in C is trusted. A user's may be labelled falsely. */
+/**
+ * The condition that the function `p` may depend on more than its arguments. The label `immutable` is trusted only for
+ * a function that is built in, an extension's or in C, since a user's may be labelled falsely.
+ */
 const needsCheck = `(provolatile <> 'i' or ${isUserDefined("p.oid")} and (prokind = 'a' or lanname not in ('c', 'internal'))
     and not exists (select from pg_depend where classid = 'pg_proc'::regclass and objid = p.oid and deptype = 'e'))`
 
@@ -194,8 +210,9 @@ const routines = `select json_agg(routine) from (
   ) as routines`
 
 /**
- * Two operands without types are compared as texts, and two rows as rows. So a comparison within a user's type needs a
- * value of that type. Any other operator may give its operands their types.
+ * The {@link Operator}s. A comparison of two values of a user's type has that type as `from`: it cannot run in a
+ * statement without such a value, since PostgreSQL compares two untyped operands as texts, and two rows as rows. Any
+ * other operator may itself give untyped operands their types, so its `from` is 0.
  */
 const operators = `select json_agg(json_build_object('spelling', spelling, 'routine', proname, 'from', source::bigint, 'to', target::bigint)) from (
     select oprname::text, oprcode::oid, case when oprleft = oprright and oprname in ('=', '<>', '<', '<=', '>', '>=')
@@ -205,7 +222,7 @@ const operators = `select json_agg(json_build_object('spelling', spelling, 'rout
   ) as operators (spelling, routine, source, target) join pg_proc as p on p.oid = routine join pg_language as l on l.oid = prolang
   where ${needsCheck}`
 
-/** A hash of the fields of the rows that serve as types. */
+/** A hash of the fields of composite types, and of the tables whose row types are used as types elsewhere. */
 const fields = hashOf(
   `pg_attribute where attrelid = any (array(select typrelid from pg_type as t where ${isUserDefined()} and typtype = 'c' and exists (
     select from pg_depend where refclassid = t.tableoid and refobjid in (t.oid, typarray) and deptype = 'n'

@@ -299,7 +299,8 @@ export const make = ({
       }
       const found = catalog && memoized(writes, text, () => ({ tables: tablesWrittenBy(catalog, text) }))
       if (found !== undefined && now - checkedAt <= 2 * checkInterval) return found.tables
-      // The catalog is too old to tell which tables a write reaches, as by triggers. A plain read still writes none.
+      // The catalog is too old to tell which tables a write reaches, as by triggers, so it may be any (undefined). A
+      // plain read still writes none, unless its transaction has sent something that looks like a write (`hasWritten`).
       return !hasWritten && (found ? found.tables : Targets.of(text))?.length === 0 ? [] : undefined
     })
   })
