@@ -26,7 +26,10 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 /** A read without a `readTimeout` waits this many milliseconds for a silent channel, as a store does by default. */
 const defaultTimeout = 500
 
-/** A probe that is refused is sent again after this many milliseconds. */
+/**
+ * The channel is **silent** once a confirmation has taken longer than a read's timeout. Reads then go to the servers,
+ * and a **probe** asks for confirmations in the background. A refused probe is sent again after so many milliseconds.
+ */
 const probePause = 100
 
 /** Ends a warning that memory does not answer. */
@@ -92,10 +95,13 @@ export const make = Effect.fnUntraced(function* (
     for (const { resume, since } of all) {
       if (since >= sequenceNumber) continue
       resume()
-      // If the next reader wakes this one, that must count as a wait, which gives its read group a new number.
+      // A read group notices a wait by the microtask that has passed, but these readers all resume without one. The
+      // reader just resumed may go on to wait for the next reader, and must then get a new sequence number all the
+      // same.
       ReadGroups.endTurn()
     }
   }
+  /** Ends those waits without a confirmation, since their round is refused or lost. The next read asks anew. */
   const giveUp = (sequenceNumber: number) => {
     asked = confirmed
     release(sequenceNumber)
@@ -112,6 +118,7 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Clock.Clock
   const rounds = new Rounds({
     send,
+    // Whether a read still waits for a round that has been sent.
     isAwaited: () => waiting.some(({ isReading, since }) => isReading && since < asked),
     now: () => Fibers.now(clock),
     usesEventLoop: context.isInProcess !== true
@@ -120,6 +127,10 @@ export const make = Effect.fnUntraced(function* (
   const ask = (since: number, readTimeout: number | undefined) => {
     if (since >= asked) rounds.request(timeoutOf(readTimeout))
   }
+  /**
+   * Waits until a round after the sequence number `since` is confirmed or given up. A read passes a circuit `breaker`,
+   * which also ends the wait at the read's timeout, and then marks the channel as silent. A probe passes none.
+   */
   const wait = (since: number, readTimeout?: number, breaker?: CircuitBreaker.Breaker<Confirm>) =>
     Effect.callback<void>((resume) => {
       if (since < confirmed) return resume(Effect.void)
@@ -145,8 +156,8 @@ export const make = Effect.fnUntraced(function* (
     yield* wait(since)
     while (confirmed < since) yield* Effect.andThen(Effect.sleep(probePause), wait(since))
   })
-  // Once a confirmation has taken longer than a read's timeout, reads do not wait for the channel. Other confirmations
-  // do not count as progress, since each of them may be late too.
+  // There is a circuit breaker for each timeout, and the function `confirm` stands for the channel in it. Confirmations
+  // for other reads do not count as `progress` that would extend a wait, since each of them may be late too.
   const breakerOf = yield* CircuitBreaker.breakers(
     { progress: (_: Confirm) => undefined, probe: () => probe },
     (breaker) => breaker
@@ -172,6 +183,7 @@ export const make = Effect.fnUntraced(function* (
    * is among the slowest already, so it waits for no other caller.
    */
   const hurryWriter = (caller: AnyFiber, since: number, readTimeout: number | undefined) => {
+    // `takeUrgency` says whether the caller's read group has written since it was last asked.
     if (since >= asked && ReadGroups.takeUrgency(caller) && !breakerFor(readTimeout).isSilent(confirm)) rounds.hurry()
   }
 
@@ -201,6 +213,7 @@ export const make = Effect.fnUntraced(function* (
       isListening = true
       // The channel has dropped all keys. Confirmations on their way may be lost, and memory is empty anyway.
       if (_tag === "All") giveUp(Infinity)
+      // A message with `confirms` answers the round of that sequence number.
       if (confirms === undefined || confirms <= confirmed) return
       count++
       confirmed = confirms

@@ -42,7 +42,7 @@ export interface NearEntries {
   readonly blockAll: (lifetime: number) => void
   /** Records the TTL of an entry that was just written, so that later reads do not hold it beyond its expiry. */
   readonly willLive: (key: string, lifetime: number) => void
-  /** Makes `find` give nothing from this time of the monotonic clock on. */
+  /** Makes `find` give nothing from this monotonic time on, unless news of others' writes moves the time ahead. */
   readonly answerUntil: (time: number) => void
   /** Frees the expired entries. Those of the last second may stay. */
   readonly sweep: () => void
@@ -117,8 +117,12 @@ export const make = (
   now: () => number
 ): NearEntries => {
   const expiries = new ExpiryIndex()
-  /** How often a watched record has left memory or was due to. While that stays the same, a watch has nothing to do. */
+  /**
+   * How often a watched record has left memory, or has lost its second chance. While that stays the same, a watch's
+   * records are all still held and marked as used, so the watch need not visit them.
+   */
   let changes = 0
+  /** Asked before an eviction. A record that is marked as used stays for now, and loses the mark. */
   const takeSecondChance = (record: Held): boolean => {
     if (!record.isUsed) return false
     record.isUsed = false
@@ -173,7 +177,8 @@ export const make = (
   }
   // If a blocked key is evicted from this list, all keys are blocked for as long.
   const blocked = new Lru<string, number>(10_000, Infinity, undefined, (_, time) => blockAllUntil(time))
-  // These keys do not count towards `maxBytes`, so they get only a share of it beside that.
+  // When the entries that `willLive` has named expire. This list is not counted in `maxBytes`, so its length is
+  // limited.
   const ownWriteExpiries = new Lru<string, number>(Math.max(Math.min(capacity, maxBytes / 1000), 10_000))
   let answersUntil = Infinity
   return {

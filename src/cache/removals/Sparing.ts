@@ -77,7 +77,10 @@ export const covers = (one: Spare | undefined, other: Spare | undefined): boolea
 /** How often a key is read while others write it. Then it is removed, unless all written values are spared. */
 const attempts = 3
 
-/** A node may take a removal for an unreachable one, and pass it on later. With these options, that spares a put. */
+/**
+ * Write options for a removal that ends only loaded values. A node may accept a removal on behalf of an unreachable
+ * node, and pass it on later. `purpose` makes it spare a put then too. `strict` fails in an outage, never open.
+ */
 const onlyLoadsOptions = { strict: true, purpose: "sparing" } as const
 
 type Results = Map<string, KeyResult<unknown>>
@@ -90,9 +93,11 @@ const removeOnce = Effect.fnUntraced(function* (
   spares: ReadonlyMap<string, Spare>,
   results: Results
 ) {
+  // The read bypasses near caches (`fresh`), and leaves nothing in them (`holdFor`).
   const reads = yield* backend.getMany(keys, { fresh: true, strict: true, holdFor: 0, withTimeLeft: true })
   const now = yield* Clock.currentTimeMillis
-  const due: Array<Entry> = []
+  /** The writes to make. `results` gets the answers for the keys that need none. */
+  const writes: Array<Entry> = []
   /** The keys that have a spared value beside loaded versions. They are written again, and never deleted. */
   const mixed = new Set<string>()
   const notFound = new Set<string>()
@@ -105,14 +110,15 @@ const removeOnce = Effect.fnUntraced(function* (
     if (hit !== undefined && spared !== undefined && !JsonValue.isSame(spared, hit.value)) {
       const end = spare.envelopes?.expiryOf(spared) ?? Infinity
       mixed.add(key)
-      due.push({ key, value: spared, ttl: ttlForServer(Math.max(end - now, hit.timeLeft ?? 0)) })
+      writes.push({ key, value: spared, ttl: ttlForServer(Math.max(end - now, hit.timeLeft ?? 0)) })
     } else if (Result.isFailure(read) || spared !== undefined) results.set(key, read)
     // Without a fence, a wrapper would get a real `delete`, which could end a value that was put since the read.
     else if (hit === undefined && spare.since === allWritten && !fill.isFenced(key) && backend.wrapper !== undefined)
       results.set(key, read)
-    else due.push({ key, value: spare.envelopes?.nothing, ttl: 0 })
+    else writes.push({ key, value: spare.envelopes?.nothing, ttl: 0 })
   }
-  const conditional = due.filter(({ key }) => fill.isFenced(key) || mixed.has(key))
+  const conditional = writes.filter(({ key }) => fill.isFenced(key) || mixed.has(key))
+  // A mixed key may be written without a fence, so this process's later writes must wait for the answer.
   const holdsWrites = mixed.size > 0
   // A retry (`since` above 0) must also end the values that were put before its first attempt, not only loaded ones.
   const isRetry = conditional.some(({ key }) => (spares.get(key)?.since ?? Infinity) > 0)
@@ -120,7 +126,7 @@ const removeOnce = Effect.fnUntraced(function* (
   const stored = conditional.length === 0 ? [] : yield* fill.store(conditional, options, { holdsWrites })
   // An empty key may have a running load. Without a fence, an `add` with a TTL of 0 ends that, and fails if the key was
   // written meanwhile. A wrapper may count or forward removals, so it gets a real `delete` instead.
-  const empty = due.filter(({ key }) => notFound.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
+  const empty = writes.filter(({ key }) => notFound.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
   const added = empty.length === 0 ? [] : yield* backend.add(empty, { strict: true })
   const answers = new Map([
     ...stored,
@@ -133,7 +139,7 @@ const removeOnce = Effect.fnUntraced(function* (
   // A key is done if its write went through, or if it is mixed and was not refused. It is read again if it was written
   // meanwhile: the fence was refused, the `add` found a value, or this process wrote it, so that the fill left it out.
   // Any other key gets a plain `delete`.
-  for (const { key } of due) {
+  for (const { key } of writes) {
     const answer = answers.get(key)
     const written = answer && Result.getOrUndefined(answer)
     if (answer !== undefined && (written === "STORED" || (mixed.has(key) && written !== "REFUSED")))
@@ -150,6 +156,7 @@ const removeOnce = Effect.fnUntraced(function* (
   return toReread
 })
 
+/** Deletes keys whatever they hold, and fills `results`. */
 const deletePlainly = (backend: Backend, keys: ReadonlyArray<string>, results: Results): Effect.Effect<void> =>
   keys.length === 0
     ? Effect.void
@@ -163,7 +170,7 @@ export const watch = Effect.fnUntraced(function* (backend: Backend, keys: Readon
   const fenced = [...Batch.zip(keys, yield* backend.fences(located, false, { isWatch: true }))].flatMap(
     ([key, fence]) => (fence === undefined || isBroken(fence) ? [] : { key, fence })
   )
-  // On Redis, which takes leases, loaded values are flagged, so a watch needs no empty key.
+  // On Redis, the back end that `takesLeases`, loaded values are flagged, so a watch needs no empty key.
   if (backend.takesLeases?.() === true) return fenced
   const remaining = fenced.map(({ key }) => key)
   const reads = yield* backend.getMany(remaining, { fresh: true, strict: true, holdFor: 0 })
@@ -196,15 +203,19 @@ export const remove = Effect.fnUntraced(function* (
   const hasEnvelope = (key: string) => spares.get(key)?.envelopes !== undefined
   const endsOnlyLoads = (key: string) => spares.get(key)?.since === allWritten
   const isOwnPut = (key: string) => spares.has(key) && LaterPuts.has(backend, key)
+  // A key of plain JSON is deleted, unless this client has put it since the original removal, or only a loaded value
+  // may be ended. In that second case it is removed under its watch, if it has one.
   const plain = keys.filter((key) => !hasEnvelope(key) && !endsOnlyLoads(key) && !isOwnPut(key))
   yield* deletePlainly(backend, plain, results)
   const watched = keys.map((key) => ({ key, fence: spares.get(key)?.fence })).filter(({ fence }) => fence !== undefined)
   if (watched.length > 0) for (const [key, result] of yield* removeUnwritten(backend, watched)) results.set(key, result)
+  // A key with envelopes is read first, to see what to spare, and read again if somebody writes it meanwhile.
   let remaining: ReadonlyArray<string> = keys.filter(hasEnvelope)
   for (let attempt = 0; attempt < attempts && remaining.length > 0; attempt++) {
     const [asked, targets] = [remaining, remaining.map((key) => ({ key }))]
     const once = (fill: Fill.Fill) => removeOnce(backend, fill, asked, spares, results)
-    // A user's wrapper gets no fences, and thus a real `delete`, unless the removal must be conditional.
+    // `Fill.run` takes fences, and `isExact` lets the server keep the entry meanwhile. `Fill.resume` takes none, so a
+    // user's wrapper gets a real `delete`, unless the removal may end only loaded values, and so must be conditional.
     remaining = yield* announce(backend.context, asked, undefined, () =>
       backend.wrapper === undefined || asked.some(endsOnlyLoads)
         ? Fill.run(backend, targets, { kind: "replace", isExact: true }, once)
@@ -216,5 +227,6 @@ export const remove = Effect.fnUntraced(function* (
     remaining.filter((key) => !endsOnlyLoads(key)),
     results
   )
+  // A key that was left alone counts as done.
   return keys.map((key) => results.get(key) ?? Result.succeed(undefined))
 })

@@ -18,7 +18,7 @@ import * as FeatureTests from "./FeatureTests.ts"
 /** The oldest version of Effect that this package supports. */
 export const oldest = "4.2.3"
 
-// Requests
+// Requests. A resolver's batch runs in a fiber of its own, and these functions help to tell which callers it serves.
 
 /** The supervisor that hears of a fiber's waits. Effect chooses it when the fiber starts. */
 export const supervisorOf = (fiber: object): Supervisor.Supervisor | undefined => Reflect.get(fiber, "supervisor")

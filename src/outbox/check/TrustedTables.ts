@@ -133,8 +133,9 @@ export const make = Effect.fnUntraced(function* ({
   const checkDatabaseId = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
   const { system, timeline } = serverInfo
   if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(noSystemIdWarning)
-  // The database remembers for good that a trigger once failed to record a row, which puts the open transactions in
-  // doubt. This function takes that doubt out of a check's result if the failure was dealt with before this start.
+  // If a trigger fails to record a row, any open transaction may commit that change, so entries are invalidated
+  // whenever one of them ends. The database remembers the failure for good. This function keeps that from starting
+  // again, by taking it out of a check's result, if all those transactions had ended before this layer started.
   const withoutSettledLoss = yield* SettledLoss.make(backend, rules, installation, trustsRestarts)
   let [latest, tables] = [withoutSettledLoss(installation), cacheableTablesOf(rules, installation)]
   // Each table's tags and fingerprints: texts that change whenever a change of the table may have left no record.

@@ -78,8 +78,8 @@ export interface RuleOptions<C extends Columns, K> {
   readonly tags?: ((row: Row<C>) => ReadonlyArray<string>) | undefined
   /**
    * The namespace in which the row's keys and tags are invalidated, or null for none. Without a namespace, the tags
-   * invalidate the entries of all namespaces, and the keys end tenants' entries only as a job's removal does: those
-   * that were loaded into a store without the option `namespace`.
+   * invalidate the entries of all namespaces, and the keys act like a `delete` outside any namespace: of the tenants'
+   * entries, they end only those that were loaded into a store without the option `namespace`.
    *
    * @since 0.4.0
    */
@@ -127,18 +127,21 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     Result.getOrThrowWith(Schema.decodeUnknownResult(Row)(json), (error) =>
       Redaction.withoutValue(error, Row.ast)
     ) as Row<C>
+  // The private side of the store or cached function. Its `views` encode keys for each tenant's namespace.
   const internals = Internals.of<unknown, unknown, unknown>(Object(store))
   if (keys !== undefined && internals === undefined) {
     throw illegal(`keys need a store of GhostDB.store or GhostDB.forSchema, or a cached function, not ${shown(store)}`)
   }
   if (namespace !== undefined && typeof namespace !== "function")
     throw illegal(`namespace is a function of a row, not ${shown(namespace)}`)
-  // The store's namespaces, if the rule removes keys without saying in which namespace.
+  // Set only if the rule removes keys without saying in which namespace. That is refused if the store's option
+  // `namespace` (here `rule`) is "required", and `lacksNamespace` reports it if tenants turn out to use the store.
   const namespaces = keys !== undefined && namespace === undefined ? internals?.views : undefined
   if (namespaces?.rule === "required")
     throw illegal("its store demands a namespace, so it needs namespace: (row) => ...")
-  // A rule gives the arguments of every cached function as a list.
+  // A rule always gives a cached function's arguments as a list, but some functions are keyed by their only argument.
   const idOf = (key: unknown) => (internals?.isKeyedByArgument === true && Array.isArray(key) ? key[0] : key)
+  /** The servers' keys for the entries and tags that a changed row invalidates, in its tenant's namespace if any. */
   const entriesOf = (json: string): Entries => {
     const row = decode(JSON.parse(json))
     const tenant = namespace === undefined ? null : namespace(row)
@@ -160,6 +163,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     store: keys && internals?.entries.name.text,
     entriesOf: (json) => Result.try({ try: () => entriesOf(json), catch: String }),
     lacksNamespace: (context) => namespaces?.expectsNamespace(context) === true,
+    // Gives a back end on which removing a tenant's key can also end that key's entry outside the namespace.
     crossing: internals && namespace && ((backend) => Border.backendForOutbox(internals, backend)),
     warnings: unknownOptions(options, (option) => Object.hasOwn(optionNames, option), `tags in the rule ${shown(name)}`)
   }

@@ -24,8 +24,8 @@ import * as Names from "../declare/Names.ts"
 const maxListBytes = 32_768
 
 /**
- * A transaction lists its records in a setting, which `OwnRecords.ts` reads. The list's first character tells its
- * state:
+ * A transaction lists its records in a setting. If the application runs it through this package (it is "tracked"),
+ * `OwnRecords.ts` reads that list before the commit, to learn what to invalidate. Its first character tells its state:
  *
  * | list                  | meaning                                                                                   |
  * | --------------------- | ----------------------------------------------------------------------------------------- |
@@ -67,7 +67,9 @@ const openPacks = (rule: Rule) => {
             end || ${literal(` as r) as texts (${names})) as once) as packed group by pack`)};`
 }
 
-/** The same for a table of `Outbox.table`. The cursor's one row sums all changed rows up in a single record. */
+/**
+ * Opens `packs` for a table of `Outbox.table`, which has `kinds`. Its one row sums all changed rows up in one record.
+ */
 const openSummary = (rule: Rule) => `
             open packs no scroll for execute ${summary(rule)};`
 
@@ -111,19 +113,27 @@ export const releaseMarker = "packs refcursor"
  *
  * PostgreSQL prepares each expression anew in each transaction, so the most common write has a path with few
  * expressions.
+ *
+ * The SQL runs in the migration's block, whose variable `root` is the rule's table. With `notifies`, each record also
+ * sends a `NOTIFY`. The SQL variable `list` is the transaction's list of records, as {@link tooMany} describes it.
  */
 export const create = (schema: string, rule: Rule, notifies: boolean): string => {
   const [triggerFunction, records] = [Names.triggerFunction(schema, rule.name), Names.records(schema)]
   const queue = Names.queue(rule.name)
   const setting = literal(Names.recordsSetting(schema))
   const hasOverflowed = `list ^@ '${tooMany}'`
+  // The list begins with `,` or `*`, so it is not empty, and the latest record did not fail.
   const hasWrittenRecord = "ascii(list) > ascii(' ')"
+  // The row comes from logical replication, whose worker may reset the list after each row.
   const isReplicated = "tg_level = 'ROW' and current_setting('session_replication_role') = 'replica'"
   const into = `insert into ${records} (id, rule, data, size) overriding system value`
+  // Each record makes the list longer, so the list's length serves as a counter, until a number replaces the list.
   const nextId = `${firstId} - case when ${hasOverflowed} then substr(list, 2)::int else octet_length(list) end`
   const insert = `${into} values (note_id, ${literal(queue)}, note, coalesce(added, 1));`
+  // The text that the current record adds to the list.
   const listed = (id: string) => `${literal(`,[${JSON.stringify(queue)},"`)} || ${id} || '",' || note::text || ']'`
-  const hasRecord = `select case when exists (select from ${records} where id = $1 and xid = txid_current()) then '${tooMany}1' else '' end`
+  // Restores a list that replication has reset: it gives `*1` if the table has the transaction's first record.
+  const recoverList = `select case when exists (select from ${records} where id = $1 and xid = txid_current()) then '${tooMany}1' else '' end`
   const notify = notifies ? ` perform pg_notify(${literal(Names.channel)}, 'changed');` : ""
   const code = `  declare
     list text := coalesce(current_setting(${setting}, true), '');
@@ -175,7 +185,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
               perform set_config('lock_timeout', '${stallTimeout}', true);
               -- A subscriber may undo the list after each row, so there the table tells of an earlier note.
               if ${isReplicated} and current_setting('transaction_isolation') <> 'serializable' then
-                execute ${literal(hasRecord)} into list using ${firstId};
+                execute ${literal(recoverList)} into list using ${firstId};
               end if;
             else
               -- A transaction that has waited for the table in vain must not wait again for each row.

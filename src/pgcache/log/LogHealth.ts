@@ -18,6 +18,7 @@ import type { Catalog } from "./InspectedCatalog.ts"
 import { labelOf } from "./Meter.ts"
 import { isLate } from "./Patience.ts"
 
+/** Whether PostgreSQL has missed a schema, a function or a table. */
 const lacksLog = (error: unknown): boolean => hasCode(error, /^(?:3F000|42883|42P01)$/)
 
 /** The mistake in the set-up that has caused an error, with its remedy. It is undefined for an outage. */
@@ -63,6 +64,10 @@ export class Health {
     this.migrates = migrates
   }
 
+  /**
+   * Reports what a confirmation has found in the database's catalog: the tables whose triggers do not work (`broken`),
+   * and the columns whose types are not of the kinds that the user has declared (`inexact`).
+   */
   confirmed(catalog: Catalog): Effect.Effect<void> {
     if (this.#lastReported === catalog) return Effect.void
     const [{ broken, inexact }, before] = [catalog, this.setupError]
@@ -102,12 +107,13 @@ export class Health {
     return warn(this.context, `GhostDB PgCache: all reads run their loads, because ${problem}`, reasonOf(error))
   }
 
+  /** A marker is a cheap sign that no DDL has run, which saves a confirmation from reading the catalog. */
   warnOfMissingMarkers(): Effect.Effect<void> {
     const message = `GhostDB PgCache: each confirmation reads the catalog, which is slow, because the function ${this.names.watch} is missing, or the layer's role may not execute it: run the SQL of PgCache.migration`
     return warnOnce(this.context, message)
   }
 
-  /** Reports a failed pruning, unless it is an outage. Without prunings, the triggers eventually stop logging. */
+  /** Reports a failure to delete old records, unless it is an outage. If that lasts, the triggers stop logging rows. */
   notPruned(error: unknown): Effect.Effect<void> {
     const setupError = isLate(error)
       ? `that takes longer than the layer's timeout: truncate the table ${this.names.log} if it is huge, or raise the timeout`

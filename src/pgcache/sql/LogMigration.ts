@@ -5,6 +5,10 @@
  * work to do. The declarations are rows of a list, so that the SQL for them is not repeated. One that `isNamed` has
  * only a table's name, and the migration finds its columns. A declaration that is up to date gets no step, so a second
  * run only reads the catalog: it locks no table, and makes no process drop its entries.
+ *
+ * The statement first collects the steps as texts in the SQL arrays `locks` and `works`. `LockRetries` then runs them,
+ * and tries a step again while its tables are busy. Several releases of this package may share a database, so a
+ * function whose source names a later format (`Format.isLater`) is never replaced.
  */
 import { array, dollarQuoted, identifier, literal, qualified } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
@@ -24,6 +28,7 @@ import * as SharedFunctions from "./SharedFunctions.ts"
 import * as Survey from "./Survey.ts"
 import * as TriggerFunction from "./TriggerFunction.ts"
 
+/** The whole statement. It need not be atomic, so each step may commit, and release its locks, before the next. */
 const statement = ({ schema }: Names, steps: string) =>
   LockRetries.statement({ product: "PgCache", schema: literal(schema), isAtomic: "false", steps })
 
@@ -87,13 +92,18 @@ const rowOf = (names: Names, rule: Rule): Record<keyof typeof columns, string> =
   signature: `\n      ${literal(signatureOf(names, rule.name))}`,
   settings: literal(IgnoredColumns.settings(rule)),
   moves: literal(PartitionMoves.idOf(signatureOf(names, rule.name))),
-  // No statement has a semicolon in the place of its table.
+  // The conditions match `word` against the statement's text, to skip a plain `UPDATE` of the table. If the name is
+  // unfit for a regular expression, a semicolon stands in, which never matches there.
   word: literal(PartitionMoves.wordOf(rule) ?? ";"),
+  // Both need the table's columns, which for a bare name only the database knows.
   summary: rule.isNamed ? "null::text" : dollarQuoted(ChangedRows.summary(rule)),
   reading: rule.isNamed ? "null" : dollarQuoted(TriggerFunction.reading(rule))
 })
 
-/** Describes a declaration's triggers to `Triggers`. `field` gives the SQL for a column of the declaration's row. */
+/**
+ * Tells `Triggers`, which writes the SQL for triggers, a declaration's trigger names, function and conditions. All are
+ * SQL expressions over the declaration's row, and `field` gives the SQL for a column of that row.
+ */
 const subjectOf = (names: Names, field: (column: keyof typeof columns) => string): Triggers.Subject => ({
   name: (event) => `${literal(names.triggerPrefix(event))} || ${field("name")}`,
   triggerFunction: field("signature"),
@@ -101,7 +111,7 @@ const subjectOf = (names: Names, field: (column: keyof typeof columns) => string
     `format(${literal(clauseOf(PartitionMoves.conditionsOf("%1$s", "%2$s")))}, ${field("moves")}, ${field("word")})`
 })
 
-/** The declaration `wanted`, for the checks that fail the migration before anything is committed. */
+/** For the checks that fail the migration before anything is committed. `wanted` is the loop variable of `stepsOf`. */
 const wanted: Mistakes.Subject = { who: "GhostDB PgCache: a declaration", table: "wanted.table_name" }
 
 /** A query for the owner of a trigger function, if that may not use the log. */
@@ -123,7 +133,10 @@ const checkRights = (names: Names) => `
       'Grant it usage on the log''s schema, select and insert on the log, and select and update on its two sequences', step.owner);
   end loop;`
 
-/** Ends a step if a trigger is disabled. The step has its locks by then, so it also sees what it has waited for. */
+/**
+ * Ends a step if one of its triggers is disabled. The step has its locks by then, so it also notices a trigger that was
+ * disabled while it waited for them.
+ */
 const endIfDisabled = `
   if ${Survey.hasDisabledTrigger("to_regprocedure(declared.signature)")} then return; end if;`
 
@@ -195,12 +208,16 @@ const planned = (code: string) => {
 `
 }
 
-/** Checks each declaration, and adds a step unless it is up to date. Each step first selects the declaration's row. */
+/**
+ * Checks each declaration, and adds a step unless it is up to date. A step runs later, outside this loop, so both its
+ * texts begin with `itself`: a query that has the declaration's row as a JSON literal, and gives it as `declared`.
+ */
 const stepsOf = (names: Names, rules: ReadonlyArray<Rule>, guard: string) => {
   const record = Object.entries({ ...columns, source: "text" }).map((column) => column.join(" "))
   const hasColumns = rules.some(({ isNamed }) => !isNamed)
   const inLocks = (column: string) => `(select ${column} from declared)`
-  // A writer that holds the table's lock may go on with the old function, and so record too few columns.
+  // A table that has only a name is also locked if its function will read other columns. Otherwise a running writer
+  // could go on with the old function, and so record too few columns.
   const ifReplaced = `
     union all select root, false from pg_proc
     where oid = to_regprocedure(${inLocks("signature")}) and strpos(prosrc, ${inLocks("reading")}) = 0
@@ -233,17 +250,21 @@ const stepsOf = (names: Names, rules: ReadonlyArray<Rule>, guard: string) => {
 
 /**
  * Creates what is missing of the log, and then of each declaration's triggers. At last it drops leftover triggers:
- * those that a table has kept after it was renamed, swapped out or detached.
+ * those that a table has kept after it was renamed, swapped out or detached. A layer that migrates by itself passes
+ * `sparesDisabled`, so that it does not enable a trigger that somebody has disabled.
  */
 export const up = (names: Names, rules: ReadonlyArray<Rule>, { sparesDisabled = false } = {}): string => {
   const guard = sparesDisabled ? endIfDisabled : ""
+  // The log's tables and sequences, and its functions: `confirm` reads new records, `prune` deletes old ones, and
+  // `watch` detects DDL. The shared functions write records for all triggers, and `PlanFunction` gives queries' plans.
   const log =
     LogSql.create(names) +
     ensureOfLog(LogSql.confirm(names)) +
     ensureOfLog(LogSql.prune(names)) +
     [LogSql.watch(names), ...SharedFunctions.all(names)].map((routine) => ensureOfLog(routine, true)).join("") +
     PlanFunction.install(names.plan)
-  // A detached partition may be dumped for hours, which must not fail an application's start.
+  // A table with leftover triggers that stays locked for 3 seconds is left for the next run. It may be a detached
+  // partition that is dumped for hours, which must not fail an application's start.
   const leftovers = Leftovers.steps(names, rules, "3 seconds")
   const ofTables = rules.length > 0 ? planned(stepsOf(names, rules, guard) + leftovers) : ""
   return statement(names, LockRetries.stepsOf([withoutLocks(log)]) + ofTables)
