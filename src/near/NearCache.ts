@@ -163,7 +163,8 @@ const makeTier = (
 ) => {
   const now = () => Fibers.now(clock)
   const entries = NearEntries.make(settings, now)
-  // Where a timer belongs to one request, as on Workers, expired entries are freed only when another one is held.
+  // The timer frees expired entries. With `isolatesCallers`, as on Cloudflare Workers, a timer would end with one
+  // request, so they are freed only when another entry is held.
   const timer = context.isolatesCallers ? undefined : new SweepTimer(entries)
   const holdEntry: typeof entries.hold = (key, read, lifetime) => {
     entries.hold(key, read, lifetime)
@@ -174,16 +175,22 @@ const makeTier = (
   let misses = 0
   /** False while the channel may miss the writes of other processes. */
   let isNotified = true
-  /** Like `isNotified`, but also false while the channel leaves a server out. Values with `local: true` need this. */
+  /** Like `isNotified`, but also false while the channel skips some server. Local values need all servers' reports. */
   let isLossless = true
 
   // A consistent near cache can hold a miss only if its channel reports the creation of a key.
   const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true
 
+  /** The reads in flight. `write` and `writeAll` detach them: no later read joins them, and their replies go unheld. */
   const requests = new NearRequests(context)
+  /**
+   * Keeps in memory what a read, sent at `sentAt`, has found. A hit is held until the earliest of its expiry on the
+   * server, the expiry inside the value (`expiryOf`), and the end of its store's TTL (`holdFor`).
+   */
   const hold: Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt, wasHeld) => {
     if (!isNotified) return
     if (read._tag === "Miss") {
+      // Some misses say nothing about the key: no server has answered, or the read did not wait for it (`isUnread`).
       if (read.isOutage === true || read.isUnread === true || !holdsMisses) return
       // A miss is held without its fence (the token that guards a load's write), which would be too old for a later
       // load. The miss of a tag's version keeps its fence, which also says since when the node has lost no version.
@@ -191,8 +198,8 @@ const makeTier = (
       else if (holdFor > 0) holdEntry(key, new Miss(), settings.absenceLifetime)
       return
     }
-    // A tag version that memory had may be read again without its TTL. If it is unchanged, it keeps its expiry. A
-    // changed one cannot be held without a TTL.
+    // A tag version that is already in memory (`wasHeld`) may be read again without asking for its TTL. If it is
+    // unchanged, it keeps its expiry. A changed version cannot be held without a TTL.
     if (wasHeld) {
       const before = entries.find(key, now())
       if (before?._tag === "Hit" && JsonValue.isSame(before.value, read.value)) return entries.renew(key)
@@ -201,6 +208,8 @@ const makeTier = (
     JsonValue.freeze(read.value)
     const leftOnServer = sentAt + (read.timeLeft ?? Infinity) - now()
     const leftByEntry = (expiryOf?.(read.value) ?? Infinity) - clock.currentTimeMillisUnsafe()
+    // Stores fill two slots of the held hit later: `decoded` with the decoded value, if callers share that
+    // (`shareValues`), and `kept` with their verdict on the entry.
     const decoded = slotFor?.(key)
     const held = Object.assign(new Hit(read.value), { decoded, kept: undefined, isHeld: true as const })
     holdEntry(key, held, Math.min(holdFor, leftOnServer, leftByEntry))
@@ -240,13 +249,14 @@ const makeTier = (
     requests.write(version)
     entries.drop(version)
   }
-  /** Takes a key that the channel has reported. */
+  /** Drops a key that the channel has reported as written. */
   const reported = (key: string) => {
     drop(key)
     if (!settings.consistent) dropVersion(key)
     // A channel of untyped code may report a key that is no string.
     if (!String(key).startsWith(evictedPrefix)) return
-    // A node reports an evicted tag version under this prefix. It stays valid in memory, but no load may use it.
+    // A node reports an evicted tag version under this prefix. The entries in memory stay valid under it, but no load
+    // may use it, since other clients would reject the new entry.
     const tagKey = key.slice(evictedPrefix.length)
     const held = entries.peek(tagKey, now())
     const version = held && TagVersions.stateOfRead(tagKey, held)
@@ -298,11 +308,16 @@ const makeTier = (
     },
     missed,
     local,
+    /**
+     * Drops a key after this process has written it. Without a `result`, the write has failed or was interrupted, and a
+     * node may still carry it out, so the key is not held for a while.
+     */
     written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
       drop(key, true)
       dropVersion(key)
       if (result === undefined) entries.block(key, 2 * deadline)
-      // A write that was not stored leaves the existing entry and its expiry unchanged.
+      // `willLive` records the new TTL, so that no later read holds the entry beyond it. A write that was not stored
+      // leaves the existing entry and its expiry unchanged.
       else if (["STORED", "REMOVED", "NOT_FOUND"].includes(result)) entries.willLive(key, millisOf(ttl))
     },
     /** Drops all keys after a flush has ended. Unless all nodes have confirmed it, one may still carry it out. */
@@ -331,15 +346,17 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     admin: { ...admin, flush },
     isNear: true,
     sharesValues: settings.shareValues,
-    // If the back end is a user's own service, such as `{ ...client, get }`, `spreads` is that client. It moves to
-    // `beneath`, so that nobody expects the same answers from it as from the near cache.
+    // If the back end is a user's own service, such as `{ ...client, get }`, `spreads` names the copied `client`, which
+    // others may then expect to give the same answers. A near cache's answers may differ, so it names that client as
+    // `beneath` instead.
     wrapper: backend.wrapper && { spreads: undefined, beneath: backend.wrapper.spreads ?? backend.wrapper.beneath }
   })
   const [{ local }, memory] = [tier, near.memory]
   if (local !== undefined && memory !== undefined) {
+    // Registers the functions by which a store finds and keeps local values in this memory, in place of a server.
     LocalPath.provide(memory, local.pathOn(memory))
-    // When a tag's expiry no longer waits for a retry, the tag's local values end. Another process may have sent that
-    // expiry, and the channel may not have reported it yet.
+    // A failed expiry of a tag is retried in the background. Once no retry is needed any more, the tag's local values
+    // are dropped: another process may have expired the tag, and the channel may not have reported that yet.
     yield* PendingRemovals.onRelease(context, local.written)
   }
   return { near, nearCache: tier.nearCache }
@@ -376,11 +393,14 @@ const connect = (
       case "Tags":
         return invalidation.tags.map(ReservedKeys.tag).forEach(drop)
       case "All":
+        // All entries are dropped. Until the next `All`, a `silent` channel reports no writes, and one with `isPartial`
+        // does not listen to some server.
         return setNotified(invalidation.silent !== true, invalidation.isPartial)
     }
   }
   const publish = (invalidation: Invalidation): Effect.Effect<void> => {
     const published = invalidations.publish({ ...invalidation, from })
+    // A `publish` that neither waits nor fails runs as part of the write, and any other in the background.
     if (invalidations.isImmediate === true) return published
     return forkWrite(Effect.ignore(Effect.sandbox(published), { log: true }))
   }

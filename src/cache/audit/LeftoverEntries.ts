@@ -101,6 +101,7 @@ const outdated = Effect.fnUntraced(function* <A, E, R>(
 ) {
   const findings: Array<Error> = []
   if (entries.length === 0) return findings
+  // A load that fails about the data counts as a difference from the entry. Any other failure is only reported.
   const onFailure = (_: string, cause: Cause.Cause<unknown>) =>
     isAboutData(cause) ? Effect.succeed(true) : Effect.as(Alarm.failed(subject, cause), false)
   const check = InTests.check(subject, entries, { findings, visited: new Set(keys), onFailure, isServed: false })

@@ -17,7 +17,7 @@ import * as SqlTransaction from "../../core/runtime/SqlTransaction.ts"
 import * as DriverTransactions from "../context/DriverTransactions.ts"
 import { random } from "../tags/TagIds.ts"
 
-/** The untracked transactions of a caller, of which it has one at least. */
+/** The untracked transactions that a caller is in. At least one member is set. */
 export interface Around {
   /** The `id` of its innermost transaction or savepoint of Effect SQL. */
   readonly sql: object | undefined
@@ -52,9 +52,9 @@ const committed = perProcess("Uncommitted/committed", () => new Lru<string, true
 const awaited = perProcess("Uncommitted/awaited", () => new Map<string, ReadonlyArray<DriverTransactions.Open>>())
 
 /**
- * The drivers' transactions that the caller may be in. With `isOfAll`, nothing tells a transaction's code from other
- * code, so any caller may be inside. Unless this caller surely is (`hasCaller`), each open transaction of that kind
- * counts.
+ * The drivers' transactions that the caller may be in. A transaction has `isOfAll` if its code cannot be told from
+ * other code, so that any caller may be inside it. Unless this caller is known to be inside (`hasCaller`), it may just
+ * as well be in any other open transaction with `isOfAll`.
  */
 const candidatesOf = (driver: Around["driver"]): ReadonlyArray<DriverTransactions.Open> => {
   if (driver === undefined) return []
@@ -77,6 +77,7 @@ export const putsOf = (
     const [onConnection, drivers] = [putsOnConnection(around), candidatesOf(driver)]
     const isSame = (one: Puts) =>
       one.sql === sql && one.driver === driver && one.backend === backend && one.place === place
+    // Puts that wait for several drivers' transactions share no flag, since a later put may have other candidates.
     const known = drivers.length > 1 ? undefined : onConnection.all.find(isSame)
     if (known !== undefined) return Effect.succeed(known)
     const puts: Puts = { sql, driver, backend, place, flag: random(), keys: new Map(), isCommitted: false }
@@ -128,7 +129,10 @@ export const recordCommit = (flag: string): void => void committed.set(flag, tru
 export const isCommitted = (flag: string): boolean =>
   committed.use(flag) === true || awaited.get(flag)?.every(({ isCommitted }) => isCommitted) === true
 
-/** Whether a flag is surely of the caller's own transaction, and of no savepoint that may have rolled back. */
+/**
+ * Whether a flag is surely of the caller's own transaction, and of no savepoint that may have rolled back. With a
+ * driver, that is unsure if any caller may be inside (`isOfAll`), or if writes may have been undone (`mayLoseWrites`).
+ */
 export const isOwn = (around: Around, flag: string): boolean => {
   const { driver, sql } = around
   if ((sql ?? driver) === undefined || !isOpen(around) || driver?.isOfAll || driver?.mayLoseWrites) return false

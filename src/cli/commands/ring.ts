@@ -113,6 +113,7 @@ const liveNodes = ({ connection }: RingOptions, key: Option.Option<string>) =>
         nodes.replicas
       )
       if (answering.length === 0) return yield* new NoAnswer({ message: "no node answers" })
+      // Warns if the nodes say that running programs use another ring than this command, and so place keys elsewhere.
       yield* compareRing(answering)
       const ring = ringOf(connection, answering)
       const owner = Option.getOrUndefined(Option.flatMap(key, (key) => Ring.lookup(ring, key)))
@@ -181,6 +182,7 @@ const changed = Effect.fnUntraced(function* (ring: Ring.Ring, options: RingOptio
 })
 
 export const ring = Effect.fnUntraced(function* (options: RingOptions) {
+  // With `--namespace`, the ring places the key as the servers store it, which includes the tenant's namespace.
   const tenant = yield* tenantOf(options.namespace)
   const stored = Option.map(options.key, (key) => keyOf(tenant, key))
   const { nodes, note, raft } = yield* options.live
@@ -195,6 +197,7 @@ export const ring = Effect.fnUntraced(function* (options: RingOptions) {
   else yield* showShares(ring, options.json)
   if (Option.isNone(options.key) && raft === undefined && !options.json) yield* showStarved(after ?? ring)
   if (note !== undefined && !options.json) yield* printNote(`ghostdb: ${note}`)
+  // These warn if `--replicas` contradicts the nodes file, or if two addresses are the same server.
   yield* noteOverride(nodes, options.connection.replicas)
   yield* noteSameServer(nodes, options.connection.port)
 })
@@ -224,6 +227,7 @@ const showKey = Effect.fnUntraced(function* (key: string, [owner, next]: Readonl
   )
 })
 
+/** Prints advice if some nodes get less than half of an even share of the keys. */
 const showStarved = Effect.fnUntraced(function* (ring: Ring.Ring) {
   const paint = yield* stdoutPaint
   const advice = starved(ring, percent)?.advice

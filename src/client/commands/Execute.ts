@@ -128,6 +128,8 @@ class FastPath<A> implements Keyed<A> {
     // A string says why there is no node to go to, such as "no leader".
     if (typeof to === "string") return this.takeSlowPath()
     const { dialect, node } = to
+    // A read with a timeout has a circuit breaker, to which a node is silent once it has stopped answering.
+    // `unlessSilent` abandons a wait when that happens.
     if (env.breaker?.isSilent(node) === true) return this.takeSlowPath()
     if (dialect === undefined) {
       // Thousands of commands may wait for a node's first answer, so each holds no more memory than a queued request.
@@ -136,6 +138,8 @@ class FastPath<A> implements Keyed<A> {
         onSuccess: () => this.run(now(env))
       })
     }
+    // `prepare` gives the dialect's protocol, unless that refuses an empty key. It also renews a raft leader's lease
+    // for a read, and records a write to a node that stands in for a dead one, to delete the key there later.
     const protocol = prepare(env, dialect, key, to, at, access === "write" ? this.toRequest : undefined)
     if (protocol === undefined) return refuse(this.recorder, new KeyError({ key, reason: "Empty" }))
     const request = this.toRequest(protocol)
@@ -164,6 +168,7 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
     this.to = to
   }
 
+  /** The requests that the node must carry out first, such as the `delete` that some nodes need before a `put`. */
   get earlier(): ReadonlyArray<EarlierRequest> | undefined {
     return earlierRequests(this.env, this.request, this.key, this.to)
   }
@@ -183,11 +188,16 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
   }
 
   onFault(fault: Fault | Protocol.Redirected): CommandResult<A> {
+    // If the request is over the nodes' size limit, `blamingSize` marks the fault as possibly caused by that.
     return this.command.takeSlowPath({ node: this.to.node, dialect: this.to.dialect, fault: this.blamingSize(fault) })
   }
 }
 
-/** Where a command on a key goes at `now`, milliseconds of the monotonic clock. */
+/**
+ * Where a command on a key goes at `now`, milliseconds of the monotonic clock. In a raft cluster, a write goes to the
+ * leader, and so does a read unless `readFrom` is `"any"`. Only a read passes the time on, to check that the leader's
+ * lease is still valid. A write needs no lease, because followers reject it.
+ */
 export const routeKey = (
   { settings: { failover, readFrom } }: Environment,
   state: ClusterState.ClusterState,
@@ -262,8 +272,8 @@ export const runProbe = (env: Environment, node: string, fault?: Fault): Effect.
     const startedAt = now(env)
     const probe: Command<unknown> = {
       recorder: Telemetry.recorder("get", undefined),
-      // The request has the member `Fence`, as commands do. A node that has yet to catch up after an outage answers
-      // requests without that member anyway, and so would seem healthy.
+      // Like real commands, the request has the member `Fence`, which this package's nodes use for conditional writes.
+      // A node that is still catching up after an outage answers requests without it, and so would seem healthy.
       toRequest: ({ dialect }) =>
         protocolOf(dialect, env.cluster.state.current.nodes.get(node)?.fences).get("\u0001probe"),
       only: node,
@@ -273,8 +283,8 @@ export const runProbe = (env: Environment, node: string, fault?: Fault): Effect.
       route: (state) => Routing.routeTo(state, node, false)
     }
     const dialect = env.cluster.state.current.nodes.get(node)?.dialect
-    // The fault may be that of an abandoned request of unknown size. If that can exceed the nodes' limit, a reset
-    // proves nothing.
+    // `fault` may come from an interrupted caller's request, whose size is unknown. If the client may send requests
+    // over the nodes' size limit (`isRaised`), a reset connection does not show that the node has failed.
     const isEvidence = fault !== undefined && !(fault.reason === "Reset" && NodeLimit.isRaised(env.settings))
     return Effect.ignore(runUnkeyed(env, probe, isEvidence ? { node, dialect, fault } : undefined))
   })

@@ -58,7 +58,7 @@ interface Adapted {
   readonly spreads: Backend | undefined
   /** True if the service keeps its values in a client of this package, and false if it keeps them by itself. */
   hasClient: boolean
-  /** True once the service has changed a value on its way to or from a client. */
+  /** True once the service has changed a value to or from a client, as by encrypting it. Such values are not shared. */
   rewritesValues: boolean
   /**
    * True once a write has not arrived at any client under a name that ends with its key. No server has then removed the
@@ -116,6 +116,8 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
           () => service.delete(key)
         )
       ),
+    // A key without an `origin` is read first, only to learn its locations: past near caches (`fresh`), and with an
+    // outage as an error (`strict`). If that fails, it gets a broken fence, with which no value is stored.
     fences: (keys, isExact, options) =>
       Effect.forEach(
         keys,
@@ -128,6 +130,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
             : fencesAt(origin, isExact, options),
         { concurrency }
       ),
+    // A fence holds if its key has not been written since it was taken.
     holds: (fenced, options) => Effect.forEach(fenced, ({ fence }) => holdsEverywhere(fence, options), { concurrency }),
     release: (unused) => releaseAt(unused.flatMap((one) => fencedLocationsOf(one, spreads))),
     count: undefined
@@ -141,7 +144,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
 const backendFor = (options: Options | undefined, backend: Backend): Backend =>
   options?.beneathWrapper?.(backend) ?? backend
 
-/** Sends a write that a wrapper has passed on to a client. */
+/** Sends a write that a wrapper has passed on to the client `backend`, under the key `to`. */
 type Send = <A>(backend: Backend, to: string, write: (via: Backend) => Results<A>) => Results<A>
 
 /**
@@ -166,6 +169,8 @@ const runWrite = <A, E>(
     const send: Send = (backend, to, write) => {
       hasKeptKey ||= String(to).endsWith(key)
       lacksFences ||= backend.mayLackFences?.(String(to)) === true
+      // The hook removes a written key's version if the server has left it. Stores set it only on the wrapper's
+      // context, so the client behind the wrapper gets it here.
       hooksOf(backend.context).afterWrite ??= hooksOf(context).afterWrite
       const sent = () => write(backendFor(options, backend))
       if (options?.fill !== undefined) return sent()
@@ -194,9 +199,9 @@ const releaseAt = (places: NonNullable<CombinedFence["places"]>): Effect.Effect<
   )
 
 /**
- * The back ends and keys at which a fence was taken. A gateway sends only a fence's text to its client, so a fence that
- * comes back from there has no `places`. It is then released under the same key on `spreads`, the client from which the
- * wrapper was made, as in `{ ...db, get }`.
+ * The back ends and keys at which a fence was taken. If the wrapper is served over the network, as a gateway, only a
+ * fence's text goes to the remote client, so a fence that comes back has no `places`. It is then released under the
+ * same key on `spreads`, the client from which the wrapper was made, as in `{ ...db, get }`.
  */
 const fencedLocationsOf = (
   { fence, key }: { readonly key: string; readonly fence: CombinedFence },
@@ -236,6 +241,8 @@ const callWrapper = <A, E>(
     const reached = (backend: Backend) => {
       context.tasks.reach(backend.context.tasks)
       const client = backend.context.behind ?? backend.context
+      // A wrapper that has copied no client has no nodes of its own. Code that needs their state looks at `behind`, the
+      // client of GhostDB nodes that the wrapper has called last.
       if (context.scope === undefined && client.nodes !== undefined) context.behind = client
       return backend
     }
@@ -249,6 +256,11 @@ const callWrapper = <A, E>(
     return Effect.ensuring(Interception.within(interceptor, command()), end)
   })
 
+/**
+ * Runs the wrapper's `get`, and records the reads that it sends to clients, which give the result its origin. What the
+ * wrapper's `Option` cannot carry, such as a hit's remaining TTL or a miss's fence, comes from the last client's
+ * `answer`.
+ */
 const read = Effect.fnUntraced(function* (adapted: Adapted, key: string, options: ReadOptions | undefined) {
   const { context, service } = adapted
   const steps: Array<Step> = []
@@ -296,6 +308,11 @@ interface Step extends KeyLocation {
   innerOrigin?: Origin | undefined
 }
 
+/**
+ * Where a read has gone. Two reads of a key are about the same entry if their origins have the same `name`, which is
+ * empty if the wrapper has changed neither key nor client. The `doubt` is `"bypassed"` if the wrapper has a client but
+ * has not asked it, so that no load will fill the entry.
+ */
 const originFrom = ({ hasClient, spreads }: Adapted, key: string, steps: ReadonlyArray<Step>): Origin => {
   const places: Array<KeyLocation> = steps.map(({ backend, key }) => ({ backend, key }))
   // A wrapper made as `{ ...db, get }` may still write to `db` even if it reads elsewhere, so `db` is added.
@@ -352,6 +369,10 @@ const holdsEverywhere = ({ places }: CombinedFence, options: Options | undefined
   return Effect.map(answers, (all) => all.flat().every((holds) => holds))
 }
 
+/**
+ * Runs the wrapper's `put` or `add`, and adds to each write that reaches a client the fence of that location. The
+ * wrapper's own answer cannot say `REFUSED` or `TOO_LARGE`, so those are taken from the clients' answers.
+ */
 const store = Effect.fnUntraced(function* (
   adapted: Adapted,
   command: "put" | "add",
@@ -375,6 +396,7 @@ const store = Effect.fnUntraced(function* (
       if (location !== undefined) reached.add(location)
       const isSameEntry = location !== undefined || entry.key === key
       adapted.rewritesValues ||= isSameEntry && entry.value !== value
+      // A write of any other key is the wrapper's own. It must not pass for the storing of a loaded value (`fill`).
       const passedOptions = isSameEntry ? options : { ...options, fill: undefined }
       // A TTL of 0 asks for a conditional removal. No service takes that, so the wrapper got 1, and 0 is restored here.
       const isRemoval =

@@ -1,4 +1,8 @@
-/** What `PgCache.layer` has counted for each query, so that a user can see why it misses. A hit runs none of this. */
+/**
+ * What `PgCache.layer` has counted for each query, so that a user can see why it misses. A hit runs none of this. A
+ * cached result has **tags**, each of which stands for some rows of a table or for all, and is invalidated by a write
+ * to those rows. A **refusal** is a reason for which a result is not cached.
+ */
 import type * as Effect from "effect/Effect"
 import type { NotStoredReason } from "../../cache/stats/Reasons.ts"
 import * as StoreStats from "../../cache/stats/StoreStats.ts"
@@ -41,10 +45,16 @@ export interface QueryStats {
 /** A tag spells a table as `schema:table`, with both parts escaped. */
 const nameOf = (table: string) => table.split(":").map(decodeURIComponent).join(".")
 
-/** A first load may wait for a library to start, and so these causes are reported only from the second time on. */
+/**
+ * A first load may wait for a library to start, so these refusals get a warning only from the second time on: the load
+ * has waited for something that the cache cannot follow, a statement has got no plan, or a value changed under it.
+ */
 const maybeTransient: ReadonlyArray<Refusal.Reason> = ["unseen", "unplanned", "mutated"]
 
-/** These reasons get no warning. They are normal, or are reported for another query. */
+/**
+ * These refusals get no warning. It is normal that a load reads no table, that a definition has just changed, or that
+ * loads lead to no hits. An `inner` query that is not cached has its own warning.
+ */
 const silent: ReadonlyArray<Refusal.Reason> = ["no_statement", "inner", "changed", "unprofitable"]
 
 export class Tally {
@@ -53,7 +63,7 @@ export class Tally {
   readonly #wholeTables = new Set<string>()
   readonly #invalidations = new Map<string, number>()
   readonly #warned = new Set<Refusal.Reason>()
-  /** @internal */
+  /** @internal Collects the texts of `dependsOn`. */
   readonly narrowed = new Narrowed()
   /** Whether a load of the query has been seen to send a statement, which shows that its driver is observed. */
   hasShownStatement = false
@@ -86,6 +96,7 @@ export class Tally {
     this.#notStored[reason] = (this.#notStored[reason] ?? 0) + 1
   }
 
+  /** Records the tables on which a loaded result with these tags depends as a whole. */
   onLoaded(tags: ReadonlyArray<string>): void {
     for (const tag of tags) {
       const table = isOfAllRows(tag) ? tableOf(tag) : undefined
@@ -94,8 +105,8 @@ export class Tally {
   }
 
   /**
-   * Takes the result of a query for a join's keys, after which the tables in `joined` may no longer count as a whole.
-   * `all` are its entry's tags.
+   * Corrects the tables that count as a whole. An entry of a join starts with broad tags, `joined`, such as one for all
+   * authors. A later query finds out which rows were really joined, and `all` are the entry's tags after that.
    */
   onLookedUp(joined: ReadonlyArray<string>, all: ReadonlyArray<string>): void {
     for (const tag of joined) this.#wholeTables.delete(tableOf(tag) ?? "")
@@ -108,7 +119,10 @@ export class Tally {
     if (table !== undefined) this.#invalidations.set(table, (this.#invalidations.get(table) ?? 0) + 1)
   }
 
-  /** The warning for a counted refusal (a reason not to cache), unless this query has had one for that reason. */
+  /**
+   * The warning for a refusal that `onNotStored` has counted. A query gets one for each reason, and none if the cause
+   * is only suspected (`isGuess`).
+   */
   warning(
     context: ClientContext,
     query: string,
@@ -128,5 +142,6 @@ const tallies = new WeakMap<StoreStats.Recorder, Tally>()
 export const of = (recorder: StoreStats.Recorder): Tally =>
   tallies.getOrInsertComputed(recorder, () => new Tally(recorder))
 
+/** The numbers of all queries. `isChosen` says that the name is a user's, and not derived from a key prefix. */
 export const all = (context: ClientContext): ReadonlyArray<QueryStats> =>
   StoreStats.all(context).map(({ store }) => of(StoreStats.of(context, { text: store, isChosen: true })).stats)

@@ -11,7 +11,10 @@ import * as Source from "./PostgresJsSource.ts"
 import type { Traffic } from "./PostgresJsTraffic.ts"
 import { type Sender, whenFree, withCompletionHook } from "./Sender.ts"
 
-/** How a query is sent. Only a query on the pool itself has `traffic`, which counts the busy connections. */
+/**
+ * How a query is sent. Only a query on the pool itself has `traffic`, which counts the busy connections. The outbox,
+ * which invalidates the cache after a write by queries of its own, must know whether the pool is full.
+ */
 export interface Route {
   readonly sender: Sender
   readonly traffic?: Traffic
@@ -24,6 +27,7 @@ interface State {
   readonly base: Readonly<Record<string, (...parts: Array<unknown>) => unknown>>
   /** Set once the query is sent. It is the promise that callers get, or null if the driver's own serves. */
   sent: Promise<unknown> | null | undefined
+  /** True once `traffic` has been told of the query, which may be awaited several times. */
   isCounted: boolean
   /** True for a cursor. One with a callback is awaited like any other query. */
   isStream: boolean
@@ -98,6 +102,10 @@ function stream(query: Query, name: "readable" | "writable", parts: ReadonlyArra
   return callDriver(query, name, parts)
 }
 
+/**
+ * The methods that shadow the driver's. `forEach` copies its rows while a cached value is being computed, and `join`
+ * makes a new query, which is hooked too.
+ */
 const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => unknown>> = {
   // biome-ignore lint/suspicious/noThenProperty: the query is a promise already
   then(onValue, onError) {
@@ -148,6 +156,7 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
 /** The hook's prototype for each class of queries. A program may have several copies of the driver. */
 const prototypes = new WeakMap<object, object>()
 
+/** Makes the hook's prototype. `originOf` adds the members that give a query the recorded stack of its template. */
 const prototypeOver = (base: object): object => {
   const made = Object.create(
     base,

@@ -53,20 +53,26 @@ const maxNames = 1000
 export class Source {
   /** The oid of the type with which the driver sends a parameter, or 0. */
   readonly typeOf: (value: unknown) => number
-  /** Whether it is a wrapped driver, which a program may wrap only in its tests. */
+  /** True for a pool of a driver such as `pg`, which the program has wrapped, perhaps only in its tests. */
   readonly isDriver: boolean
   /** Grows when a change is undone. A statement that was sent at an earlier version may have run under that change. */
   version = 0
   /** How many calls of `run` are waiting for a connection. */
   queued = 0
-  /** The prefixes of its extensions' settings, as far as its plans have shown them. */
+  /**
+   * The prefixes of the settings that belong to PostgreSQL's extensions, as far as query plans have shown them. Any
+   * other setting with a dot, such as `app.user`, is **custom**, and matters only to a query that reads settings.
+   */
   readonly extensions = new Set<string>()
   readonly #pool: Pool
-  /** The changed settings of each connection. The key `this` is for unknown connections, where no reset counts. */
+  /**
+   * The names of the changed settings of each connection. If it is unknown which connection has a change, its key is
+   * `this`, and no `RESET` undoes it, since that may run on another connection.
+   */
   readonly #changes = new Map<object, Set<string>>()
-  /** The settings that the pool has made on a connection before it first lent that. */
+  /** The settings that the pool has made on a new connection, before the application first got that connection. */
   readonly #initial = new WeakMap<object, Set<string>>()
-  /** The last change that was undone, by whether its setting is custom, such as `app.user`. */
+  /** The last change that was undone: of a custom setting under `true`, and of any other under `false`. */
   readonly #undone = new Map<boolean, { readonly name: string; readonly version: number }>()
   readonly #temporary = new TemporaryTables(
     this,
@@ -80,7 +86,7 @@ export class Source {
     this.isDriver = isDriver
   }
 
-  /** Runs a query that is not observed, outside any transaction, and gives the column `answer` of its row. */
+  /** Runs one of the cache's own queries, untracked and outside any transaction, and gives its column `answer`. */
   readonly run = (
     text: string,
     parameters: ReadonlyArray<string>,
@@ -108,6 +114,8 @@ export class Source {
    */
   refusalOf(names: ReadonlyArray<string>, since: number, readsSettings: boolean): Refusal.Refusal | undefined {
     const change = this.#changeFor(since, readsSettings)
+    // The reason chooses the advice: `session/begin` is for a `BEGIN` that was sent to the pool as a plain statement,
+    // and `session/transaction` for a driver's connection that was released inside a transaction.
     if (change === openTransaction)
       return Refusal.make(
         this.#changes.get(this)?.has(change) === true || !this.isDriver ? "session/begin" : "session/transaction"
@@ -124,13 +132,18 @@ export class Source {
     return undefined
   }
 
-  /** Tracks a connection's statements. `isSetUp`: the pool sends them on each new connection, so they are no change. */
+  /**
+   * Records what a connection's statements change in its session. With `isSetUp`, the pool sends them on each new
+   * connection, so they make no connection differ from the others.
+   */
   follow(steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>, connection: object, isSetUp = false): void {
     for (const step of steps) {
       this.#temporary.follow(step, connection)
+      // Transaction control, such as `BEGIN`, changes no setting.
       if (step.control !== undefined) continue
       const parsed = Parsed.of(step.text)
       const { changes } = parsed.effectsWith(parameters)
+      // `changes` are the statement's own. `Setters` adds those in its `DO` block, or in the routines that it calls.
       for (const change of [...changes, ...Setters.ofStatement(step.text, changesByRoutinesIn, parsed.firstWord)]) {
         if (isSetUp && change._tag === "Set") this.#initial.getOrInsert(connection, new Set()).add(change.name)
         if (isSetUp) continue
@@ -154,7 +167,9 @@ export class Source {
     if (names.size === 0) this.#changes.delete(connection)
   }
 
-  /** Says that a connection goes back to a pool in which it cannot be told from the others. */
+  /**
+   * Moves a connection's changes to the key `this`, as it returns to a pool where it cannot be told from the others.
+   */
   onReleased(connection: object): void {
     for (const name of this.#changes.get(connection) ?? []) this.change(this, name)
     this.#temporary.releaseAll(connection, this)
@@ -170,7 +185,10 @@ export class Source {
     return SessionChanges.isCustom(name, this.extensions)
   }
 
-  /** A reset in a routine or a `DO` block may not have run (`isSure`), and then undoes nothing. */
+  /**
+   * Applies `RESET name`, or `RESET ALL` without a name. `isSure` is false for a reset in a routine or a `DO` block,
+   * which may not have run, and so undoes nothing.
+   */
   #reset(connection: object, name: string | undefined, isSure: boolean): void {
     if (connection === this) return
     const initial = this.#initial.get(connection)

@@ -58,15 +58,16 @@ export interface Updated {
 
 export interface Negotiator {
   /**
-   * Reads and renews the ownerships. `installation` is what the catalog's check has found. The layer is about to delete
-   * records of the queues in `toAnnounce`, and announces that, so that earlier owners can tell that they miss changes.
+   * Reads and renews the ownerships. `installation` is what the layer's check of PostgreSQL's catalog has found. The
+   * layer is about to delete records of the queues in `toAnnounce`, and notes that in their ownerships, so that an
+   * earlier owner which gets a queue back can tell that it has missed changes.
    */
   readonly update: (installation: Installation, toAnnounce: ReadonlyArray<string>) => Effect.Effect<Updated>
   /** Waits until the cache has said whether it is the owner. */
   readonly decided: Effect.Effect<void>
   /**
-   * Keeps the random ids by which the cache is known stored in that cache, until it is interrupted. It runs `check`
-   * when an owner's id turns out to be this cache's, or not to be.
+   * Keeps the random ids by which the cache is known stored in that cache, until it is interrupted. It runs `check` to
+   * negotiate again when the layer lacks a queue, and the cache has given a new answer about an owner's id.
    */
   readonly run: (check: Query<void>) => Effect.Effect<never>
 }
@@ -88,14 +89,18 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   const tables = rules.filter(isTable)
   // `layer` is a random name of this running layer.
   const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
+  // `isDecided` opens once the cache has said for every owner whether the id is its own. `isUndecided` is open while
+  // such an answer is missing, and makes `run` ask again sooner.
   const [isDecided, isUndecided] = [yield* Latch.make(false), yield* Latch.make(false)]
   let state = OwnershipState.initial(ids)
   /** Where and when the layer last said that it owns queues. It is undefined after a failure. */
   let reported: { readonly schema: string; readonly at: number } | undefined
 
   /**
-   * Renews the layer's ownership of the queues in `held`, proposes `changes`, and reads the ownerships. `held` maps
-   * each queue to the cache id under which it is owned. An empty `held` releases them all.
+   * Renews the layer's ownership of the queues in `held` for the time `lease`, and reads the ownerships of the
+   * request's `queues`. `held` maps each queue to the cache id under which it is owned, and an empty `held` releases
+   * them all. A request may also propose `changes`, new ownerships by queue, with the `epoch` that they were chosen
+   * under.
    */
   const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
     const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.ownership} milliseconds` })
@@ -112,14 +117,18 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     )
   }
 
-  /** Reads the ownerships and proposes changes, until the database has all that the layer wants. */
+  /**
+   * Repeats three steps until nothing is left to change: read the ownerships from the database, ask the cache which of
+   * their ids it has, and choose the ownerships to propose next. `askCache` limits the wait for the cache.
+   */
   const negotiate = Effect.fnUntraced(function* (
     installation: Installation,
     toAnnounce: ReadonlyArray<string>,
     askCache: (work: Effect.Effect<void>) => Effect.Effect<void>
   ) {
     if (!installation.hasOwnership) return OwnershipState.onNoTable(state)
-    // These queues are left alone, because their records come from another program's table.
+    // If a table's triggers are broken and another table writes to the same queue, the records there belong to another
+    // program. Such queues are left alone.
     const foreign = SharedQueues.foreign(installation)
     const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
     state = OwnershipState.onTableFound(state, queues)
@@ -132,6 +141,8 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
       if (!ownsAll) yield* askCache(ids.exchange(OwnershipState.idsIn(state)))
       state = OwnershipState.onCacheAnswer(state)
 
+      // `proposed` is the state if the database accepts the election's choices. `held` has the queues that this cache
+      // then owns, and `changes` the ownerships that differ from the database's.
       const proposed = OwnershipState.withProposal(state, answer, toAnnounce)
       const [held, changes] = [OwnershipState.runningIds(proposed), OwnershipState.changesOf(proposed)]
       // A non-owner's warning tells the user to hand the queues to `ids.id`. So that id is stored too, for the cache's
@@ -147,7 +158,7 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   const conclude = (schema: string, agreed: OwnershipState.OwnershipState) => {
     state = agreed
     const unowned = OwnershipState.certainlyUnowned(state)
-    // The outcome is undecided while the cache has not said whether an owner's id is its own.
+    // `unowned` lacks the queues for which the cache has not yet said whether the owner's id is its own.
     isUndecided.closeUnsafe()
     const latch = unowned.length < state.ownerStatus.unowned.length ? isUndecided : isDecided
     Later.open(latch)
