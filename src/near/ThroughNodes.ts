@@ -3,7 +3,11 @@
  * report its writes, the near caches tell each other through a shared entry (`NoticeBoard.ts`).
  *
  * To **confirm** is to ask all live nodes for their writes up to now, after which a consistent near cache may answer. A
- * **fallback node** takes the writes of an unreachable one, and **owes** them to it when that returns.
+ * **fallback node** takes the writes of an unreachable node, and **owes** them to that node until it has caught up.
+ *
+ * Each poll of a node gives a `Report`: `Told` (the written keys, and until when the reply may be trusted), `Silent`
+ * (no usable reply), or `Unable` (the node has no such command). Near caches may hold entries only while every live
+ * node is **covered**: by a `Told` of its own or, for an `Unable` node, by one from the notice board.
  */
 
 import * as Clock from "effect/Clock"
@@ -37,9 +41,10 @@ class Sources {
   hasDropped = false
   /** The time of the monotonic clock until which near caches may answer; undefined while they must hold nothing. */
   until: number | undefined
-  /** Whether the client takes a node for dead, so that nobody asks it for its writes. */
+  /** Whether the client takes a node for dead. Nobody polls that node, so near caches may miss writes to it. */
   isPartial = false
 
+  /** `onStream` is called when a near cache that is not consistent subscribes. Such a one relies on polls alone. */
   constructor(onStream: () => void) {
     this.subscribers = new Subscribers(() => this.message(this.hasDropped || this.isPartial ? null : []), onStream)
   }
@@ -64,9 +69,11 @@ class Sources {
     )
     const isCovered = ends.length > 0 && ends.length === this.nodes.size
     this.until = isCovered ? Math.min(...ends) : undefined
+    // Writes may have gone unreported while a node was not covered, so near caches start again from nothing.
     if (isCovered || wasCovered) this.tell(this.message(wasCovered ? keys : null))
   }
 
+  /** The message that drops these keys (`null` for all). `silent` also forbids holding any until the next `All`. */
   message(keys: ReadonlyArray<string> | null): Timed {
     const { isPartial, until } = this
     if (until === undefined) return { _tag: "All", silent: true }
@@ -79,9 +86,11 @@ class Sources {
   }
 }
 
+/** Why a confirmation is refused if a node lacks the command. A refusal without a reason is only temporary. */
 const unableReason =
   "gateways, GhostDB's Go servers and older nodes do not confirm. Over Redis.layer, leave out the option invalidations"
 
+/** The keys that a message drops, or `null` for all. For a tag, that is the key of the tag's own small entry. */
 const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
   if (invalidation._tag === "All") return null
   return invalidation._tag === "Keys" ? invalidation.keys : invalidation.tags.map(ReservedKeys.tag)
@@ -96,10 +105,13 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Invalidations, never, Scope.Scope> {
   const { admin, connect } = backend
   const limits = { attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }
+  // Confirmations have their own connections, since they would end a long poll ahead of them. A back end without
+  // `connect` cannot poll at all, so all its nodes count as `Unable`.
   const connections = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
   const clock = yield* Clock.Clock
   const pollers = new Map<string, NodeWrites.NodeWrites>()
   const sources = new Sources(() => {
+    // Polls are rare while only consistent near caches listen (`allConfirm`). The new subscriber needs one now.
     for (const writes of pollers.values()) writes.hurry()
   })
   const { subscribers } = sources
@@ -113,6 +125,7 @@ export const make = Effect.fnUntraced(function* (
   const run = yield* FiberMap.runtime(fibers)<never>()
 
   let usesBoard = false
+  /** Passes a report on to the near caches, and starts or stops the notice board, which runs only while needed. */
   const update = (keys: ReadonlyArray<string> | null): void => {
     sources.update(keys)
     if (!sources.reports.includes(undefined)) Later.complete(heardOfAll, Effect.void)
@@ -129,6 +142,7 @@ export const make = Effect.fnUntraced(function* (
     }
     if (connections === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
     const writes = NodeWrites.make(connections, node, clock, {
+      // After a failed poll, an ordinary command lets the client find out whether the node is dead.
       check: Effect.ignore(admin.nodeSize(node)),
       report,
       allConfirm: () => subscribers.allConfirm
@@ -138,14 +152,15 @@ export const make = Effect.fnUntraced(function* (
   }
 
   const runFork = Effect.runForkWith(yield* Effect.context())
-  // Every live node is asked, since any of them may have taken a write as a fallback node.
+  // Every live node is asked, since any of them may have taken a write as a fallback node. Success is a message with
+  // `confirms`, which thus cannot overtake the messages with the written keys.
   const confirm: Confirm = (sequenceNumber, refuse) => {
     if (sources.needsBoard) return refuse(unableReason)
     if (sources.until === undefined) return refuse()
-    let open = pollers.size
+    let unconfirmed = pollers.size
     const count = (outcome: NodeWrites.Confirmation) => {
       if (outcome !== "Confirmed") refuse(outcome === "Unable" ? unableReason : undefined)
-      else if (--open === 0) sources.tell({ _tag: "Keys", keys: [], confirms: sequenceNumber })
+      else if (--unconfirmed === 0) sources.tell({ _tag: "Keys", keys: [], confirms: sequenceNumber })
     }
     for (const writes of pollers.values()) runFork(Effect.map(writes.confirm, count))
   }
@@ -174,16 +189,20 @@ export const make = Effect.fnUntraced(function* (
   })
 
   yield* Fibers.forkScoped(Stream.runForEach(admin.topology, onTopology))
+  // Waits briefly for each node's first report, so that a near cache can hold entries from its first read on.
   yield* Effect.timeoutOption(Deferred.await(heardOfAll), trustTime)
   sources.hasDropped = false
   const stream = subscribers.stream()
   return {
+    // `publish` neither waits nor fails, so it runs as part of the write, and not in the background.
     isImmediate: true,
     confirm,
     stream,
+    // A consistent near cache gets the stream's messages by this callback, which saves a queue and a fiber.
     direct: { replaces: stream, listen: (receive: Receive) => subscribers.listen(receive) },
     publish: (invalidation: Invalidation) =>
       Effect.sync(() => {
+        // If all nodes report their writes, they report this one too. Otherwise other processes may need the board.
         if (!usesBoard && sources.until !== undefined) return
         board.add(keysOf(invalidation))
         sources.tell({ ...sources.message(keysOf(invalidation)), from: invalidation.from })

@@ -1,11 +1,16 @@
 /**
  * A tagged entry is valid while its tags' **versions**, small entries on the server, are unchanged. This file gives a
- * version a new **generation**: a field that invalidates the loaded entries, and spares those that were put. The
- * version keeps its id, so the write needs a **fence**, a token by which the server refuses it after another write. It
- * would otherwise undo an `expireTags` that came in between. All of this fails in an outage, even with `failOpen`.
+ * version a new **generation**: a field that invalidates the loaded entries, and spares those that were put, which may
+ * have no other source. The rest of the version is written back as it was read, which would undo an `expireTags` that
+ * came in between. So the write needs a **fence**, a token by which the server refuses it after another write. All of
+ * this fails in an outage, even with `failOpen` (`strict`).
  *
- * To **close** a version is to invalidate the entries that were loaded outside any tenant's namespace, as a tenant's
- * write must. The next load there **opens** it again. A **fallback node** serves a key while its usual node is down.
+ * There are two generations. A new `loads` ends all loaded entries. `outside` concerns only those that were loaded
+ * outside any tenant's namespace, such as a page with all tenants' users. A tenant's write must end these too, so it
+ * **closes** the version: it sets `outside` to a value under which none is valid. The next load without a tenant
+ * **opens** the version again, with a random generation.
+ *
+ * A **fallback node** serves a key while its usual node is down.
  * Tables and cached keys have versions too: a key's is recorded by the entries that were computed from that key.
  */
 
@@ -34,6 +39,7 @@ type States = ReadonlyMap<string, State>
 /** Gives the generations to set on a state, or undefined if it needs none. `first` is the state at the call's start. */
 type Change = (state: State, first: State) => Generations.Generations | undefined
 
+/** Reads versions from the servers. A near cache neither answers (`fresh`) nor keeps them (`holdFor`). */
 const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const states = new Map<string, State>()
   for (const [key, result] of Batch.zip(keys, yield* backend.getMany(keys, { fresh: true, strict: true, holdFor: 0 })))
@@ -68,6 +74,7 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
       if (generations === undefined) continue
       // Without a fence, writing a key's version could undo its removal. Removing it instead only costs loads.
       if (KeyVersion.is(key) && !fill.isFenced(key)) removed.push(key)
+      // `isHeld` would say that this state comes from a near cache's memory.
       else changed.set(key, { ...version, ...generations, isHeld: undefined })
     }
     if (removed.length > 0) yield* Effect.fromResult(Result.all(yield* backend.delete(removed, { strict: true })))
@@ -85,8 +92,8 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
     return refused
   })
   const failed: Array<string> = []
-  // `spreads` is the client behind a user's wrapper. Only Redis has `takesLeases`, which says whether it currently runs
-  // the scripts that make its fences.
+  // If a user has wrapped a client as `{ ...client, get }`, `spreads` is that client. Only Redis has `takesLeases`,
+  // which says whether the server currently runs the scripts that make its fences.
   const server = backend.wrapper?.spreads ?? backend
   for (const kind of ["replace", "load"] as const) {
     let remaining = [...first].flatMap(([key, old]) => (kindOf(old) === kind && generationsFor(key, old) ? key : []))
@@ -94,6 +101,7 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
     const wereFenced = new Set<string>()
     for (let attempt = 0; attempt < TagVersions.attempts && remaining.length > 0; attempt++) {
       const [keys, targets] = [remaining, remaining.map((key) => ({ key }))]
+      // `isExact` is only for entries that carry their own expiry, where a server may keep an old one during a load.
       remaining = yield* Fill.run(backend, targets, { kind, isExact: false }, (fill) => {
         // "without": the key's server has no fences at all. "broken": taking the fence has failed, so try again.
         const groups = Object.groupBy(keys, (key) =>
@@ -122,6 +130,7 @@ const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: Sta
   }
   // A Redis that forbids scripts has no loaded entries to end.
   if (failed.length === 0 || server.takesLeases?.() === false) return all
+  // The writes that have overtaken this one may have done its work. It fails only if a version still needs the change.
   const lacksGeneration = ([key, state]: readonly [string, State]) =>
     state._tag === "Version" && generationsFor(key, state)
   return [...(yield* read(backend, failed))].some(lacksGeneration) ? yield* keepsRefusing : all
@@ -137,14 +146,17 @@ const keepsRefusing = Effect.suspend(() =>
   )
 )
 
-/** Whether somebody else has done the caller's work since `first`, by an expiry or by changing this generation. */
+/**
+ * Whether somebody else has done the caller's work since `first`, by an expiry or by changing this generation.
+ * `isSameBase` means that the version was not replaced, except by `keepStale` expiries, whose entries stay in use.
+ */
 const isDoneByOther = (state: State, first: State, name: keyof Generations.Generations): boolean => {
   if (state._tag !== "Version") return false
   if (first._tag === "Version" && TagState.isSameBase(state, first)) return state[name] !== first[name]
   return TagState.isExpiry(state) || state[name] !== undefined
 }
 
-/** Invalidates the loaded entries with these tags, and outdates the running loads that have them. */
+/** Invalidates the loaded entries with these tags, and outdates the running loads that have the tags. */
 export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const first = yield* read(backend, keys)
   TagVersions.outdateLoads(backend, first)
@@ -153,7 +165,10 @@ export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: Rea
   )
 })
 
-/** A fallback node does not pass a generation on. `onFallback` sees to it that the tags' usual nodes get it too. */
+/**
+ * A client's hook for generations that were written on a fallback node, which does not pass them on. Whoever sets
+ * `onFallback` must bring them to the tags' usual nodes.
+ */
 export const hooksOf = ClientContext.slot(
   (): { onFallback?: (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<void> } => ({})
 )
@@ -167,6 +182,7 @@ export const invalidateOutside = (backend: Backend, keys: ReadonlyArray<string>)
   if (outside.length === 0) return Effect.void
   const keysOnFallback = () => outside.filter((key) => DeadOwners.outageOf(backend, key) !== undefined)
   return Effect.gen(function* () {
+    // A node may go down or return during the write, so both moments count.
     const before = keysOnFallback()
     yield* close(backend, outside)
     yield* hooksOf(backend.context).onFallback?.(backend, [...before, ...keysOnFallback()]) ?? Effect.void

@@ -115,7 +115,7 @@ const changesOf = (list: string, targets: ReadonlyArray<Target>): ReadonlyArray<
   })
 }
 
-/** Applies the records of tracked transactions until the scope closes. What fails is left to the polls. */
+/** Applies transactions' own records until the scope closes. What fails is left to the polls of the outbox table. */
 export const start = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<Outboxes.Outbox["beforeCommit"], never, Scope.Scope> {
@@ -141,6 +141,7 @@ export const start = Effect.fnUntraced(function* (
     return outage === undefined
   })
 
+  /** Makes reads miss while a transaction's records are not applied. `queues` limits that to some rules' tables. */
   const markStuck = (xid: string, isCommitted: boolean, queues?: ReadonlyArray<string>) =>
     isCommitted ? Effect.sync(() => stuck.add(StuckRecords.rangeOf([xid]), queues)) : Effect.void
 

@@ -31,7 +31,8 @@ end`)}`
 
 /**
  * Combines a migration's steps into one statement. If `schema` is undefined, the statement finds the outbox's schema
- * when it runs, and substitutes it into the SQL of the steps.
+ * when it runs (the SQL variable `home`), and substitutes it into the SQL of the steps. A step's `locks` is a query for
+ * the tables that its `code` must lock. The steps must commit together if `isAtomic` holds.
  */
 const statement = (
   schema: string | undefined,
@@ -126,7 +127,8 @@ const install = (schema: string, rule: Rule, notifies: boolean) =>
 
 /**
  * Creates what is missing of the table of records, the ownership tables and the function for the layer's queries, and
- * then of each rule's triggers. Without a rule, no layer would call that function.
+ * then of each rule's triggers. That function is left out without a rule, since no layer would call it. With
+ * `notifies`, the triggers also send a `NOTIFY`.
  */
 export const up = (
   schema: string | undefined,

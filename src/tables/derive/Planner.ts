@@ -1,7 +1,8 @@
 /**
  * Asks PostgreSQL for a statement's generic plan, which holds for all parameters and shows which rows it reads, and
- * caches what follows from it (a `Plan`). The key is the statement's **shape**: its text, normalized so that `IN` lists
- * of any length look alike. A failure is cached for a short time as a **refusal**, a reason not to cache results.
+ * caches what follows from it (a `Plan`). From that, a cached result learns which changes of rows must invalidate it.
+ * The key is the statement's **shape**: its text, normalized so that `IN` lists of any length look alike. A failure is
+ * cached for a short time as a **refusal**, a reason not to cache results.
  *
  * A statement's **reach** is every table, view and function that it may use, even where the plan hides them, as inside
  * a function. Its **basis** is a hash of their definitions. After DDL, a plan is kept if its basis is unchanged.
@@ -39,7 +40,10 @@ export const limits = {
   /** How long a statement is not planned again after a temporary failure, such as a lock, and after any other. */
   shortPause: 1000,
   longPause: 10_000,
-  /** How long a plan is kept whose constants may depend on the server's settings, which the catalog version lacks. */
+  /**
+   * How long a plan is kept if PostgreSQL may have folded a setting, such as the time zone, into its constants. The
+   * catalog's version, by which DDL is noticed, does not show a change of a setting.
+   */
   foldedLife: 60_000,
   /** The estimated memory for plans, in bytes. */
   bytes: 16_000_000,
@@ -81,7 +85,11 @@ const ofPlaceholders = (valueOf: (type: string) => string) =>
     from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at)
     where name = '${PlanFunction.prepared}' and at >= ${Shape.firstPlaceholder} order by at)`
 
-/** A query for what `Plan.Explained` needs besides the plan, and for the server and catalog that have made it. */
+/**
+ * A query for the facts that a plan does not print: the server and catalog version that have made it, the session's
+ * `schemas`, the tables whose row security applies to its role (`secured`), and for each placeholder whether it is an
+ * integer, a UUID or a text (`kinds`), and whether its type can never hold a time (`areTexts`).
+ */
 const factsOf = ({
   secured
 }: Catalog) => `select json_build_object('server', ${CatalogVersion.server}, 'version', ${CatalogVersion.version},
@@ -90,7 +98,8 @@ const factsOf = ({
   'kinds', ${ofPlaceholders(ColumnKinds.ofType)}, 'areTexts', ${ofPlaceholders(NamedTimes.isTextType)})`
 
 /**
- * A query for the prefixes of the extensions' settings. A connection lists a library's settings only once it has loaded
+ * A query for the prefixes of the extensions' settings. They tell a setting such as `hnsw.ef_search`, which may change
+ * any result, from the application's own `app.user`. A connection lists a library's settings only once it has loaded
  * the library, as planning does for the functions in use. So the names of extensions and access methods count too.
  */
 const extensionPrefixes = `select json_agg(lower(prefix)) from (select split_part(name, '.', 1) from pg_settings where name like '%.%'
@@ -105,7 +114,8 @@ const uncheckedNulls = `select string_agg(case typtype when 'd' then format('(nu
 
 /**
  * The oids of the placeholders' types. A slot is the range of parameters that one placeholder of the shape stands for.
- * An `IN` list has two placeholders with the same slot, and the second gets another type if a member has one.
+ * An `IN` list has two placeholders with the same slot. The first gets the type of the list's first member. If another
+ * member has a different type, the second gets that type.
  */
 const typesOf = ({ slots }: Shape.Shape, { parameters, source }: Statement) =>
   slots.map(([first, last], at) => {
@@ -115,6 +125,7 @@ const typesOf = ({ slots }: Shape.Shape, { parameters, source }: Statement) =>
     return others.find((other) => other !== type) ?? type
   })
 
+/** Whether a statement only reads, judging by its words. `SELECT … INTO` creates a table. */
 const isQuery = (text: string) =>
   /^(?:select|with|values|table)$/.test(WriteDetection.firstWordOf(text)) &&
   !WriteDetection.mayWrite(text, new Set()) &&
@@ -130,7 +141,7 @@ interface Entry {
   readonly bytes: number
   /** When it expires, by the monotonic clock. */
   readonly until: number
-  /** The id of the last planner for whose catalog the plan is known to be valid. */
+  /** The id of the last planner for whose catalog the plan is known to be valid. Each new catalog gets a planner. */
   planner: number
   /** What a later planner needs to check the plan. A refusal has none, so its statement is planned again. */
   readonly basis?: { readonly hash: string; readonly schemas: ReadonlyArray<string> } | undefined
@@ -178,7 +189,8 @@ export class Planner {
   planOf(statement: Statement, shape: Shape.Shape, deadline: number): Effect.Effect<Outcome> {
     if (shape.text.length > limits.length) return Effect.succeed(Plan.refused(Refusal.make("unplanned/long")))
     const types = typesOf(shape, statement)
-    // The application's own settings, such as the current user, do not change a generic plan.
+    // The transaction's local settings are part of the key, except those that cannot change a generic plan: timeouts
+    // and the like, and the application's own (`isCustom`), such as `app.user`.
     const relevant = PlanFunction.needed(statement.settings).filter(
       ([name]) => !SessionChanges.isCustom(name, statement.source.extensions)
     )
@@ -195,6 +207,7 @@ export class Planner {
     )
   }
 
+  /** Whether an entry may still be used. An earlier planner's entry is adopted if its basis is unchanged. */
   #isValid(entry: Entry, shape: Shape.Shape, types: ReadonlyArray<number>): boolean {
     const { basis, planner, until } = entry
     if (planner !== this.#id && basis !== undefined) {
@@ -204,10 +217,11 @@ export class Planner {
     return entry.planner === this.#id && until > RealTime.now()
   }
 
+  /** Gives a refusal at once if the text suffices for that. Otherwise it forks the planning, which callers share. */
   #start(key: string, statement: Statement, shape: Shape.Shape, types: ReadonlyArray<number>): Entry["outcome"] {
-    const cache = (outcome: Outcome, pause = Infinity, basis?: Entry["basis"]) => {
+    const cache = (outcome: Outcome, lifetime = Infinity, basis?: Entry["basis"]) => {
       const bytes = 300 + bytesOf([outcome, basis])
-      this.#plans.set(key, { outcome, bytes, until: RealTime.now() + pause, planner: this.#id, basis })
+      this.#plans.set(key, { outcome, bytes, until: RealTime.now() + lifetime, planner: this.#id, basis })
       return outcome
     }
     // The text is empty if the driver does not show it.
@@ -215,12 +229,14 @@ export class Planner {
     const [text = "", ...further] = Tokens.split(shape.text)
     if (!isQuery(text) || further.some((part) => Tokens.codeOf(part).trim() !== ""))
       return cache(Plan.refused(Refusal.make("writes")))
+    // The migration has not run. A statement that locks rows is refused for that, since no migration would help it.
     if (!this.catalog.answer.hasPlanFunction) {
       const locks = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i.test(Tokens.codeOf(text))
       const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
       return cache(Plan.refused(refusal, Reach.of(this.catalog, text)))
     }
-    // A key lookup is a further query that finds which rows a join has read. Plans avoid it if each miss would run it.
+    // A key lookup is a further query that finds which rows a join has read. If each miss would have to run it, a plan
+    // uses it only for a table whose rows nothing else narrows down.
     const avoidsLookups = this.#requests.looksUpEachLoad
     // Before PostgreSQL 17, a plan may not print the comparison of an `IN` or `EXISTS` subquery (`printsTests`).
     // `Roots.of` then also explains an equivalent statement that shows it, and `Plan.better` chooses between the plans.
@@ -247,7 +263,9 @@ export class Planner {
         // The statement may call a function that this catalog lacks.
         if (version !== this.catalog.answer.version) return cache(outdated, 0)
         const reach = Reach.within(this.catalog, shape.text, schemas, types)
-        // If a word such as `today` has proved to be a mere text, compute the reach again without counting it.
+        // `reach.time` says that the statement may depend on the time. If a literal such as 'today' has proved to be a
+        // mere text, the reach is computed again without counting it (`true`). There is no such proof if the statement
+        // calls a user's function (`callsCode`), which may cast the text unseen.
         const areTexts = reach.time !== undefined && hasOnlyTexts && !NamedTimes.callsCode(this.catalog, reach)
         const finalReach = areTexts ? Reach.within(this.catalog, shape.text, schemas, types, true) : reach
         const made = roots
@@ -261,6 +279,7 @@ export class Planner {
       Effect.succeed(cache(Plan.refused(Refusal.make("unplanned", String(defect))), limits.longPause))
     )
     const fiber = this.#requests.start(statement.source, guarded)
+    // No fiber is started while too many earlier queries on this pool are overdue.
     if (fiber === undefined) return timedOut
     if (fiber.pollUnsafe() === undefined)
       this.#plans.set(key, { outcome: fiber, bytes: 0, until: RealTime.now() + limits.longPause, planner: this.#id })
@@ -276,6 +295,10 @@ export class Planner {
     return PlanFunction.call(this.#requests.planFunction, source, { settings, statement: { text, types }, queries })
   }
 
+  /**
+   * Explains a text with null for each parameter, since a generic plan ignores the values. If a domain's constraint
+   * rejects a null, it tries again with `uncheckedNulls`.
+   */
   #explain(statement: Statement, text: string, types: ReadonlyArray<number>) {
     const call = (...queries: ReadonlyArray<string>) => this.#call(statement, text, types, queries)
     const explain = (values: string) => {

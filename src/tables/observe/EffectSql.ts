@@ -10,6 +10,10 @@
  * A load that waits for anything unexplained may have read data whose changes nobody reports, so its result is not
  * cached. That also happens if a hook is replaced or stops working. A `Recording` is one load's list of statements. A
  * `Source` stands for a client, and tracks the session state of its connections, on which results may depend.
+ *
+ * A recording has two ways to hear of a problem, each with a code for the warning. `onUnseen` notes such an unexplained
+ * wait, and `refuse` gives any other reason not to cache the result. `Parsed.stepsOf` splits a text into its statements
+ * (**steps**), and a step with a `control` begins or ends a transaction.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -54,7 +58,8 @@ const compiling = perProcess("Observe/compiling", () => ({ isObserved: false }))
 const sourceOf = (sql: SqlClient.SqlClient): Source =>
   sources.getOrInsertComputed(
     sql.transactionService,
-    // Only the client of `@effect/sql-pg` has `poolStats`, and sends types. `false`: this is no wrapped driver.
+    // Only the client of `@effect/sql-pg` has `poolStats`, and sends the types of parameters (0 is no type). `false`:
+    // this is a client of Effect, and not a driver such as `pg` that the user has wrapped.
     () => new Source(Pool.ofClient(sql), "poolStats" in sql ? ParameterTypes.ofEffectSql : () => 0, false)
   )
 
@@ -81,6 +86,7 @@ const patchCompiler = (statement: object, sql: SqlClient.SqlClient, source: Sour
   const before = compilers.get(compiler)
   if (before === true) return true
   compilers.set(compiler, followsState)
+  // `sql.reserve` hands out a single connection, whose state is followed separately until it is released.
   if (followsState) Reflect.set(sql, "reserve", Reserved.followed(sql.reserve, source))
   if (before !== undefined) return true
   const { compile } = compiler
@@ -89,6 +95,8 @@ const patchCompiler = (statement: object, sql: SqlClient.SqlClient, source: Sour
     // The compiler calls itself with a third argument for a part of a statement.
     if (parts.length < 3 && !compiling.isObserved) onUninstrumented(compiled, sql, source)
     if (compilers.get(compiler) !== true) return compiled
+    // A plain `BEGIN` leaves a pooled connection inside a transaction, which counts as a change of session state until
+    // the transaction ends. `follow` notes the other changes, such as a `SET`. `source` is passed as the connection.
     const steps = Parsed.stepsOf(compiled[0])
     for (const { control } of steps) {
       if (control === "begin") source.change(source, openTransaction)
@@ -102,7 +110,7 @@ const patchCompiler = (statement: object, sql: SqlClient.SqlClient, source: Sour
 
 /**
  * Watches a client before any load has used it. The state of a single connection does not matter until then, since its
- * plans have the same state as its statements.
+ * statements and their `EXPLAIN`s then run in the same session.
  */
 export const follow = (sql: SqlClient.SqlClient): Effect.Effect<void> =>
   Effect.map(
@@ -113,16 +121,21 @@ export const follow = (sql: SqlClient.SqlClient): Effect.Effect<void> =>
 /** Each connection's transaction. `level` is the client's `[connection, depth]` of its outermost level, once seen. */
 const transactions = new WeakMap<object, { level: object | undefined; readonly transaction: Transaction }>()
 
+/**
+ * The `withTransaction` that a fiber is in, if any. Its **owners** are the loads that have begun it. To any other load,
+ * its rows may be uncommitted or old, so that load's result is not cached.
+ */
 const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: ReadonlyArray<Recording>) => {
   const levelIn = (context = Context.empty()) => Context.getOrUndefined(context, sql.transactionService)
   const level = levelIn(fiber.context)
   if (level === undefined) return undefined
   const [connection, depth] = level
-  // A load owns the transaction if it began outside any. Otherwise an enclosing load may own it.
+  // A load that began outside any transaction has begun this one. Otherwise an enclosing load may have.
   const ownersAmong = (all: ReadonlyArray<Recording>): ReadonlyArray<Recording> =>
     all.flatMap((one) => (levelIn(one.context) === undefined ? one : ownersAmong(one.outer)))
   let known = transactions.get(connection)
-  // The connection may have begun another transaction since its entry was made.
+  // The connection may have begun another transaction since its entry was made. The same outermost `level` proves that
+  // it has not. Inside a savepoint, or before that level is seen, the entry counts while one of its owners still runs.
   const isKnown =
     depth === 0 && known?.level !== undefined
       ? known.level === level
@@ -145,6 +158,7 @@ const onSpanEnd = (span: Tracer.Span, onEnd: (exit: Exit.Exit<unknown, unknown>)
   })
 }
 
+/** Records a statement for its loads, and follows its span to learn of its end and its rows. */
 const onCompiled = (
   [text, parameters]: Compiled,
   sql: SqlClient.SqlClient,
@@ -167,7 +181,11 @@ const onCompiled = (
       if (!/^execute(?!Stream)/.test(method)) recording.onUnseen("unseen/stream")
       recording.onAnswer(Exit.isFailure(exit))
     }
+    // Keeps the rows' timestamps, such as an `expires_at`, at which a cached result may have to end. A text with
+    // several statements gives a list of results.
     if (Exit.isSuccess(exit)) RowTimes.record(recordings, all, exit.value, all.length > 1)
+    // Copies the columns of a single statement's result, since a join column's values tell which joined rows were read.
+    // With the user's own type parsers, those may not be the values that the server has sent.
     const [sent, other] = all
     const hasOwnParsers = Object(sql).config?.types !== undefined
     if (sent !== undefined && other === undefined && Exit.isSuccess(exit) && method !== "executeBatch")
@@ -213,7 +231,10 @@ const transformerAround =
 /** For the span of each transaction, the function that ends its wait for a connection. */
 const connectionWaits = new WeakMap<object, () => void>()
 
-/** No transformer sees the wait for a transaction's connection, or its `BEGIN` and `COMMIT`. */
+/**
+ * Excuses the waits that no transformer sees: that for a transaction's connection, which ends with the span of `BEGIN`,
+ * and those for `BEGIN`, `COMMIT` and the like. The rest of the transaction's span is the user's code.
+ */
 const onSpan = (span: Tracer.Span, fiber: AnyFiber): void => {
   if (span.name === "sql.transaction") {
     const endWait = Waits.excuse(fiber)
@@ -251,7 +272,11 @@ class TracedStep<X> {
   }
 }
 
-/** Marks a tracer's reads of its `AsyncLocalStorage` around each step as its own. Stack checks would be too slow. */
+/**
+ * A load that reads an `AsyncLocalStorage` may have a result that is wrong for other callers. But a tracer reads its
+ * own storage around each step of a fiber, which affects no result. This marks those reads as the tracer's, since
+ * telling them by the call stack would be too slow.
+ */
 const contextAround =
   (context: AroundStep): AroundStep =>
   (step, fiber) => {
@@ -264,7 +289,7 @@ const contextAround =
   }
 
 const tracerAround = (outer: Tracer.Tracer): Tracer.Tracer => ({
-  // `Fibers.ts` takes a tracer with this member for one whose spans nobody receives.
+  // Nobody receives the spans of Effect's default tracer. `isSilent` tells `Fibers.ts` that this wrapper is no better.
   ...(outer === Tracer.nativeTracer && { isSilent: true }),
   ...(outer.context && { context: contextAround(outer.context.bind(outer)) }),
   span: (options) => {

@@ -2,6 +2,10 @@
  * Parses the equalities in a condition that `EXPLAIN` prints, such as `((todos.org = $1001) AND (todos.due > now()))`.
  * They tell which rows a cached result depends on. PostgreSQL puts each operator with its operands in parentheses, so
  * this needs no grammar. What it does not understand, here the second part, counts as true, which only adds rows.
+ *
+ * A **scan** is a node of the plan that reads a table. The statement's placeholders begin at `$1001`, and a `slot` is a
+ * placeholder's index from 0. The **origins** of a column of a union or subquery are the expressions that may give its
+ * values: in `(select a from x union all select b from y) as u`, those of `u.a` are `x.a` and `y.b`.
  */
 import type { Plain } from "../declare/ColumnKinds.ts"
 import { firstPlaceholder } from "../text/Shape.ts"
@@ -9,14 +13,14 @@ import { type Column, namesOf, type Scan } from "./Nodes.ts"
 
 /** A value that is known without the tables. Only `IS NULL` and `IS NOT DISTINCT FROM` give a constant that is null. */
 export type Input =
-  /** With `ifNull`, the constant counts only if the placeholder of that index is null. */
+  /** `a IS NOT DISTINCT FROM $1001` matches a null only if the parameter is null. `ifNull` is then its slot. */
   | { readonly _tag: "Constant"; readonly text: string | null; readonly ifNull?: number }
   | { readonly _tag: "Parameter"; readonly slot: number; readonly isArray: boolean }
   | { readonly _tag: "Setting"; readonly name: string }
 
 export type Operand =
   | Input
-  /** A column of a scan. If it `isOrigin`, it is that of one branch of a union, and each branch has an operand. */
+  /** A column of a scan. With `isOrigin`, it is one origin of the printed column, and each origin has an operand. */
   | { readonly _tag: "Column"; readonly column: Column; readonly isOrigin?: boolean }
 
 export type Condition =
@@ -39,7 +43,7 @@ export interface Scope {
   readonly hasLooseTexts: boolean
   /** Whether a printed cast may hide a cast to a domain, which may change the value. */
   readonly hasHiddenCasts: boolean
-  /** The conditions that follow from comparisons with subqueries, by the texts of those comparisons. */
+  /** What to parse in place of a test of a subquery: `(a.x = b.y)` for `(a.x = (InitPlan 1).col1)`, for example. */
   readonly implied?: ReadonlyMap<string, string>
   /** The expressions that may give the values of a column, if it is that of a union or a subquery. */
   readonly originsOf?: (text: string) => ReadonlyArray<string>
@@ -95,7 +99,10 @@ export const columnOf = (expression: string, scope: Scope): Column | undefined =
   return scan && traits && isExact ? { ...traits, scan, name, text } : undefined
 }
 
-/** Matches a string with its type. The types of fixed length ignore blanks, or cut the other side. */
+/**
+ * Matches a string with its type, as `'a'::text`. The types of fixed length are left out: they ignore trailing blanks
+ * or cut the other side, so a column with another text may equal the string.
+ */
 const typedString = /^'((?:[^'\\]|'')*)'::(?!(?:name|bpchar|"char")(?:\[\])?$)(?:[\w."]+|character varying)(\[\])?$/
 
 const parameterOf = (text: string, cast: Plain | undefined, isArray: boolean, { kinds }: Scope): Input | undefined => {
@@ -129,7 +136,10 @@ const membersOf = (array: string, scope: Scope): ReadonlyArray<Operand | undefin
   return constants?.split(",").map((text) => ({ _tag: "Constant", text })) ?? [parameterOf(text, cast, true, scope)]
 }
 
-/** The operands that a column is compared with, one for each branch of a union. Undefined is "not understood". */
+/**
+ * The operands for the `expression` that a column is compared with: the expression itself or, if it has origins, one
+ * operand for each of them. Undefined is "not understood". `isCast` says that the compared column is under a cast.
+ */
 const operandsOf = (
   expression: string,
   { kind }: Column,
@@ -140,21 +150,26 @@ const operandsOf = (
   const origins = scope.originsOf?.(text) ?? [text]
   if (origins.length === 1 && origins[0] === text) return [operandOf(expression, scope)]
   const operands = origins.flatMap((origin): ReadonlyArray<Operand | undefined> => {
+    // A null equals nothing, so it adds no rows.
     if (/^NULL::[\w ."]+$/.test(origin)) return []
     const [alias = "", name = ""] = namesOf(origin)
     const [relation, column] = [scope.scanOf(alias)?.relation, alias === "" ? undefined : columnOf(origin, scope)]
     if (column?.kind === kind) return [{ _tag: "Column", column, isOrigin: true }]
+    // A plan does not say which output of a subquery a name stands for, so all outputs are among the origins. `isOther`
+    // finds those of another type than the compared column: a number, or a table's column. `names` has all columns of a
+    // table, and `strings` those of any string type, which a text may be compared with.
     const isText = relation?.strings?.includes(name) || relation?.columns?.[name]?.kind === "text"
     const isOther =
       relation === undefined
         ? /^\d+$/.test(origin) && kind !== "integer"
         : relation.names?.includes(name) && (kind !== "text" || !isText)
-    // An origin of another type cannot be the compared column, unless there is a cast, so it is skipped.
+    // Such an origin cannot be the output that is meant, unless either side is cast, so it is skipped.
     return isOther && !isCast && cast === undefined ? [] : [undefined]
   })
   return operands.length === 0 ? [undefined] : operands
 }
 
+/** Parses `left = right` as a condition on the column `left`. Either side may be one, so `parse` tries both ways. */
 const equality = (left: string, right: string, scope: Scope): Condition => {
   const column = columnOf(left, scope)
   if (column === undefined) return alwaysTrue
@@ -190,7 +205,10 @@ export const parse = (printed: string | undefined, scope: Scope): Condition => {
   return column === undefined ? alwaysTrue : { _tag: "Equals", column, operands: [{ _tag: "Constant", text: null }] }
 }
 
-/** Splits a condition at each `AND` and `OR`. In a filter, it makes no difference if such a part is false or null. */
+/**
+ * Splits a condition at each `AND` and `OR`. A filter keeps the same rows whether such a part is false or null, which
+ * does not hold for a part under a `NOT`.
+ */
 export const atomsOf = (text: string | undefined): ReadonlyArray<string> => {
   if (text === undefined || text.length > maxLength) return []
   const inner = /^\((.*)\)$/s.exec(text)?.[1] ?? ""

@@ -79,8 +79,8 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
    * transactions that were open when the failure was found are `inDoubt`: those with ids `below` a bound. Their `open`
    * count is in the hash, which thus changes whenever one ends.
    *
-   * This is the time of a failure for which the stored fingerprints had no such transactions left when this process
-   * started. The failed transaction has ended then, so those that are open now do not count.
+   * If the stored fingerprints show at this process's start that no transaction is in doubt any more, the failed one
+   * has ended. `settledLoss` is then the time of that failure, for which open transactions no longer count.
    */
   let settledLoss: number | undefined
   /** Each rule's hash. `history` changes when the database may have lost commits, as by a restore. */
