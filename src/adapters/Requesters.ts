@@ -60,7 +60,7 @@ const known = new WeakMap<object, Requester>()
 export const of = <Req extends Request.Any>(entry: Request.Entry<Req>): Requester => {
   const requester = known.get(entry)
   if (requester !== undefined) return requester
-  // Tells the supervisor that guards against mixed batches that this resolver knows its callers.
+  // Otherwise the cache assumes that a batch works for every load and tenant that is waiting for some request.
   Watched.announceRequest()
   const read = Effect.withFiber((fiber) => Effect.succeed(ofFiber(fiber)))
   // `runSync` would add a scheduler to the context, by which this package recognizes the fiber of a batch.

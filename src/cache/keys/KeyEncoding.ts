@@ -36,13 +36,15 @@ const asInText = (part: unknown): unknown =>
 export const make = <K, I>(keySchema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) => {
   let encode: ((id: K) => Encoded<K>) | undefined
   return (id) => {
-    // A suspended schema may not be declared yet when a store is made.
+    // This is lazy, since a suspended schema may not be declared yet when a store is made. `orUndefined` lets a tuple's
+    // optional elements accept `undefined`, as a function's optional parameters do.
     encode ??= encoderOf(OptionalElements.orUndefined(AsJson.ofKey(keySchema)))
     return encode(id)
   }
 }
 
 const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) => {
+  // `withoutValue` keeps the key out of the error's message.
   const encode = (id: K, onExcessProperty: OnExcess) =>
     Effect.runSyncExit(SafeDecode.withoutValue(Schema.encodeEffect(schema)(id, { onExcessProperty }), schema.ast))
 
@@ -96,6 +98,7 @@ const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) =>
       if (Exit.isFailure(decoded)) return result(KeyCopy.plain(id), onExcess === "ignore" ? undefined : [])
       const lost = Difference.find(id, decoded.value)
       if (lost === undefined) {
+        // Decoding has put the properties in the schema's order. The copy gets the original's order and classes back.
         ArgumentOrder.restore(id, decoded.value)
         KeyCopy.restoreClasses(id, decoded.value)
       }

@@ -82,7 +82,10 @@ export const ofQuery = (args: unknown): Arguments => {
 
 const isObject = (arg: unknown) => typeof arg === "object"
 
-/** What the key of a call does not say, although its result may depend on it. */
+/**
+ * What the key of a call does not say, although its result may depend on it. `f({ a, b })` and `f({ b, a })` have one
+ * key, but `f` may sort by the first member. So calls of different variants must not share a result.
+ */
 export interface Variant {
   /** Whether the function gets more arguments than `args` describes. */
   readonly hasFurther: boolean

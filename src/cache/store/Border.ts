@@ -7,8 +7,8 @@
  * (**written**), which may be the **only copy** of a value. A removal that finds such an entry on the other side would
  * silently miss it, so it is **refused** with a defect that asks the user which side is meant.
  *
- * A store's `rule` is its option `namespace`, and `views.root` is the store as callers outside see it. `reachesTenants`
- * says that a write outside is meant for the tenants too, which holds for a store that has no `rule` and is no query's.
+ * A store's `rule` is its option `namespace`, and `views.root` is the store as callers outside see it. A write outside
+ * is taken to be meant for the tenants too, unless the store has a `rule` or belongs to an `Outbox.query`.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -88,8 +88,8 @@ export interface Backend extends Commands {
   readonly rewritesValues?: (() => boolean) | undefined
   /**
    * Set if the commands go through a wrapper. `spreads` is the back end of the client that the wrapper has copied, as
-   * in `{ ...client, get }`. A near cache above the wrapper moves that back end to `beneath`, so that nobody takes it
-   * for a back end with the same answers.
+   * in `{ ...client, get }`. A near cache above the wrapper may answer differently from that client, so it gives the
+   * client's back end as `beneath` instead.
    */
   readonly wrapper?: { readonly spreads: Backend | undefined; readonly beneath?: Backend | undefined } | undefined
   /**

@@ -69,7 +69,10 @@ export const make = Effect.fnUntraced(function* ({
 }: Settings): Effect.fn.Return<StuckRecords, never, Scope.Scope> {
   const pendingRemovals = PendingRemovals.of(cache)
   const tables = rules.filter(isTable)
-  /** Each `add` replaces a table's state, so that the answer to a query from before it cannot unstick the table. */
+  /**
+   * Each `add` replaces a table's state, so that the answer to a query from before it cannot unstick the table. The
+   * `sender` is only the handle under which the table's tags are listed in `pendingRemovals`.
+   */
   const stuck = new Map<Rule, { range: XidRange; readonly sender: PendingRemovals.Sender }>()
   const hasStuck = yield* Latch.make(false)
   let isClosed = false
@@ -99,7 +102,8 @@ export const make = Effect.fnUntraced(function* ({
     for (const [table, state] of asked) {
       if (stuck.get(table) !== state) continue
       const { range, sender } = state
-      // After a failover, the transactions may have lower ids than their writers expected.
+      // The answer covers the transaction ids below `next`, and `rules` has the queues with records left. After a
+      // failover, the transactions may have lower ids than their writers expected.
       if (answer.next < range.since) state.range = { since: 0, before: answer.next }
       else if (answer.rules.includes(table.name))
         state.range = { ...range, before: Math.min(endOf(range), answer.next) }

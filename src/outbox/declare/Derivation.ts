@@ -1,9 +1,11 @@
 /**
- * A **load** is a run of a store's function. This file works out from the query plans of its SQL statements which rows
- * it has read (a **derivation**), and adds them to those that it has declared with `Outbox.reads`. So a forgotten table
- * or a wrong `where` leaves no old value in the cache. A load that cannot be observed or planned depends only on what
- * it has declared, and one that declares no table is left to its other invalidations. An audit, which checks loads for
- * undeclared reads, gets the findings too.
+ * A **load** is a run of a store's function. It declares the rows that it reads by `Outbox.reads`, and the outbox
+ * invalidates its entry when triggers report a change of those. This file works out from the query plans of the load's
+ * SQL statements which rows it has really read (a **derivation**), and adds them to the declared ones. So a forgotten
+ * table or a wrong `where` leaves no old value in the cache.
+ *
+ * A load that cannot be observed or planned depends only on what it has declared, and one that declares no table is
+ * left to its other invalidations. An audit, which checks loads for undeclared reads, gets the findings too.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -28,10 +30,14 @@ import * as Names from "./Names.ts"
 /** For each client, the functions by which its outboxes begin a derivation. */
 const outboxesOf = perOwner<ClientContext, Set<() => Derive.Finish>>("Outbox/derivations", () => new Set())
 
-/** A derivation that is refused for one of these reasons still knows which tables were read. */
+/** A refusal says why derived rows cannot keep a result current. With these reasons, the tables are still known. */
 const refusalsWithKnownTables = ["unlisted", "changed", "writes", "locks"]
 
-/** What an audit is told of a derivation. `doubt` says why the statements may have read further tables. */
+/**
+ * What an audit is told of a derivation: the outbox's `tables` that were read, the other tables (`unlisted`), SQL that
+ * reads the clock (`time`), a column that was read although its changes are `ignored`, and why the statements may have
+ * read further tables (`doubt`).
+ */
 const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): DerivedRows.Found => ({
   tables: [...new Set(rows.map(({ table }) => table))],
   unlisted: unlisted.filter((name) => !/^(?:pg_catalog|information_schema)\./.test(name)),
@@ -40,7 +46,10 @@ const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): De
   doubt: refusal === undefined || refusalsWithKnownTables.includes(refusal.reason) ? undefined : refusal.message
 })
 
-/** Runs a load while its statements are recorded. With `addsRows`, the load then depends on the derived rows. */
+/**
+ * Runs a load while its statements are recorded. With `addsRows`, the load then depends on the derived rows. That flag
+ * is false for a store with `audit: false` or `audit: { tables: false }`.
+ */
 const observer: DerivedRows.Observer = (load, addsRows, effect) =>
   Effect.suspend(() => {
     const { context } = load.backend
@@ -77,14 +86,16 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
     })
   })
 
-/** The deriver reads the catalog again after this many milliseconds. */
+/** PostgreSQL's catalog, on which the cached query plans rest, is read again after this many milliseconds. */
 const refreshInterval = 1000
 
 export interface Options {
   readonly cache: ClientContext
+  /** All that `Outbox.layer` was given to watch. Only the tables of `Outbox.table` among them matter here. */
   readonly rules: ReadonlyArray<Rule>
-  /** The outbox's schema. */
+  /** The PostgreSQL schema in which the migration has installed the outbox. */
   readonly schema: string
+  /** Runs a query on the outbox's own pool. */
   readonly query: Session.Session
   /** The SQL client of `Outbox.layer`, which the application may share. */
   readonly sql: SqlClient.SqlClient | undefined
@@ -96,6 +107,7 @@ export interface Options {
 export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules, schema, sql }: Options) {
   const tables = rules.filter(DeclaredTable.isTable)
   if (tables.length === 0) return
+  // Watches the client's statements from now on, since a `SET` before the first load may change what a query reads.
   if (sql !== undefined) yield* EffectSql.follow(sql)
   const run = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
   let [recorded, columnsText, refreshedAt] = [columns(), "", -Infinity]
@@ -104,14 +116,17 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
     columnsOf: (table) => recorded.get(table),
     ask: (text, ...parameters) =>
       Effect.map(query<{ answer: string }>(text, ...parameters), ([row]) => row?.answer ?? ""),
+    // The PL/pgSQL function that runs `EXPLAIN` on the application's own connections, without changing their state.
     planFunction: Names.planFunction(schema),
     // A store's caller waits for the derivation, so its queries wait only 100 ms for a connection.
     queueTime: 100,
+    // A join needs a further query for the keys of the joined rows. It runs with each load, and is never deferred.
     looksUpEachLoad: true
   })
-  // This tells the transactions of drivers in `Outbox.driver` which tables their statements may write.
+  // Lets the transactions of a pool that is wrapped in `Outbox.driver` learn which tables their statements may write.
   yield* deriver.followWrites
   let hasCatalog = false
+  /** Starts to read the catalog in the background, and gives the fiber. */
   const refresh = () => {
     refreshedAt = RealTime.now()
     recorded = columns()
@@ -124,9 +139,10 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
       // This only empties the deriver's list of changed definitions, which nothing here needs.
       deriver.takeOutdated()
     })
+    // The fiber outlives the request that starts it, so it must not inherit that request's async context.
     return AsyncContext.outside(() => run(Effect.ignore(done)))
   }
-  let last: ReturnType<typeof refresh> | undefined
+  let lastRefresh: ReturnType<typeof refresh> | undefined
   /**
    * Is called when a load begins. It gives the function that derives the load's rows from its statements at the end.
    */
@@ -136,10 +152,12 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
       // An audit always reads the catalog, since a test may have changed its schema a moment ago.
       const isAudited = Audited.auditedOf(cache) !== undefined
       const isDue =
-        RealTime.now() - refreshedAt > refreshInterval && (last === undefined || last.pollUnsafe() !== undefined)
-      if (last === undefined || isAudited || isDue) last = refresh()
+        RealTime.now() - refreshedAt > refreshInterval &&
+        (lastRefresh === undefined || lastRefresh.pollUnsafe() !== undefined)
+      if (lastRefresh === undefined || isAudited || isDue) lastRefresh = refresh()
+      // Other loads wait only until the catalog has been read once.
       if (hasCatalog && !isAudited) return finish(statements, covered)
-      return Effect.andThen(RealTime.joinWithin(last, isAudited ? timeLimits.audit : timeLimits.startup), () =>
+      return Effect.andThen(RealTime.joinWithin(lastRefresh, isAudited ? timeLimits.audit : timeLimits.startup), () =>
         finish(statements, covered)
       )
     }

@@ -87,14 +87,14 @@ export class Load implements QueryLoads.QueryLoad {
   nextTime: Moment | undefined
   /** The latest timestamp in its rows that had just passed. For a load around it, that may still have been ahead. */
   lastTime: number | undefined
-  /** The arguments of the queries that it has called. */
+  /** The arguments of the queries that it has called. They help to find duplicate loads, and times from the clock. */
   readonly innerArguments: Array<unknown> = []
   readonly #hasTtl: boolean
   /** The statements that it has sent, if it is observed. */
   recording: Recording | undefined
   /** Records which of its caller's services it reads, since their values become part of the cache key. */
   spy: Spy | undefined
-  /** Gives the copy of its result, if that was begun while it was observed. */
+  /** Gives the copy of its result. Copying begins inside the load, so that the result's getters are observed. */
   copy: Effect.Effect<unknown, unknown, unknown> | undefined
   /** Is told when it reads a further service. */
   onRead: (() => void) | undefined
@@ -153,6 +153,7 @@ export class Load implements QueryLoads.QueryLoad {
     if (!this.isRunning || this.log === undefined) return
     const { table } = rows
     this.tables.add(table)
+    // Without working triggers, no column is recorded, which gives the tags of the whole table.
     for (const tag of this.#tagsOf(this.log, rows) ?? rows.tagsFor(noColumns)) this.tags.add(tag)
     if (!this.log.tables.has(table)) this.refuse(Refusal.make("unlisted", table))
   }

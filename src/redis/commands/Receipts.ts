@@ -197,6 +197,7 @@ export class Receipts {
       (fault, reply) => {
         if (!Array.isArray(reply)) return onReply(fault, reply)
         const [time, outcome] = reply
+        // The server's `time` corrects the estimate of its clock. `refused` also says whether to send the write again.
         if (outcome === undefined)
           return onReply(write.refused(route.server.name, time) ? arrivedLate : tooLate, undefined)
         write.arrived(route.server.name, time)

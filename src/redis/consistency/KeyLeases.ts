@@ -147,8 +147,9 @@ export class Leases {
   }
 
   /**
-   * Gives up the lease of a load that stores nothing. Other loads of the key keep theirs. The command is sent once and
-   * nobody waits for it: a second `LREM` would take another load's share, and a lease that stays expires by itself.
+   * Gives up the lease of a load that stores nothing. On an empty key, the marker is a list that has the lease's id
+   * once for each load, and `LREM` removes one. The command is sent once and nobody waits for it: a second `LREM` would
+   * remove another load's item, and a lease that stays expires by itself.
    */
   release(connection: ServerConnection, key: string, fence: Fence): void {
     const { keyContent } = leaseOf(fence)

@@ -100,6 +100,7 @@ class RenewedLogin implements Login {
     const { last } = this
     if (last === undefined) return this.renewed()
     const prompt = this.isCoolingDown ? undefined : await this.ask().promptAnswer
+    // If a server refuses the old credentials, the connection calls `renew` for newer ones.
     const renew = async () => (this.last !== undefined && this.last !== last ? this.last.credentials : this.renewed())
     return prompt ?? { ...last.credentials, renew }
   }
@@ -126,6 +127,7 @@ class RenewedLogin implements Login {
   /** Calls the function for credentials, or returns the call that is under way. */
   private ask(): Call {
     if (this.call !== undefined) return this.call
+    // A timer that calls `f` only if this call is still under way.
     const after = (millis: number, f: () => void) => stallTimer(millis, () => this.call === call || undefined, f)()
     const answer = new Promise<Credentials>((resolve, reject) => {
       const fail = (message: string) => this.call === call && reject(this.failed(message))

@@ -45,6 +45,7 @@ const makePausedSteps = () => new Lru<string, number>(Infinity, limits.room, (ke
 
 /** The row limit of a lookup whose statement has a `LIMIT`: a few times its result's rows, if those are known. */
 const maxPagedRowsOf = ({ output }: Statement, columns: number) => {
+  // `output` gives all values of one result column, if they are known. Any such column tells the number of rows.
   for (let at = 0; at < columns; at++) {
     const values = output?.(at, columns)
     if (values !== undefined) return 100 + 5 * values.length
@@ -196,7 +197,7 @@ export class KeyLookup {
 
   /**
    * The rows whose change may change the lookup's answer. A scan's `reads` has the columns whose updates count. Under a
-   * `LIMIT`, it may lack a column that the lookup uses. It is then dropped, so that an update of any column counts.
+   * `LIMIT`, that list may lack a column that the lookup uses. The list is then dropped, so that any update counts.
    */
   #readFrom(valuesOf: (equality: Scans.Equality) => Scans.ColumnValues): ReadonlyArray<Rows> {
     const sources = Map.groupBy(

@@ -96,6 +96,7 @@ const hook = <A extends Sql>(
   const trap = (_: A, __: unknown, parts: Array<unknown>) => {
     const [made, first, values] = [sql(...parts), parts[0], parts.slice(1)]
     if (isTemplate(first)) {
+      // Keeps the user's line in the stack of a query's error, from which the proxy's own frame would push it out.
       Internals.recordOrigin(made, first, trap)
       return follow(made, { strings: first, values, isRawSql: false })
     }
@@ -255,7 +256,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
   const reserve = (...parts: Array<unknown>) => {
     const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
-    // `flagHolder` flags the caller's async context, so that the cache can tell which code may be in this connection's
+    // The caller's async context is flagged, so that the cache can tell which code may be in this connection's
     // transaction.
     const [checkedOutBy, endWait] = [flagCheckout(), Waits.startDriverWait(Callers.recordings())]
     const reserved = original.then(

@@ -1,4 +1,8 @@
-/** The data for the page of `ghostdb ui` if the cache is on nodes: their state, their memory and the hash ring. */
+/**
+ * The data for the web page of `ghostdb ui` if the cache is on GhostDB nodes: their state, their memory and the hash
+ * ring. Each client builds its own ring from the **nodes file**, the list of the nodes' addresses. So this command may
+ * map keys to other nodes than the running programs do, and the page warns if that is so.
+ */
 import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -29,12 +33,16 @@ import { recentGets } from "./recentGets.ts"
 import * as Server from "./server.ts"
 import type { AssumedReplicas, NodesState } from "./wire.ts"
 
+/** How many points this command gives each node on the ring (`replicas`), and where that number comes from. */
 const assumedReplicas = (connection: ConnectionOptions, nodes: NodeList): AssumedReplicas => ({
   replicas: replicasOf(connection, nodes),
   source: Option.isSome(connection.replicas) ? "option" : nodes.replicas === undefined ? "default" : "file"
 })
 
-/** Says which node has served a key, and which others hold it or would. `owners` are the key's nodes on the ring. */
+/**
+ * The text after "Found" or "Not found": which node has served a key, and which others hold it or would. `absent` are
+ * the dead nodes in whose place `node` serves. `owners` are the nodes in the ring's order, from the key's owner on.
+ */
 const whereOf = ({ absent, node, replicated }: Route, owners: ReadonlyArray<string>, state: Monitor.MonitorState) => {
   if (replicated) return `on ${node}. Every member of its raft cluster holds every key.`
   if (absent[0] !== undefined) return `on ${node}, in place of ${absent[0].node}.`
@@ -42,7 +50,10 @@ const whereOf = ({ absent, node, replicated }: Route, owners: ReadonlyArray<stri
   return `on ${node}, its owner.${fallback === undefined ? "" : ` If that is down, ${fallback} takes over.`}`
 }
 
-/** Makes the page's data source for a cache on GhostDB nodes. It polls them once, however many pages are open. */
+/**
+ * Makes the page's data source. All open pages share its polls of the nodes. `monitor` has the nodes' latest state, and
+ * `listed` gives the current content of the nodes file.
+ */
 export const make = Effect.fnUntraced(function* (
   { connection, interval }: { readonly connection: ConnectionOptions; readonly interval: Duration.Duration },
   { connections, listed, monitor, newClient, probe }: WatchedCluster
@@ -52,27 +63,35 @@ export const make = Effect.fnUntraced(function* (
   // A large ring takes long to make, so there is one for each content of the nodes file.
   const rings = new WeakMap<NodeList, Ring.Ring>()
   const ring = () => rings.getOrInsertComputed(listed(), (nodes) => ringOf(connection, nodes))
+  // Pings the nodes. Their replies tell the kind of server, and which ring their other clients use.
   const greetings = Greetings.make(monitor, connections, ring)
   yield* Effect.forkScoped(Effect.repeat(greetings.refresh, Schedule.spaced(interval)))
+  // The nodes count the page's lookups like any reads. These are recorded, so that the hit rate can leave them out.
   const ownReads = OwnReads.make()
   const source: Source = {
     name: NodesFile.redact(connection.nodes),
     hasNodes: true,
+    // The client for the page's writes.
     db: ownReads.recording(yield* GhostDB),
     // Each lookup has a new client, as `ghostdb get` has. An older one would avoid a node for a while after its return.
     reader: Effect.map(newClient, ownReads.recording),
     locationOf: Effect.fnUntraced(function* (db: GhostDBService, key: string) {
       const route = routeOf(yield* topologyOf(db), ring(), key)
       const where = whereOf(route, Ring.owners(ring(), key), yield* monitor.state)
+      // `locateOn` asks the node how long it keeps the key.
       return { ...route, ...(yield* locateOn(connections, route, key)), where }
     }),
+    // This package's nodes, gateways to Redis, or GhostDB's Go servers.
     kind: Effect.andThen(greetings.refresh, greetings.kind),
     hasOtherRing: Effect.map(Effect.andThen(greetings.refresh, greetings.otherRing), (text) => text !== undefined),
+    // The request `ring` gives the nodes' shares of the ring, and which keys would move if nodes were added or removed.
     handlers: { memory: () => memories, ring: planHandler(monitor, assumed) },
+    // The server-sent events that bring a page up to date.
     events: Effect.gen(function* () {
       const state = yield* monitor.state
       const snapshot: NodesState = {
         ...takeSnapshot(state, yield* Clock.currentTimeMillis),
+        // The hits and misses of the last minute, without the page's own.
         gets: recentGets(state, ownReads.on),
         otherRing: (yield* greetings.otherRing) ?? null
       }
