@@ -1,6 +1,6 @@
 /**
- * Notices a store that caches nothing because nearly all its reads are in transactions, as when each request has one.
- * Only reads in a transaction do any work for this.
+ * Warns of a store that caches nothing because nearly all its reads are in transactions, as when each request has one.
+ * What a transaction loads is not stored, since it may never be committed. Only reads in a transaction do work here.
  */
 import * as Effect from "effect/Effect"
 import * as Fibers from "../../core/runtime/Fibers.ts"
@@ -48,6 +48,7 @@ class Repeats {
 
 const ofStores = new WeakMap<StoreStats.Recorder, Repeats>()
 
+/** Whether nearly all reads miss for a transaction. `numbers` counts the reads that can load, `reads` the others. */
 const isNearlyAll = ({ numbers, reads }: StoreStats.Recorder) => {
   const { getHits, getMisses, missReasons } = statsOf(reads)
   return (missReasons.transaction ?? 0) >= nearlyAll * (numbers.hits + numbers.misses + getHits + getMisses)
@@ -61,7 +62,8 @@ export const warn = <A, E, R>(call: Call<A, E, R>, key: string): Effect.Effect<v
   const { backend, bypass, caller, entries, isolation } = call
   if (call.transaction?._tag === "Untracked") return TransactionWarnings.untracked(backend)
   const transaction = call.transaction ?? caller.driverTransaction
-  // A transaction inside another store's load is no mistake, and gets no warning.
+  // `bypass` says why the call ignores all entries, and `isolation` why it ignores the loaded ones. Only calls whose
+  // reason is the transaction count. A transaction inside another store's load is no mistake, and gets no warning.
   if (transaction === undefined || (bypass ?? isolation) !== "transaction" || caller.loads.length > 0)
     return Effect.void
   const recorder = StoreStats.of(backend.context, entries.name)

@@ -1,7 +1,8 @@
 /**
- * Each tag has a **version**, a small entry that `expireTags` replaces. To invalidate only the tag's loaded entries, a
- * client reads the version and writes it back with a changed field, its **generation**. On a server without conditional
- * writes (fences), that could undo an expiry which comes in between. This file prevents that:
+ * Each tag has a **version**, a small entry that `expireTags` replaces to end all the tag's entries. Some writes must
+ * end only the loaded entries, and spare those that were put, which may have no other source. For that, a client reads
+ * the version and writes it back with a changed field, its **generation**. On a server without conditional writes
+ * (fences), that could undo an expiry which comes in between. This file prevents that:
  *
  * 1. A client takes the version's lock, leaves a flag, reads the version, and writes it back with its generation.
  * 2. Another client expires the tag in between, and then looks for the flag.
@@ -23,7 +24,10 @@ const flagOf = (key: string): string => ReservedKeys.lock(`marked:${key}`)
 /** A flag lasts this many seconds, which is far longer than any expiry takes. */
 const flagLife = 600
 
-/** Runs work of at most three commands under the lock of a version. */
+/**
+ * Runs work of at most three commands under the lock of a version. It is the lock that loads use, but no other process
+ * can do this work, so `lookup` finds nothing. An outage fails the work, even if the client fails open (`strict`).
+ */
 const locked = <A>(backend: Backend, key: string, work: Effect.Effect<A, CommandError>) => {
   const lease = 3 * backend.context.deadline
   return Lock.withLock({
@@ -36,7 +40,7 @@ const locked = <A>(backend: Backend, key: string, work: Effect.Effect<A, Command
   })
 }
 
-/** Runs the read and the write of a generation. */
+/** Step 1: takes the lock, leaves the flag, and runs `write`, which reads the version and writes it back. */
 export const withoutUndoing = <A>(
   backend: Backend,
   key: string,
@@ -46,7 +50,7 @@ export const withoutUndoing = <A>(
   return locked(backend, key, Effect.andThen(flag, write))
 }
 
-/** Follows an expiry of these tags, and repeats it by `expire` where the write of a generation may have undone it. */
+/** Steps 2 and 3, after an expiry of the versions under `keys`: repeats it by `expire` for each that has a flag. */
 export const afterExpiry = Effect.fnUntraced(function* (
   backend: Backend,
   keys: ReadonlyArray<string>,

@@ -68,7 +68,7 @@ export const hooksOf: (context: ClientContext) => { afterWrite?: AfterWrite | un
 /**
  * Tells the write listeners of each write and flush, so that they cancel the loads in flight of those keys, except the
  * ones that `spares` accepts. Every client has this middleware, beneath all others. It also runs the hook `afterWrite`,
- * unless the option `keepsVersions` says that the caller deals with the computed values itself.
+ * unless the option `keepsVersions` says that the caller itself deals with the values computed from those keys.
  *
  * A write with the option `fill` stores a computed value, after a miss (`"load"`) or for a `refresh` (`"replace"`). It
  * ends a load, and so cancels none.

@@ -1,10 +1,11 @@
 /**
  * A fence is what a server hands out before a program loads a value, like a lease in memcached. The program sends it
- * back with the loaded value. If the key was written in between, the value may be old, and the server refuses it.
+ * back with the loaded value. If the key was written in between, the value may be old, and the server refuses it. The
+ * fence is then **void**, and until then it **holds**.
  *
- * A fence is a text. The functions here add and read the one-letter prefixes that say what kind of write carries it:
- * `w` for an explicit write, `k` for one that keeps its key's version, and `l` for a watch. A **gateway** is a server
- * that passes commands on to another back end, such as Redis.
+ * A fence is a text. A node's begins like `1700000000000-9f0c11aa-42`: a time, an id of the node's run, and the number
+ * of its last write. The functions here add and read flags in that text, which tell the server what kind of write
+ * carries the fence. A **gateway** is a server that passes commands on to another back end, such as Redis.
  */
 export interface Fence {
   /** Only the server that made the fence reads this text. */
@@ -24,7 +25,10 @@ export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 
 export const isForWrite = (text: string): boolean => text.startsWith("w")
 
-/** Flags a write that keeps its key's version, so that the entries computed from the key stay, as for `keepStale`. */
+/**
+ * A write usually also removes its key's version, a small entry whose removal ends the cached values that were computed
+ * from the key. This flags a write that keeps the version, and so those values, as for `keepStale`.
+ */
 export const keepingVersion = ({ text }: Fence): Fence => ({ text: `k${text}` })
 
 /** The flag of {@link keepingVersion} alone, for a write that has no fence. */
@@ -33,9 +37,11 @@ export const onlyKeepingVersion: Fence = { text: "k" }
 export const keepsVersion = (text: string): boolean => /^w*k/.test(text)
 
 /**
- * What a write with a fence does. A node needs that to compare it with writes that another node took during an outage.
- * `given`: it stores a user's value, as an `add` over an expired entry does. `sparing`: it removes a value only if that
- * was loaded, and not if it was put.
+ * What a write with a fence does. While a key's node is away, another node takes its writes. Those later drop the key
+ * on the first node, unless its value was put after them. The purpose tells the nodes how to count a write in that:
+ *
+ * - `given`: it stores a user's value, as an `add` over an expired entry does, and so counts as a put, not as a load.
+ * - `sparing`: it removes a value only if that was loaded, and not if it was put.
  */
 export type Purpose = "given" | "sparing"
 
@@ -44,7 +50,10 @@ export const withPurpose = ({ text }: Fence, purpose: Purpose): Fence => ({ text
 
 export const hasPurpose = (text: string, purpose: Purpose): boolean => isForWrite(text) && text.endsWith(purpose)
 
-/** Flags a node's fence as a watch, which only a `put` or an `add` without a fence voids. */
+/**
+ * Flags a node's fence as a **watch**, which loads do not void: only a `put` or an `add` without a fence does. A later
+ * removal with the watch thus ends a value that was loaded meanwhile, but not one that was put.
+ */
 export const asWatch = (text: string): string => `l${text}`
 
 export const isWatch = (text: string): boolean => /^w*l/.test(text)

@@ -9,8 +9,8 @@ import * as Fibers from "./Fibers.ts"
 /** The successive delays of a schedule. */
 export interface Backoff<In> {
   /**
-   * Waits for the next delay, but never beyond the deadline, and without an interruption. Returns false if the schedule
-   * has ended.
+   * Waits for the next delay, or only until the deadline if that comes first, and then returns true. Returns false if
+   * the schedule has ended.
    */
   readonly next: (input: In, deadline: number) => Effect.Effect<boolean>
   /** When the next delay ends, by the same clock, for callers that do not wait; undefined if the schedule has ended. */

@@ -51,7 +51,8 @@ const [lowestId, highestId] = [-(2n ** 63n), 2n ** 63n - 1n]
 /**
  * The ranges of record ids that a cursor covers, as the parameter `$1` of {@link query}. The second range has the
  * positive ids, which come from the table's sequence and belong to records that a migration has written. Such ids say
- * nothing about a record's transaction. A `place` is a single transaction id, whose range the query computes.
+ * nothing about a record's transaction. A `place` is a single transaction id, for which the query computes the range:
+ * from that transaction's `firstId` down by `idSpan`.
  */
 export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   JSON.stringify([

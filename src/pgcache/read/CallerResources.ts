@@ -2,7 +2,7 @@
  * What a load (a run of a query's function) that several callers share borrows from its first caller: the services of
  * its context, and the stores of its `AsyncLocalStorage`. Once that caller has left, any of them may close. A load that
  * uses a closed one may catch the failure and return a fallback, which looks like any other result. So `Sharing.ts`
- * compares the resources of callers, to find one that still holds them. `Spy.ts` shows which of them a load uses.
+ * lets the load go on only while a waiting caller has the same resources, which are then still open.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -18,10 +18,11 @@ const harmless: ReadonlySet<unknown> = new Set([Fibers.attemptKey, Layer.Current
 
 export class CallerResources {
   readonly #context: Context.Context<never>
+  /** Gives the store that a storage has in this caller's async context, from wherever it is called. */
   readonly #storeOf = AsyncContext.bind(AsyncStorage.peek)
   #services: ReadonlyMap<unknown, unknown> | undefined
 
-  /** It must be made in the caller's fiber. */
+  /** It must be called in the caller's fiber, whose async context it captures. */
   constructor(context: Context.Context<never>) {
     this.#context = context
   }
@@ -36,12 +37,18 @@ export class CallerResources {
     return Iterator.from(storages).every((storage) => Object.is(other.#storeOf(storage), this.#storeOf(storage)))
   }
 
-  /** It compares the storages that any load has read, since no runtime lists them all. */
+  /**
+   * Whether another caller has the same stores, without which it may not share a failure of this caller's load. Only
+   * the storages that some load has read are compared, since no runtime lists them all.
+   */
   hasSameStores(other: CallerResources): boolean {
     return this.storesAreHeldBy(other, Services.allStorages())
   }
 
-  /** Whether all of the others have a resource that these lack, such as a pool on which their loads may all hang. */
+  /**
+   * Whether the given callers, whose loads are running, all have one resource that this caller lacks. If they are slow,
+   * they may all hang on that resource, such as a pool, so this caller had better begin its own load than wait.
+   */
   lackWhatAllHave([first, ...rest]: ReadonlyArray<CallerResources>): boolean {
     if (first === undefined) return false
     const lacks = (valueIn: (one: CallerResources) => unknown) => {
@@ -54,7 +61,7 @@ export class CallerResources {
     )
   }
 
-  /** Runs a load in its own scope, which the caller's cannot close. Its resources pass to the caller's afterwards. */
+  /** Runs a load in a new scope, which stays open if the caller leaves. After the load, the caller's scope owns it. */
   inOwnScope<A, E, R>(load: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     const ofCaller = Context.getOrUndefined(this.#context, Scope.Scope)
     if (ofCaller === undefined) return load

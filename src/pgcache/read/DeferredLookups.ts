@@ -7,7 +7,7 @@
  * cost a lookup.
  *
  * **A late lookup finds the rows that the entry was made of, if none of the entry's rows has changed in between.** That
- * is known only after a further **confirmation**, the query for new change records. Without one:
+ * is known only after a further **confirmation**, the query for new change records. Without it:
  *
  * 1. A cached query reads a todo and its author.
  * 2. The author is renamed, and a read gets that change record.
@@ -18,7 +18,7 @@
  * cached in memory too, until a row that the lookup has read changes. If the record of such a change has not arrived
  * yet, the further confirmation brings it, and invalidates the entry that has used the answer.
  *
- * Points in time, such as `asOf`, are the sequence numbers of confirmations.
+ * Points in time, such as `asOf`, are the sequence numbers of confirmations. `log.follower.position` has the latest.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -62,7 +62,10 @@ const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
   }
 }
 
-/** Runs an entry's key lookups. If the entry still holds, it gets the tags of the joined rows, and this gives true. */
+/**
+ * Runs an entry's key lookups. If neither the entry's own rows nor the joined ones have changed since `asOf`, the entry
+ * gets the tags of the joined rows, and this gives true.
+ */
 const lookUp = Effect.fnUntraced(function* (
   log: Log,
   memory: Memory,
@@ -80,6 +83,8 @@ const lookUp = Effect.fnUntraced(function* (
       for (const tag of join.tags) joinedTags.push(tag)
       continue
     }
+    // Without an answer by the deadline, `run` gives rows that the join does not restrict. `tagsOf` gives undefined if
+    // the table's triggers do not work.
     for (const rows of yield* lookup.run(deadline, undefined, memoOf(log, memory, join.lookup))) {
       tally.narrowed.addCause(rows)
       for (const tag of tagsOf(log, rows) ?? join.tags) joinedTags.push(tag)
@@ -95,8 +100,8 @@ const lookUp = Effect.fnUntraced(function* (
     return false
   }
   if (!isUnchangedSince(asOf)) return false
-  // Wait for a confirmation that is sent from now on, and check the change records that have come since the first
-  // check.
+  // Wait for a confirmation that is sent after now (`tick`), and check the change records that have come since the
+  // first check.
   const checked = log.follower.position?.sequenceNumber ?? asOf
   if (!(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchangedSince(checked)) return false
   memory.narrow(memoryKey, joinedTags)

@@ -2,14 +2,17 @@
  * Finds the columns that an update has left unchanged, so that it spares the entries which have read only those. This
  * has the SQL for the trigger of a table that is declared only by its name, and the function that reads its answer.
  *
- * The migration lists the table's columns in a comment of the function, under an id. Each row of a small update's
- * record then has that id and a digit for each column, as in `"5d41402a 1101"`. A 1 says that the statement's old and
- * new rows agree in that column, pair by pair. Any pairing will do: if old and new rows agree in all columns that a
- * query reads, the query's result is unchanged.
+ * The trigger writes a **record** of the changed rows into a log. The migration lists the table's columns in a comment
+ * of the trigger function, under an id. Each row in the record of a small update then has that id and a digit for each
+ * column, as in `"5d41402a 1101"`. A 1 says that the statement's old and new rows agree in that column, pair by pair.
+ * Any pairing will do: if old and new rows agree in all columns that a query reads, the query's result is unchanged.
  *
  * Columns go by their names, which are the same in all partitions. A column that the list lacks counts as changed. The
  * comparison is of bytes, so it needs no equality operator, depends on no setting, and tells `1.0` from `1.00`. Each
- * value is wrapped in a record, its **image**, so that one array holds those of all types.
+ * value is wrapped in `row(…)`, its **image**, so that one array holds values of all types.
+ *
+ * Only the database knows the columns, so it generates the trigger's source during the migration. {@link comment},
+ * {@link ofStatement} and {@link ofRow} are **templates** of that source, whose holes it fills from {@link pieces}.
  */
 import type { Json } from "../../core/model/Json.ts"
 import { isRecord } from "../../core/model/JsonCodec.ts"
@@ -35,14 +38,18 @@ const commentStart = "-- The compared columns of the list "
 const isCompared = "attnum > 0 and not attisdropped and attgenerated <> 'v'"
 
 /**
- * An aggregate over `pg_attribute`: the source of an array of images. `ifLarge` stands in for a large value, and equals
- * no other image.
+ * An aggregate over `pg_attribute`: the source of an array with each column's image, as `array[row(old."id"),…]`.
+ * `ifLarge` stands in for a large value. It differs between old and new rows, and equals no other image.
  */
 const imagesOf = (prefix: string, ifLarge: string) => `'array[' || string_agg(format(case attlen
         when -1 then 'case when pg_column_size(${prefix}%1$s)>${maxBytes} then ${ifLarge} else row(${prefix}%1$s) end'
         else 'row(${prefix}%1$s)' end, quoted), ',' order by attnum) || ']'`
 
-/** A relation with the pieces of source that the functions below put into a template, for the table `root`. */
+/**
+ * A relation of one row, with the pieces of source for the table `root`. `compared` is the JSON list of its columns.
+ * `max_changes` counts each updated row twice, as old and new. `nulls` selects a null under each column's name. The
+ * others are arrays of images: `of_…_rows` for a statement's transition tables, and the rest for a row's trigger.
+ */
 export const pieces = (
   root: string
 ): string => `(select coalesce(to_json(array_agg(attname order by attnum))::text, '[]') as compared,
@@ -62,7 +69,10 @@ const id = "left(encode(sha256(convert_to(compared, 'UTF8')), 'hex'), 8)"
 
 export const comment = (hole: Hole): string => `${commentStart}${hole(id)} are ${hole("compared")}`
 
-/** Sets `kept` in a statement's trigger. A column that the table has lost is taken from the outer query. */
+/**
+ * Sets the variable `kept` to the id and the digits, in a statement's trigger. Its variable `changes` has the old and
+ * the new rows. The name of a column that the table has lost resolves to a null of `lost`, and so causes no error.
+ */
 export const ofStatement = (names: Names, hole: Hole): string =>
   `if cardinality(changes) between 2 and ${hole("max_changes")} then
           select ${names.compare}('${hole(id)}', row(array(select ${hole("of_old_rows")} from old_rows),
@@ -74,15 +84,18 @@ export const ofRow = (names: Names, hole: Hole): string => `        if tg_op = '
           kept := ${names.compare}('${hole(id)}', row(array[${hole("of_old")}], array[${hole("of_new")}]));
         end if;`
 
-/** The condition that a table is partitioned or in a family. The row trigger of any other serves only replication. */
+/**
+ * The condition that a table is partitioned, or has a parent or a child. Only then does its trigger get {@link ofRow},
+ * since the row trigger of any other table serves only replication.
+ */
 export const mayFireForRows = (root: string): string =>
   `(select relkind = 'p' or exists (select from pg_inherits where inhrelid = oid) or exists (select from pg_inherits where inhparent = oid)
         from pg_class where oid = ${root})`
 
 /**
  * The shared function that gives the id and the digits for a record, from a list's id and a composite of two matrices:
- * the images of the old rows, and of the new ones. PL/pgSQL takes no array of composites by itself. If a trigger has
- * swallowed a moved row, the matrices differ in height, and so in each column.
+ * the images of the old rows, and of the new ones. PL/pgSQL takes no array of composites by itself. If some trigger has
+ * skipped the insert of a row that moves to another partition, the matrices differ in height, and so in each column.
  */
 export const compare = (names: Names): Routine => ({
   signature: `${names.compare}(text, record)`,
@@ -99,7 +112,7 @@ export const compare = (names: Names): Routine => ({
   end`
 })
 
-/** What an inspection finds of a function's comparison. */
+/** The list of compared columns, as read from an installed trigger function, and what the table has now. */
 export interface List {
   readonly id: string
   readonly listed: ReadonlyArray<string>
@@ -125,8 +138,8 @@ export const listIn = (
 
 /**
  * Makes the function that gives the columns which the update of a record's row has kept. A process may meet the id of
- * another list for a moment after a migration, and then knows of none. Nor does it if the row may have moved, since a
- * reader of one partition misses it then, whichever columns that reads.
+ * another list for a moment after a migration, and no column then counts as kept. Nor does any if a partition key has
+ * changed: the row may have left its partition, which changes a query of that partition whichever columns it reads.
  */
 export const reader = ({ actual, id, keys, listed }: List): ((row: Json) => ReadonlySet<string> | undefined) => {
   const [known, exists] = [new Lru<string, ReadonlySet<string>>(100), new Set(actual)]

@@ -1,11 +1,13 @@
 /**
- * A server may lose a `flush` like any other write. No list of keys says what it removed, so it is run again: only on
- * the server that may have lost it, a few times at most, and with a line in the log.
+ * In a failover or a restart, Redis may lose its last writes. If a `flush` is among them, old entries come back. No
+ * list of keys says what the flush removed, so it is run again: only on the server that may have lost it, a few times
+ * at most, and with a line in the log. `server.recordFlush` puts a flush into `server.writes.flush` for as long as the
+ * server may still lose it.
  *
  * The repetition does not remove tag versions, the small entries against which tagged entries are checked. An old
  * version that has come back does no harm, since the entries that it was made for are gone from all servers. Values
- * that stores keep only in their processes' memory record no versions, so the marker key whose removal ends them all is
- * removed.
+ * that stores keep only in their processes' memory record no versions. They all end when one marker key is removed,
+ * so the repetition does remove that key.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -44,6 +46,7 @@ export const make = Effect.fnUntraced(function* (
 
   const repeat = Effect.fnUntraced(function* (server: Server) {
     const removeMarkers = ({ keys }: Scanned) => {
+      // `markerFor` gives the marker key that has the same prefix as `key`, so only a marker equals its result.
       const markers = [...keys].filter((key) => key === markerFor(key, env.servers))
       return markers.length === 0 ? Effect.void : askWithDeadline(env, server, [["unlink", ...markers]])
     }

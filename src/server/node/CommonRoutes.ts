@@ -1,6 +1,9 @@
 /**
  * Reads requests and writes replies for the routes that this package adds to GhostDB's protocol, such as `/handover`.
  * They are plain JSON, and alike in all versions of the protocol.
+ *
+ * `document` is the node's one JSON scanner. `document.read` and `problemOf` check a body without building its values,
+ * and leave the number of those in `document.parts`.
  */
 import * as HandoffMessages from "../../core/model/HandoffMessages.ts"
 import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.ts"
@@ -21,8 +24,8 @@ export const membersOf = (body: JsonText): Readonly<Record<string, unknown>> => 
 }
 
 /**
- * Decodes the body of a request to `/handover`, or returns the reply that refuses it. After a status 413, clients split
- * the message into smaller ones.
+ * Decodes the body of a request to `/handover`, or returns the reply that refuses it. By that route, clients tell a
+ * node which of its keys were written elsewhere while it was away. After a status 413, they split the message.
  */
 export const messageOf = (body: JsonText): HandoffMessages.Message | NodeReply => {
   const problem = document.read(body)

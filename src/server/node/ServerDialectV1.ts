@@ -1,7 +1,8 @@
 /**
  * How a node reads requests and writes replies in the protocol of GhostDB 1.0: plain pairs of a key and a string that
- * contains the value's JSON document. In `document`, the parsed request, 0 stands for the root and for a missing
- * member.
+ * contains the value's JSON document. With `emulateQuirks`, the node behaves as GhostDB's Go server does, faults
+ * included. `document` is the request that `problemOf` has last parsed. It identifies members by numbers, and 0 stands
+ * for the root and for a missing member.
  */
 
 import { stringOf } from "../../core/model/JsonCodec.ts"
@@ -52,6 +53,7 @@ const decodeV1 = (body: JsonText, needsValue: boolean, emulateQuirks: boolean): 
     value: hasValue ? valueAt(value, emulateQuirks) : noValue,
     ttl: ttl ?? 0,
     problem,
+    // These members, such as a fence, come only from this package's clients.
     ...extensionMembers()
   }
 }
@@ -66,6 +68,7 @@ export const makeV1 = (emulateQuirks: boolean): ServerDialect => {
   return {
     commands: commandsWith({ getSnitchMetrics: "systemMetrics", getWatchdogMetrics: "applicationMetrics" }),
     decode: (body, needsValue) => decodeV1(body, needsValue, emulateQuirks),
+    // The Go server refuses only a missing key or value, and then echoes the request instead of saying why.
     validate: (request, needsValue) =>
       !emulateQuirks
         ? request.problem === undefined
@@ -74,11 +77,14 @@ export const makeV1 = (emulateQuirks: boolean): ServerDialect => {
         : request.key === "" || (needsValue && request.value === noValue)
           ? { status: 400, contentType: textType, body: pair(request, stringOf(request.value)) }
           : undefined,
+    // The Go server writes this document before its reply if it could not decode the body.
     errorDocument: (command, body) =>
       command === "get" || command === "put" || command === "add" || command === "delete" ? error(body) : "",
     unknownCommand: () => notFound,
     hit: ({ key, ttl }, value) => new FoundReply(before(key), value, after(ttl)),
     miss: (request) => ok(pair(request, '"CACHE_MISS"')),
+    // A miss may have a fence, a token that the client sends back with the value that it then loads. That `put` is
+    // refused as `outdated` if the key may have been written in between.
     fenced: ({ key, ttl }, fence) => ok(`${before(key)}"CACHE_MISS","TTL":${ttl},"Fence":"${fence}"}\n`),
     outdated: ok('{"Message":"NOT_STORED","Fence":""}\n'),
     put: ({ key, ttl, value }) => new FoundReply(before(key), value, after(ttl)),
@@ -89,7 +95,9 @@ export const makeV1 = (emulateQuirks: boolean): ServerDialect => {
     flushed: message("FLUSH"),
     notFlushed: message("ERR_FLUSH"),
     pong: { status: 200, contentType: undefined, body: "" },
+    // This answers a ping that asks whether a `put` replaces the old entry, as it does on this package's nodes.
     replacing: (...members) => ok(`{${greetingMembers(...members)}}\n`),
+    // Version 1.0 has no raft leader, and no command for a node's size.
     notLeader: notFound,
     nodeSize: () => notFound,
     leader: () => notFound,

@@ -2,9 +2,11 @@
  * Remembers keys that have left a node, in four bytes each: why they left, and when. Such a record is called a ghost. A
  * later ghost overwrites an earlier one in the same slot of the table.
  *
- * Time is measured in evictions, separately for each of the two lists of `EvictionOrder`. A ghost's depth is the share
- * of the node that its list has evicted since the key left. That is how much longer the list would have had to be to
- * keep the key.
+ * A full node evicts from two LRU lists (`EvictionOrder`): **probation**, where a loaded value stays until it is read,
+ * and the **main** list. As in ARC, a key that comes back while it has a ghost shows which list was too short.
+ *
+ * Time is measured in evictions, separately for each list. A ghost's **depth** is the share of the node that its list
+ * has evicted since the key left. That is how much longer the list would have had to be to keep the key.
  */
 
 export const evictedFromMain = 1

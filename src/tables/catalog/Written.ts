@@ -27,7 +27,8 @@ export const by = (catalog: Catalog, statement: string): ReadonlySet<Relation> |
     // The family is the table, its partitions, and all tables that inherit from it.
     const family = catalog.familyOf(target)
     const sources = (code ?? []).filter(({ table }) => table === 0 || family.some(({ oid }) => oid === table))
-    // A trigger may change a key, and an update may move a row to another partition.
+    // An update counts as changing any column if a trigger may change a key, or if the row may move to another
+    // partition. A foreign key cascades only if one of its columns may change, and so never for an insert.
     const columns = assigned?.size !== 0 && (sources.length > 0 || family.length > 1) ? undefined : assigned
     for (const member of family) {
       const isTable = member.kind === "r" || member.kind === "p"

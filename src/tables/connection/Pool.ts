@@ -35,7 +35,10 @@ export const hasCode = (error: unknown, codes: RegExp): boolean =>
   (Predicate.hasProperty(error, "code") && codes.test(String(error.code))) ||
   (Predicate.hasProperty(error, "cause") && hasCode(error.cause, codes))
 
-/** Whether the server has refused a query itself, as for a missing right, and not for a temporary problem. */
+/**
+ * Whether the server has refused a query itself, and not for a temporary problem: for its syntax or a missing right
+ * (42), an unsupported feature (0A), an error of PL/pgSQL (P0) or of the server (XX), or an object's state (55000).
+ */
 export const isRefusal = (error: unknown): boolean => hasCode(error, /^(?:(?:42|0A|P0|XX)\w{3}|55000)$/)
 
 /** The innermost cause of an error, which is the driver's own. */
@@ -48,17 +51,23 @@ export interface Connection {
    * table.
    */
   readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
-  /** Runs a statement that the connection keeps prepared. `processId` is the backend id that the server announced. */
+  /**
+   * Runs a statement that the connection keeps prepared. `processId` is the backend id that the server announced. If a
+   * query runs in another backend, a pooler is in between, and the outbox prepares nothing.
+   */
   readonly prepared?: { readonly processId: unknown; readonly run: Connection["run"] } | undefined
   /** Whether the pool has other connections, so that this one may stay reserved for a moment between two queries. */
   readonly mayBeHeld?: boolean | undefined
-  /** Whether only one layer uses the pool. */
+  /** Whether only one layer uses the pool, which decides for how long the connection may stay reserved. */
   readonly isPrivate?: boolean | undefined
-  /** Whether `run` takes several statements in a text without parameters. It then gives the rows of the last. */
+  /**
+   * Whether `run` takes several statements in a text without parameters, and gives the rows of the last. A query can
+   * then set its isolation level in the same round trip.
+   */
   readonly supportsMultiStatement?: boolean | undefined
   /**
-   * Runs several statements as one transaction, and gives the rows of the last. If a connection has this member, it is
-   * used instead of `begin`.
+   * Runs several statements as one transaction, and gives the rows of the last. If a connection has this member, the
+   * outbox uses it instead of sending `begin` and each statement through `run`.
    */
   readonly atOnce?:
     | (<Row>(text: string, parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, Failure>)
@@ -72,7 +81,7 @@ export interface Connection {
 /** Reserves a connection until the scope closes. */
 export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
 
-/** A pool that needs no scope. */
+/** A pool whose callers pass a function, and so need no scope. */
 export interface Leases {
   /** Gives a function a connection until its effect ends. Run the result at once, and uninterruptibly. */
   readonly use: <A, E>(f: (connection: Connection) => Effect.Effect<A, E>) => Effect.Effect<A, E | Failure>

@@ -28,7 +28,7 @@ export interface Options {
   readonly isRecorded: (column: Column) => boolean
   /** Whether a policy of row-level security may hide rows of a scan from a key lookup. */
   readonly isSecured: (scan: Scan) => boolean
-  /** Set if each miss would run the key lookups. A scan then gets one only if nothing else narrows it. */
+  /** Set if each cache miss would pay for the key lookups. A scan then gets one only if nothing else narrows it. */
   readonly avoidsLookups: boolean
 }
 
@@ -124,7 +124,7 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     const ranks = remaining.map(([, condition]) => rankOf(choose(condition)))
     const best = Math.min(...ranks)
     if (best === Infinity) return narrowed
-    // Scans of about the same rank share a round, or a thousand partitions would take a thousand.
+    // Scans of about the same rank share a round, or a thousand partitions would take a thousand rounds.
     for (const [scan, condition] of remaining.filter((_, at) => (ranks[at] ?? Infinity) <= 2 * best)) {
       const terms = choose(condition)
       if (terms !== undefined) narrowed.set(scan, terms)

@@ -1,6 +1,6 @@
 /**
- * Rewrites a query into an equivalent one whose `EXPLAIN` output shows more of what it reads. The rewritten text is
- * only planned, and never run.
+ * Rewrites a query into an equivalent one whose `EXPLAIN` output shows more of what it reads. The plan tells which
+ * rows a cached result depends on. The rewritten text is only planned, and never run.
  */
 import * as Tokens from "./Tokens.ts"
 

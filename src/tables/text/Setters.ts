@@ -1,14 +1,17 @@
 /**
  * Finds the session changes, such as `SET ROLE` or `CREATE TEMP TABLE`, in the code of a function, a procedure or a
  * `DO` block. They outlast the transaction, and may make a connection answer differently from the rest of its pool,
- * which stops caching for that pool. So it names each setting if it can: a harmless one, such as a timeout, then costs
- * no hits.
+ * which stops caching for that pool. So each change has its setting's name if possible: a harmless one, such as a
+ * timeout, then costs no hits. `SessionChanges.of` reads one plain statement, so this file splits code into those.
  */
 import * as SessionChanges from "./SessionChanges.ts"
 import { codeOf, scan, split } from "./Tokens.ts"
 import { firstWordOf } from "./WriteDetection.ts"
 
-/** A text with blanks for its comments and quotes for its strings, each in its place, and the strings' contents. */
+/**
+ * Gives `code`, a text of the same length with fillers for comments, strings and quoted names, and the contents of the
+ * `strings`. A string `isContinuation` if it follows `||`, and so cannot be the beginning of a dynamic statement.
+ */
 const masked = (text: string) => {
   const strings: Array<{ content: string; readonly isContinuation: boolean }> = []
   let code = ""
@@ -30,7 +33,10 @@ const beforeCommand =
 
 const ddlKeywords = new Set(["create", "alter", "drop", "grant", "revoke", "comment"])
 
-/** Whether a statement names routines without running them. */
+/**
+ * Whether a statement, whose first word is `word`, is DDL that names routines without running them. The creation of a
+ * table or of something temporary does not count, since it may run a query or change the session.
+ */
 const isDefinition = (word: string, text: string): boolean =>
   ddlKeywords.has(word) && !/^\s*create\s+(?:\w+\s+){0,3}?(?:table|temp|temporary)\s/i.test(codeOf(text))
 
@@ -45,7 +51,10 @@ const bodyOf = (block: string): string =>
     .strings.map(({ content }) => content)
     .join(";")
 
-/** The statements that a routine's code may run. Any other part, such as a condition, is wrapped in a `PERFORM`. */
+/**
+ * The statements that a routine's code may run. Any other part, such as the condition of an `IF`, may still call a
+ * function like `set_config`, and so is made a statement by a `PERFORM` in front.
+ */
 const statementsOf = (source: string): ReadonlyArray<string> => {
   const isDynamic = dynamic.test(codeOf(source))
   return split(source).flatMap((part) => {

@@ -11,6 +11,9 @@
  * {@link announceDeletes} gives production a new fingerprint. Production returns, and the owners are [production] again
  * at once. If its fingerprint is new, it invalidates the table, and otherwise it keeps its entries.
  *
+ * A cache is known by a random id that is stored in it, so a cache that is emptied may lose its id. A **check** is a
+ * layer's periodic look at the database, in which it also reports there as running.
+ *
  * An `Ownership` is a stored format, in which it is called a `claim`, the owners `holders`, and a fingerprint `mark`.
  */
 import * as TagIds from "../../../cache/tags/TagIds.ts"
@@ -21,7 +24,10 @@ export interface Owner {
   readonly cache: string
   /** A hash of the servers' addresses. It does not identify a cache, since each machine has its own `localhost`. */
   readonly address?: string | undefined
-  /** The random id of a `GhostDBMemory`. Its layers report as running under this id, which only such caches look at. */
+  /**
+   * The random id of a `GhostDBMemory`, a cache inside one process. Its layers report as running under this id, which
+   * only other such caches look at.
+   */
   readonly memory?: string | undefined
   readonly since: number
   /** When it last had a running layer, to within {@link seenInterval}. */
@@ -132,17 +138,20 @@ export const next = (found: QueueRow, ownCache: LayerCache, now: number, known: 
   const at = holders.findLastIndex((owner) => isOwn(ownCache, owner))
   const own = holders[at]
   const self = own === undefined ? { ...newcomer, mark: TagIds.random() } : { ...own, address, seen: now }
+  // The heir gets the queue for good. The current owner only renews its `seen`. A former owner that is back in time
+  // drops those who have stood in for it.
   if (heir !== null && owns(heir)) return ownedBy({ ...self, cache: heir }, [])
   if (own !== undefined && at === holders.length - 1)
     return now - own.seen < seenInterval ? ownership : { ...ownership, holders: holders.with(at, self) }
   if (own !== undefined && !hasLeft(own, now)) return ownedBy(self, holders.slice(0, at))
+  // Until the cache has said which of the listed ids are its own, it takes the queue from nobody.
   if (holders.some(({ cache }) => owns(cache) === undefined)) return ownership
 
   const hasRunSince = ({ cache }: Owner, time: number) => running.some((one) => one.cache === cache && one.seen > time)
   const hasNoRunningOwner = !holders.slice(-1).some((owner) => hasRunSince(owner, -Infinity))
   if (id === inProcess) {
-    // Another GhostDBMemory keeps the queue only while it reports as running, since its successor has another id. It is
-    // dropped from the list, so that a series of such caches pushes out no cache on a server.
+    // A GhostDBMemory ends with its process, and never returns. So another one keeps the queue only while it reports as
+    // running, and is then dropped from the list, so that a series of such caches pushes out no cache on a server.
     const isKept = running.some(
       ({ cache, seen }) => cache === holders.at(-1)?.memory && seen > now - timeLimits.ownership
     )
@@ -150,8 +159,9 @@ export const next = (found: QueueRow, ownCache: LayerCache, now: number, known: 
     return hasNoRunningOwner && !isKept ? ownedBy(self, onServers) : ownership
   }
 
-  // A cache that was emptied while none of its layers ran has lost its id. It succeeds the owner at its address,
-  // and does not wait for the long `pollInterval` of a layer that may have been killed before this one began.
+  // A cache that was emptied while none of its layers ran has lost its id. So it takes the place of a listed
+  // owner with the same address, if that has made no check since this layer began, nor within `timeLimits.ownership`.
+  // That owner may still count as running, since a killed layer does so for its whole `pollInterval`.
   const others = holders.filter((owner) => owner !== own && (hasRunSince(owner, -Infinity) || !hasLeft(owner, now)))
   const formerIndex = others.findLastIndex((owner) => address !== undefined && owner.address === address)
   const former = others[formerIndex]
