@@ -8,12 +8,16 @@ import type { Target } from "../cache/flight/Fill.ts"
 
 /**
  * What a fiber got when it missed a key: a fence, which makes its later write fail if the key has changed since, and
- * the store's generation.
+ * the store's generation. The key and the fence are members of `Target`.
  */
 export interface Refill extends Target {
-  /** The id that `clear` replaces, as of the miss. The value is stored under it, so a later `clear` invalidates it. */
+  /** The store's id at the miss. `clear` replaces that id, and so invalidates a value that is stored with this one. */
   readonly generation: string
-  /** If the miss has found a placeholder that a refused `set` has left: the id that successive ones share. */
+  /**
+   * A `set` that its fence has refused leaves a placeholder under the key, which makes overlapping refills fail too. If
+   * the miss has found one, this is its id, which stays while the key only gets refusals of the same value. This refill
+   * may then store that value after all. Otherwise overlapping refills could refuse each other for ever.
+   */
   readonly series?: string | undefined
 }
 

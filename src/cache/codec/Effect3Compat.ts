@@ -88,7 +88,10 @@ const withUndefined = ({ propertySignatures }: SchemaAST.Objects): Rewrite | und
   return members.length === 0 ? undefined : (json) => (Predicate.isObject(json) ? { ...absent, ...json } : json)
 }
 
-/** Adds a step to a node's encoding. Decoding takes the steps from the last to the first. */
+/**
+ * Adds a step to a node's encoding, at the index `at`. Decoding takes the steps from the last to the first. So at 0,
+ * the rewrite runs just before the node parses, and at 1, before the node's own link, such as the one from Base64.
+ */
 const withStep = (ast: SchemaAST.AST, at: number, rewrite: Rewrite | undefined): SchemaAST.AST => {
   if (rewrite === undefined) return ast
   // The outermost step says whether a member is optional.
@@ -101,9 +104,11 @@ const withStep = (ast: SchemaAST.AST, at: number, rewrite: Rewrite | undefined):
   return changed<SchemaAST.AST>(ast, { encoding: [first, ...others] })
 }
 
-// A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
+// Adds the steps to a node and all nodes in it. `changed`, `mapped` and `withParts` copy only if something differs.
+// It is memoized so that a recursive schema leads back to the same node: Effect compiles a parser for each node.
 const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
   const encoding = ast.encoding && mapped(ast.encoding, (link) => changed(link, { to: convert(link.to) }))
+  // `AsJson.withUndefined` removes this package's check by which an `Unknown` or `Any` refuses `undefined`.
   const converted = changed<SchemaAST.AST>(AsJson.withUndefined(withParts(ast, convert)), { encoding })
   if (ast._tag === "Objects") return withStep(converted, 0, withUndefined(ast))
   const link = ast.encoding?.[0]

@@ -102,10 +102,13 @@ class Walk {
   /** Copies a container, or rebuilds an instance of a class with only its declared fields. */
   #declared(declared: ReadonlyArray<Declared>, structs: ReadonlyArray<Struct>, value: object): unknown {
     const parameters = declared.flatMap(({ parameters }) => parameters)
+    // `map` copies a container's values, and returns an instance as it is. If several members of a union match, a value
+    // keeps what any of their type parameters declares.
     const mapped = declared[0]?.map(value, (type, part) => this.copy(declared.length > 1 ? parameters : [type], part))
     // The value is a plain object where the schema expects an instance or a container.
     if (mapped === undefined) return this.copy(parameters.slice(0, 1), value)
     const itsClass: unknown = value.constructor
+    // Only an instance of a `Schema.Class` can be rebuilt from its fields.
     if (!Schema.isSchema(itsClass) || typeof itsClass !== "function")
       return mapped === value ? this.#copyWhole(value) : mapped
     const fields = this.#struct(structs, value)

@@ -39,6 +39,7 @@ const hasFixedDepth = (ast: SchemaAST.AST): boolean => {
   return parts.length > 0 && parts.every(hasFixedDepth)
 }
 
+/** Whether the effect is a finished result without a defect, so that there is no defect left to redact. */
 const hasFailed = (effect: unknown): boolean => Exit.isExit(effect) && !Exit.hasDies(effect)
 
 /** The result of a schema; the message of its error does not show the value. */

@@ -22,6 +22,7 @@ export interface KeyTags {
 export const of = <A>(settings: Settings<A>, id: unknown): KeyTags => {
   const { isWhole, tags } = withoutValue(settings, id)
   if (isWhole) return { tags, needsValue: false }
+  // With a placeholder for the key too, only the tags remain that all keys share, such as `"users"`.
   const ofAnyKey = new Set(withoutValue(settings, placeholder).tags)
   const all = [...new Set([...settings.fixedTags, ...tags])]
   return { tags: all, needsValue: tags.every((tag) => ofAnyKey.has(tag)) }
@@ -40,6 +41,7 @@ export const withValue = <A>(settings: Settings<A>, value: A, id: unknown): Read
 export const ofFunction = <A>(tagsOf: Settings<A>["tagsOf"], id: unknown): ReadonlyArray<string> =>
   withoutValue({ tagsOf }, id).tags
 
+/** Calls the tags function with the placeholder. `isWhole` says that it has not used it, so no tag is missing. */
 const withoutValue = <A>({ tagsOf }: Pick<Settings<A>, "tagsOf">, id: unknown) => {
   uses = 0
   try {

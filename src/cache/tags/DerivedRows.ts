@@ -2,6 +2,9 @@
  * The hook by which a load gets tags for the rows that its SQL statements have read, so that a write of those rows
  * invalidates the entry. The outbox, which invalidates entries after PostgreSQL's commits, works those rows out in
  * `outbox/declare/Derivation.ts`, since this part of the package knows no SQL.
+ *
+ * A **load** is a run of the user's function for a missed key. It **declares** the tables that it reads by
+ * `Outbox.reads`. The **audit**, a check for tests, uses the same hook to report reads that no write would invalidate.
  */
 import type * as Effect from "effect/Effect"
 import { perProcess } from "../../core/model/perProcess.ts"
@@ -23,7 +26,7 @@ export interface Found {
 
 /** What an audit learns of a load that has ended. */
 export interface Seen {
-  /** The quoted names of the tables that the load has named itself. */
+  /** The quoted names of the tables that the load has declared. */
   readonly declared: ReadonlyArray<string>
   readonly hasStatements: boolean
   /** Whether it has sent a statement in a transaction that it has not begun. It gets no rows' tags then. */
@@ -32,7 +35,10 @@ export interface Seen {
   readonly ask: Effect.Effect<ReadonlyArray<Found>>
 }
 
-/** Runs a load's effect. With `addsRows`, a load that has named a table also gets the tags of the rows it read. */
+/**
+ * Runs a load's effect, and records its SQL statements. `load` collects what the entry depends on. With `addsRows`, a
+ * load that has declared a table also gets the tags of the rows that it has read.
+ */
 export type Observer = <A, E, R>(
   load: Dependencies,
   addsRows: boolean,
@@ -40,8 +46,8 @@ export type Observer = <A, E, R>(
 ) => Effect.Effect<A, E, R>
 
 export const { observers, seen } = perProcess("DerivedRows", () => ({
-  /** By the context of each client that has an outbox with declared tables. */
+  /** An outbox with tables of `Outbox.table` registers its observer here, under the context of its cache client. */
   observers: new WeakMap<object, Observer>(),
-  /** It has only the loads of audited clients. */
+  /** The observer leaves its findings here for the audit. Only the loads of audited clients get any. */
   seen: new WeakMap<Dependencies, Seen>()
 }))

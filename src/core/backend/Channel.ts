@@ -36,7 +36,7 @@ export interface Invalidations {
   readonly publish: (invalidation: Invalidation) => Effect.Effect<void>
   /** @internal Whether `publish` neither waits nor fails, and so runs as part of the write. */
   readonly isImmediate?: boolean | undefined
-  /** @internal It is missing if the channel cannot confirm. A consistent near cache then listens to its client's. */
+  /** @internal Missing if the channel cannot confirm. A consistent near cache then uses its client's own channel. */
   readonly confirm?: Confirm | undefined
   /** @internal Whether a confirmation may miss a key's first write, so that a remembered miss cannot be trusted. */
   readonly missesNewKeys?: boolean | undefined

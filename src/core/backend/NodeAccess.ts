@@ -52,6 +52,7 @@ export interface View {
 export interface NodeView {
   readonly node: string
   readonly dialect: Dialect | undefined
+  /** The failure for which the client takes the node for dead, if it does. */
   readonly death: NodeFailure | undefined
   /** False for a server that neither refuses outdated loads nor records what is written in an owner's place. */
   readonly fences?: boolean | undefined

@@ -14,9 +14,11 @@ const maxReports = 10_000
 interface Watching {
   /** The number of reports before the load began. */
   readonly since: number
+  /** The tags that the load has learned so far. */
   readonly known: ReadonlySet<string>
+  /** Is called when this process expires a `known` tag, so that no further caller joins the outdated load. */
   readonly onOwnWrite: () => void
-  /** Set once reports may be lost. Every tag then counts as written, except these, which the load had known before. */
+  /** Set once reports may be lost. Only these tags, which were unwritten until then, can still count as unwritten. */
   decidable: ReadonlySet<string> | undefined
 }
 
@@ -29,7 +31,7 @@ export class TagWatches {
   readonly #reports = new Map<string, number>()
   #count = 0
 
-  /** `isHidden` says whether one of some tags is in doubt, although no write of it may have been reported. */
+  /** `isHidden` says whether the expiry of one of these tags waits for a retry, so that no server has reported it. */
   constructor(isHidden: (tagKeys: ReadonlyArray<string>) => boolean) {
     this.isHidden = isHidden
   }
@@ -41,6 +43,7 @@ export class TagWatches {
     let users = 1
     return {
       isUnwritten: (tagKeys) => tagKeys.every((key) => this.#isUnwritten(watching, key)) && !this.isHidden(tagKeys),
+      // Each `retain` keeps the watch running for one more `release`.
       retain: () => void users++,
       release: () => {
         if (--users === 0) this.#running.delete(watching)
@@ -49,11 +52,13 @@ export class TagWatches {
     }
   }
 
+  /** Records a report that a tag was written. `isOwn` says that this process wrote it. */
   written(tagKey: string, isOwn: boolean): void {
     if (this.#running.size === 0) return
     this.#reports.set(tagKey, ++this.#count)
     if (isOwn) for (const { known, onOwnWrite } of this.#running) if (known.has(tagKey)) onOwnWrite()
     if (this.#reports.size < maxReports) return
+    // The list is about to be emptied, so each load first notes which of its known tags are still unwritten.
     for (const one of this.#running)
       one.decidable = new Set([...one.known].filter((key) => this.#isUnwritten(one, key)))
     this.#reports.clear()

@@ -1,11 +1,17 @@
 /**
- * The SQL that each poll and each waiting writer sends to the table of change records, which triggers write for changed
- * rows: the peeks, which read a few records of all rules (the tables' mappings to cache entries), and the delete.
- * `QueryFunction.ts` installs the same texts in the database, so their aliases are a stored format. All parameters are
- * texts. `RecordsTable.ts` explains the columns, and the SQL calls a record a `note`.
+ * The most frequent SQL on the table of change records, which triggers write for changed rows. A process takes a
+ * record, invalidates the cache entries of its rows, and deletes it. A **peek** reads the first few pending records. It
+ * is sent by each periodic poll, and by each writer that waits after its commit for those invalidations.
+ * `QueryFunction.ts` installs the same texts in the database, so their aliases are a stored format.
  *
- * A **lease** reserves a record for one process for a while. Under `SERIALIZABLE`, the queries touch no record
- * (`isNotSerializable`), and `levelColumn` tells the caller the isolation level.
+ * All parameters are texts. In a peek (`Peek.query`), `$1` has the ranges of record ids to search, and `$2` the names
+ * of the rules, which map tables to cache entries. The SQL calls a record a `note`. Its `xid` is its transaction,
+ * `noted` its time, and `size` its number of rows. `postponed` is null unless a process has put it back for later.
+ * A **lease** reserves a record for one process, by moving `due`, the time from which it may be taken, into the future.
+ *
+ * Under `SERIALIZABLE`, the queries touch no record (`isNotSerializable`), and `levelColumn` tells the caller the
+ * isolation level. The queries that write also evaluate `isNotSerializableWithSettings`, for its side effect: it makes
+ * settings such as `synchronous_commit = off`, which a query without `BEGIN` must make by itself.
  */
 import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../../tables/connection/Session.ts"
 import { literal } from "../../tables/declare/Quote.ts"
@@ -70,6 +76,7 @@ export const snapshotColumns = (coarseVersion: string): string =>
 const peekSelect = ({ coarseVersion, fence }: QueryVariant, columns: string) =>
   `select ${levelColumn}, ${snapshotColumns(coarseVersion)}, ${columns}${fence?.column ?? ""}`
 
+/** A peek that only reads. Its column `seen` is a JSON array with the `fields` of each record. */
 const reading = (variant: QueryVariant, fields: string) =>
   peekSelect(
     variant,
@@ -86,10 +93,13 @@ const wait = (variant: QueryVariant): string => {
 }
 
 /**
- * The peek that also leases the records of the transactions from the id `$3` to before `$4`. Here and in `remove`, a
- * comparison that is always true (`x = x + 0`) makes the planner expect one record, which it then finds by its `ctid`.
- * For a list of `ctid`s, it would scan a table of up to forty pages. If another process has changed a record since the
- * snapshot, the record has a new `ctid`, and no record of its transaction is taken.
+ * The peek that also leases the records of the transactions from the id `$3` to before `$4` (`is_wanted`). `seen` locks
+ * those records, and `taken` leases them. A transaction's records are taken all or none: none if one is postponed,
+ * leased or locked, or has a new `ctid` because another process has changed it since the snapshot. Nothing is taken if
+ * the peek has exceeded its limit, and so may have missed records, or if the rows are too many for one batch.
+ *
+ * Here and in `remove`, a comparison that is always true (`x = x + 0`) makes the planner expect one record, which it
+ * then finds by its `ctid`. For a list of `ctid`s, it would scan a table of up to forty pages.
  */
 const lease = (variant: QueryVariant): string => {
   const records = recordsOf(variant)
@@ -107,7 +117,11 @@ const lease = (variant: QueryVariant): string => {
     ) ${peekSelect(variant, "array_to_json(array(select fields from seen))::text as seen, array_to_json(array(select fields from taken))::text as taken")}`
 }
 
-/** Deletes the records in the JSON array `$1`, and counts them. */
+/**
+ * Deletes the records in the JSON array `$1`, and counts them. A record is given by `id` and `noted`. If its own
+ * transaction has read it before the commit, `noted` is unknown, and `rule` and `data` identify it instead. A record
+ * that was taken without a lease (`is_unleased`) stays if another process has leased it since.
+ */
 const remove = (variant: QueryVariant): string => {
   const records = recordsOf(variant)
   const matchesGiven = `coalesce(note.noted = given.noted, note.rule = given.rule and note.data = given.data)

@@ -12,10 +12,22 @@ import * as Instrument from "../../core/runtime/Instrument.ts"
 import type { Registry } from "../../core/runtime/Registry.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 
-/** The causes for dropping all entries of one table. */
+/**
+ * The causes for dropping all entries of one table: DDL on it, a change whose rows the change log cannot tell, or the
+ * end of a writing transaction that was open at such DDL.
+ */
 const ofTable = ["ddl", "unknown_rows", "open_transaction"] as const
 
-/** The causes for dropping entries of any table, and usually all entries. */
+/**
+ * The causes for dropping entries of any table, and usually all entries:
+ *
+ * - `restart`: PostgreSQL has restarted, failed over or been restored, or the change log was truncated.
+ * - `lost_note`: a trigger could not write to the log, or the user has dropped all entries.
+ * - `missed_notes`: the process could not read all new records of the log, as when they were too many.
+ * - `open_transaction`: a writing transaction has ended that was open at the first read, a restart or a lost note.
+ * - `connection`: a connection of the application's pool has changed its state, or leads to another server.
+ * - `definition`: a view, function, type, constraint or role has changed.
+ */
 const ofAny = ["restart", "lost_note", "missed_notes", "open_transaction", "connection", "definition"] as const
 
 export type Cause = (typeof ofTable | typeof ofAny)[number]
@@ -76,7 +88,7 @@ interface Sized {
   readonly bytes: number
 }
 
-/** The memories of the layers that share a series, by its registry and its further attributes. */
+/** Layers with the same metric registry and attributes share one gauge. This has their memories, for its sum. */
 const memories = perOwner("PgCache/memories", () => new Map<string, Set<Sized>>())
 
 /** Adds a layer's memory to the gauge until the scope closes. The gauge is computed when read, so loads pay nothing. */

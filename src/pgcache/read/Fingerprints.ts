@@ -25,6 +25,7 @@ const ofMembers = (value: object, print: (part: unknown) => string): string => {
 const isHeaders = (value: object): boolean =>
   value.constructor?.name === "Headers" && Reflect.get(value, Symbol.toStringTag) === "Headers"
 
+/** The text of an object that counts by its content. It is undefined for one that must count by its identity. */
 const ofData = (value: object, print: (part: unknown) => string): string | undefined => {
   if (ValueKinds.isProxy(value)) return undefined
   if (ValueKinds.isPlain(value)) return ofMembers(value, print)
@@ -59,6 +60,7 @@ export const of = (whole: unknown, identify: Identify): string => {
   const ancestors: Array<WeakKey> = []
   const print = (value: unknown): string => {
     if (!hasIdentity(value)) return ofPrimitive(value)
+    // A cycle is written as the depth of the object that it leads back to.
     if (ancestors.includes(value)) return `^${ancestors.indexOf(value)}`
     if (typeof value !== "object" || ancestors.length === maxDepth) return identify(value)
     ancestors.push(value)
@@ -98,6 +100,8 @@ export const ofService = (value: unknown): string => {
   const known = constantTexts.get(value)
   if (known !== undefined) return known
   const text = of(value, byIdentity)
+  // The text is constant if it is just the service's own identity, or if the service is an object of only methods. An
+  // instance of a data class also begins with an identity, that of its class, but its members may change.
   if (text.startsWith(identityPrefix) ? text === identities.get(value) : hasOnlyMethods(Object(value)))
     constantTexts.set(value, text)
   return text
@@ -115,10 +119,11 @@ const clientMethods = [
   ["$queryRaw", "$executeRaw"]
 ]
 
-/** Whether it is a client of a database. Its statements are observed, so its inner state has no part in a result. */
+/** Whether it is a client of a database. The cache sees the SQL that it sends, so its inner state need not count. */
 export const isClient = (value: object): boolean =>
   clientMethods.some((names) => names.every((name) => typeof Reflect.get(value, name) === "function"))
 
+/** The text of a client's public members. Those that begin with `_` are inner state, such as a pool's connections. */
 const ofClient = (client: object): string =>
   of(
     Object.entries(client).filter(([name]) => !name.startsWith("_")),
@@ -135,6 +140,7 @@ export const ofArgument = (whole: unknown, onHidden?: (part: string) => void): s
   let hidden: string | undefined
   const contentOf = (value: object): string => {
     if (isClient(value)) return ofClient(value)
+    // Plain data gets here only if `of` could not print its content.
     if (ValueKinds.isPlain(value) || Array.isArray(value)) hidden ??= "a proxy, a getter that throws, or too deep data"
     else if (ValueKinds.hidesState(value)) hidden ??= `an instance of ${value.constructor?.name || "a class"}`
     return hidden === undefined ? ofMembers(value, (part) => of(part, identify)) : ""

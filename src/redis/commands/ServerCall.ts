@@ -1,4 +1,4 @@
-/** How the commands on servers run: like commands on keys, they wait for a connection, and are retried. */
+/** Sends raw Redis commands to one master or to all. Like a cache's commands, they wait for a connection and retry. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -61,6 +61,7 @@ export const ask = (
         const onReply: OnReply = (fault, reply) => {
           if (pending === 0) return
           if (fault !== undefined) {
+            // This calls `send` again after a pause, or the last argument if the server will not answer soon.
             retries.after(fault, route.server, send, (fault) => fail(fault, route.server))
             return
           }

@@ -1,6 +1,7 @@
 /**
- * Remembers when the latest writes of keys were sent, so that a late write can tell whether it has been overtaken. The
- * time of arrival would not do: after a stall, each queued write would seem to have overtaken those behind it.
+ * Remembers when the latest writes of keys were sent. A write that reaches the server late is refused if it has been
+ * overtaken: if a write of its key that was sent after it has arrived first. The time of arrival would not do for that:
+ * after a stall, each queued write would seem to have overtaken those behind it.
  *
  * The **record** is one string on each master. It has the time of the last flush, and then a hash table, whose buckets
  * list their most recently written keys. A key that has dropped out counts as not written, so that a busy server does
@@ -52,7 +53,8 @@ export const lookUpFlush = `
 
 /**
  * The Lua that records `writtenAt` after {@link lookUp}. It must follow the caller's write: once a script has written
- * anything, a full server accepts its further writes.
+ * anything, a full server accepts its further writes. The condition says that the record exists or may be created.
+ * The key goes to the front of its bucket, which drops the oldest key of a full one.
  */
 export const remember = `
   if bucket ~= '' or call('PEXPIRE', record, '${keptFor}') == 1 or ${mayCreate("record")} then

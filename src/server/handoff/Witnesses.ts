@@ -15,7 +15,7 @@ export interface Link {
 /** For so many milliseconds after its last request in the owner's place, a connection counts. */
 const maxIdleTime = 30_000
 
-/** One witness is enough, so few are kept. When they leave, other clients follow, since idle ones send reads too. */
+/** One witness is enough, so few are kept. Other clients soon fill a free place: even idle ones send reads. */
 const maxLinks = 16
 
 export class Witnesses {

@@ -19,7 +19,10 @@ interface Reservation {
   timer?: ReturnType<typeof setTimeout>
 }
 
-/** The pool holds nothing once the scope has closed. `run` runs an effect that belongs to no caller. */
+/**
+ * Gives the wrapped pool, whose `use` runs a function with a connection. It holds nothing once the scope has closed.
+ * `run` runs the release of an idle connection, which a timer starts outside any fiber.
+ */
 export const make = Effect.fnUntraced(function* (
   pool: Pool,
   run: (work: Effect.Effect<void>) => unknown
@@ -40,10 +43,12 @@ export const make = Effect.fnUntraced(function* (
     const scope = Scope.makeUnsafe()
     const reserved = Effect.onError(Scope.provide(pool, scope), (cause) => Scope.close(scope, Exit.failCause(cause)))
     return Effect.map(reserved, (given) => {
+      // A query calls `abandon` if the connection does not respond, so no further query may get that connection.
       const abandon = () => {
         reservation.isExpired = true
         return given.abandon()
       }
+      // `mayBeHeld` says that the pool has other connections. Otherwise this one goes back after a single query.
       const reservation: Reservation = { connection: { ...given, abandon }, scope, isExpired: given.mayBeHeld !== true }
       const end = () => {
         reservation.isExpired = true

@@ -6,7 +6,8 @@
  *
  * The input is from `Scans.ts`. A scan's rows match any of its `terms`, and a term is a conjunction of equalities. An
  * equality compares a column with values that are `known` from the parameters, or `lookedUp` in an earlier step. Only a
- * term's `indexPrefix` stands in the `where`, so the limit bounds the rows that a step reads.
+ * term's `indexPrefix`, its equalities on the first columns of an index, stands in the `where`, so the limit bounds the
+ * rows that a step reads. The rest of the term is the step's filter, which only marks the rows that pass it.
  */
 import { takeWhile } from "effect/Array"
 import { identifier, literal } from "../declare/Quote.ts"
@@ -30,7 +31,7 @@ export interface Answer {
 }
 
 export interface KeyLookupQuery {
-  /** Builds its SQL, which a remembered answer does not need. */
+  /** Builds the SQL. It is a function, since a caller who has remembered the answer needs no SQL. */
   readonly text: () => string
   readonly read: (answer: string) => Answer
 }
@@ -55,6 +56,10 @@ interface Step {
 /** The column of a step that tells whether a row passes its filter. */
 const passes = "ghostdb_passes"
 
+/**
+ * The query for a JSON array with the rows of each step. A row is an array of its columns' texts. A row that fails the
+ * filter is null, so that it still counts towards an overflow.
+ */
 const sqlOf = (steps: ReadonlyArray<Step>): string => {
   const lists = steps.map(({ columns, name }) => {
     const texts = columns.map((column) => `to_jsonb(${identifier(column)}) #>> '{}'`)
@@ -65,12 +70,14 @@ const sqlOf = (steps: ReadonlyArray<Step>): string => {
 
 /** Gives undefined if no step is possible: no value to start from is certain, or each step is known to overflow. */
 export const make = (scans: ReadonlyArray<Scan>, known: KnownValues, options: Options): KeyLookupQuery | undefined => {
+  // For each scan, its columns from which other scans get their keys.
   const joinColumns = Map.groupBy(
     scans.flatMap(({ equalities }) => equalities.flatMap(({ lookedUp }) => lookedUp)),
     ({ scan }) => scan
   )
   const steps = new Map<Scan, Step>()
 
+  /** Whether SQL can list an equality's values: the known ones are certain and few, and the others have a step. */
   const isUsable = (equality: Equality) =>
     (known.get(equality)?.length ?? Infinity) <= maxRows && equality.lookedUp.every(({ scan }) => steps.has(scan))
   const conditionOf = (equality: Equality): string => {
@@ -89,6 +96,7 @@ export const make = (scans: ReadonlyArray<Scan>, known: KnownValues, options: Op
 
   for (const scan of scans) {
     const [columns, terms] = [[...new Set(joinColumns.get(scan)?.map(({ column }) => column))], scan.terms]
+    // A scan gets no step if nothing needs its keys, if it reads its whole table, or if a term can use no index.
     if (columns.length === 0 || terms === undefined) continue
     const indexed = terms.map(({ indexPrefix }) => takeWhile(indexPrefix, isUsable))
     if (indexed.some((indexPrefix) => indexPrefix.length === 0)) continue
@@ -118,6 +126,7 @@ export const make = (scans: ReadonlyArray<Scan>, known: KnownValues, options: Op
           const texts = new Set(knownValues)
           for (const { column, scan } of equality.lookedUp) {
             const step = steps.get(scan)
+            // A step's keys are incomplete if it has overflowed, or if the values in its own `where` were incomplete.
             if (step === undefined || hasOverflowed(step) || !step.indexed.every(valuesOf)) return undefined
             const at = step.columns.indexOf(column)
             for (const row of results[all.indexOf(step)] ?? []) {

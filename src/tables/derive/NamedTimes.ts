@@ -6,6 +6,9 @@
  *   prepare the statement with other words, and refuses if one of them has to be a time.
  * - A placeholder has a type that holds times.
  * - The statement converts a text as it runs: by a cast that the plan shows, or by a function or a type that hides it.
+ *
+ * A cast may get just a part of a text, so with a cast, any such word counts (`hasTimeWord`), even in `buy-now`.
+ * Otherwise only a word that PostgreSQL would read on its own does (`mayBeTime`).
  */
 import * as Effect from "effect/Effect"
 import type { Catalog } from "../catalog/Catalog.ts"
@@ -24,6 +27,7 @@ export interface Parameters {
   readonly areTexts: ReadonlyArray<boolean | null>
 }
 
+/** For a statement of which nothing is known: no placeholder is sure to stay a text. */
 export const unknown: Parameters = { hasCast: false, areTexts: [] }
 
 /** An SQL condition for whether the type with this oid holds only texts, and never reads one as a time. */
@@ -36,6 +40,7 @@ export const hasOnlyTexts = (
   text: string,
   prepare: (text: string) => Effect.Effect<unknown, PlanFunction.Failure>
 ): Effect.Effect<boolean, PlanFunction.Failure> => {
+  // This turns `'today'` into `'xtoday'`, which is still a valid text, but no time.
   const withBrokenTimes = TimeWords.withBrokenTimes(text)
   if (withBrokenTimes === text) return Effect.succeed(true)
   return Effect.matchEffect(prepare(withBrokenTimes), {
@@ -45,14 +50,20 @@ export const hasOnlyTexts = (
   })
 }
 
-/** Whether a statement calls a user's function in SQL or PL/pgSQL, whose casts no plan shows. */
+/**
+ * Whether a statement calls a user's function in SQL or PL/pgSQL, whose casts no plan shows. Its `Reach` lists the
+ * names that it uses, also through views and functions. `isOwn` means that a function is not built in.
+ */
 export const callsCode = (catalog: Catalog, { definitions }: Reach): boolean =>
   definitions.values().some((word) => catalog.routinesOf(word).some(({ isOwn, source }) => isOwn && source !== null))
 
 /** Matches the functions of PostgreSQL that parse a text into any type. */
 const parsers = /^(?:\w*(?:populate|to)_record(?:set)?|json_(?:table|value|query)|xmltable|\w+_in)$/
 
-/** `areTexts` has {@link isTextType} for each placeholder. `hasLiteral` says that a constant may become a time. */
+/**
+ * Checks the plan `root` for the third way, a conversion as the statement runs. `areTexts` has {@link isTextType} for
+ * each placeholder, which proves nothing if there is a conversion. `hasLiteral` says that a constant may become a time.
+ */
 export const of = (
   catalog: Catalog,
   reach: Reach,
@@ -82,7 +93,10 @@ const hasText = (value: unknown, test: (text: string) => boolean, depth = 0): bo
   return Object.values(value).some((part) => hasText(part, test, depth + 1))
 }
 
-/** Whether a parameter has a word such as `today`, and its placeholder is not sure to stay a text. */
+/**
+ * Whether a parameter has a word such as `today`, and its placeholder is not sure to stay a text. `slots` has the range
+ * of parameters that each placeholder stands for, since the whole list of an `IN` shares placeholders.
+ */
 export const isAmong = (values: ReadonlyArray<unknown>, { slots }: Shape, { areTexts, hasCast }: Parameters): boolean =>
   values.some(
     (value, at) =>

@@ -1,8 +1,10 @@
 /**
- * The texts by which `dependsOn` tells a user why a query depends on all rows of a table, and not just on those with
- * given values. Each completes "all rows, because". `of` finds the most useful one for a scan of the query's plan.
+ * The texts that tell a user why a cached query depends on all rows of a table, so that any write to the table
+ * invalidates it. Each completes "all rows, because".
  *
- * A scan is narrowed if equalities describe its rows. A key lookup is a further query that finds the keys of a join.
+ * A scan of the query's plan is **narrowed** if equalities such as `org = $1` describe its rows. They must be on
+ * columns whose values the table's triggers record (`isRecorded`). An equality with a joined table's column needs a
+ * **key lookup**: a further query that reads that column from the narrowed rows of the joined table, by an index.
  */
 import type { Condition, Equals } from "./Conditions.ts"
 import type { Narrowing, Options } from "./Narrowing.ts"
@@ -19,9 +21,15 @@ export const ofFailure = "its key lookup has failed"
 const equalitiesOf = (condition: Condition): ReadonlyArray<Equals> =>
   condition._tag === "Equals" ? [condition] : condition.parts.flatMap(equalitiesOf)
 
+/**
+ * The most useful cause for a scan that is not narrowed. `conditions` has what each scan's rows must satisfy to affect
+ * the result, and `narrowing` has the scans that are narrowed.
+ */
 export const of = (scan: Scan, { conditions, isRecorded, isSecured }: Options, narrowing: Narrowing): string => {
   const condition = conditions.get(scan)
+  // No scan has a condition if the plan's `=` cannot be trusted, since a plan does not show an operator's schema.
   if (condition === undefined) return "the database has an operator = of its own"
+  /** Why no key lookup can read the keys of a joined scan. */
   const ofJoin = (joined: Scan) => {
     const { name } = joined.relation
     if (!narrowing.has(joined)) return `it is joined to all rows of ${name}`
@@ -35,7 +43,7 @@ export const of = (scan: Scan, { conditions, isRecorded, isSecured }: Options, n
     .filter(({ column }) => isRecorded(column))
     .flatMap(({ operands }) => operands.flatMap((one) => (one._tag === "Column" ? one.column.scan : [])))
   const unrecorded = all.find(({ column }) => !isRecorded(column))
-  // A join is likely to be more selective than a further filter.
+  // An unrecorded column is blamed only if there is no join, which is likely to be more selective than a filter.
   if (unrecorded !== undefined && joinedScans.length === 0)
     return `its column ${unrecorded.column.name} is neither indexed nor declared`
   const joined = joinedScans.find((one) => narrowing.has(one)) ?? joinedScans[0]
@@ -43,6 +51,8 @@ export const of = (scan: Scan, { conditions, isRecorded, isSecured }: Options, n
     some._tag === "Or" ? equalitiesOf(some).length > 0 : some._tag === "And" && some.parts.some(hasOr)
   if (hasOr(condition)) return "a branch of an OR does not narrow it"
   if (joined !== undefined && narrowing.has(joined)) return ofJoin(joined)
+  // `path` has the plan's nodes from the root down to the scan. Each is searched without its children (`Plans`) for a
+  // bare `hashed SubPlan`. With `false`, an unhashed one does not count, since it may be a scalar subquery.
   if (scan.path.some((node) => Subqueries.hidesTest({ ...node, Plans: [] }, false)))
     return "PostgreSQL before 17 hides the test of an EXISTS or IN, as in a view or a policy"
   if (joined !== undefined) return ofJoin(joined)

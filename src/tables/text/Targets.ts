@@ -1,6 +1,6 @@
 /**
  * Finds the tables that SQL or PL/pgSQL writes or locks by name, from keywords such as `insert into` and `update`. It
- * has no grammar, and in doubt reports too many.
+ * has no grammar, and in doubt reports too many. A transaction's reads of those tables must bypass the cache.
  */
 import { codeOf } from "./Tokens.ts"
 import * as Words from "./Words.ts"
@@ -8,7 +8,10 @@ import * as Words from "./Words.ts"
 export interface Target {
   /** Its name without a schema, as `Words.keyOf` spells it. */
   readonly name: string
-  /** Words that include the updated columns. It is undefined if any column may change, or a row may be deleted. */
+  /**
+   * Words that include the updated columns, which decide whether a foreign key passes the write on. It is empty for an
+   * insert or a lock, and undefined if any column may change, or a row may be deleted.
+   */
   readonly assigned: ReadonlySet<string> | undefined
 }
 
@@ -23,9 +26,11 @@ const noColumns: ReadonlySet<string> = new Set()
 /** The targets of a text, or undefined if it may change more than those. */
 export const of = (text: string): ReadonlyArray<Target> | undefined => {
   const { hasEscapes, words } = Words.of(text)
-  // With a backslash, where a string ends depends on the session's settings.
+  // Unicode escapes hide a name's spelling. With a backslash, where a string ends depends on the session's settings.
   if (hasEscapes || text.includes("\\") || otherCommand.test(codeOf(text))) return undefined
+  // A word that is quoted or follows a dot is no keyword, and becomes `""` here.
   const keywords = words.map(({ isQuoted, qualifier, text }) => (isQuoted || qualifier !== undefined ? "" : text))
+  /** The table's name after the keyword at this index, skipping `ONLY` and a schema. */
   const nameAfter = (keyword: number): string => {
     let at = keyword + (keywords[keyword + 1] === "only" ? 2 : 1)
     while (words[at + 1]?.qualifier !== undefined) at++
@@ -47,6 +52,7 @@ export const of = (text: string): ReadonlyArray<Target> | undefined => {
       targets.push({ name: nameAfter(at + 1), assigned: undefined })
     else if (word !== "update" || before === "for" || (before === "key" && keywords[at - 2] === "no")) continue
     else if (next !== "set") targets.push({ name: nameAfter(at), assigned: assignedAfter(at) })
+    // `ON CONFLICT DO UPDATE SET` updates the insert's table. The `UPDATE SET` of a `MERGE` has its target already.
     else if (before === "do") targets.push({ name: inserted, assigned: assignedAfter(at) })
   }
   // Code locks a row in order to read its latest value, which the cache may lack. So a lock counts as a write.
