@@ -41,6 +41,7 @@ export const make = ({
     Persistence.BackingPersistence.of({
       make: (storeId) =>
         Effect.sync((): Persistence.BackingPersistenceStore => {
+          // `isRefilled` turns on the rule above for a value that is set after a miss.
           const namespace = ClearableEntries.make(db, ReservedKeys.space("Persistence", prefix, storeId), {
             isRefilled: true
           })

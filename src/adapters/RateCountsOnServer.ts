@@ -1,8 +1,9 @@
 /**
- * Lets the server count a rate limiter's calls (`takes`). On a server that cannot count, clients keep the count by
- * themselves, as a chain of numbered versions in ordinary entries (`RateCounts`). A server that finds a count which
- * clients have kept counts nothing, and replies `isForeign`. The request is then sent again with the chain's latest
- * version, from which the server goes on.
+ * Lets the cache server count a rate limiter's calls. A `Take` is one call, which asks for some tokens, and `counter`
+ * sends the server's command. On a server that cannot count, clients keep the count by themselves in ordinary entries
+ * (`RateCounts`), as a chain of **versions**: each change stores the new count under the next number. A server that
+ * finds a count which clients have kept counts nothing, and replies `isForeign`. The request is then sent again with
+ * the chain's latest version (`inherited`), so that the tokens which were already taken still count.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -26,8 +27,8 @@ export const make = (counter: Counter, { latest }: RateCounts, deadline: number)
   const takeOver = Effect.fnUntraced(function* (key: string, request: CountRequest, serverTime: number) {
     const clockOffset = serverTime - (yield* Clock.currentTimeMillis)
     const version = yield* latest(key)
-    // `first` is `onServer` if the chain stems from a server's count. Any other chain has its times by the clients'
-    // clocks, so they are shifted to the server's.
+    // A count has times, such as the end of its window. They are by the server's clock if the chain began with a
+    // server's count, which `first` then says. Otherwise they are by the clients' clocks, and are shifted.
     const inherited = version && {
       id: version.id,
       first: version.first,
@@ -35,12 +36,14 @@ export const make = (counter: Counter, { latest }: RateCounts, deadline: number)
       count: version.first === onServer ? version.count : shifted(version.count, clockOffset)
     }
     const reply = yield* counter(headOf(key, 1), { ...request, inherited })
+    // The server refuses again if no version was found to send. That is treated as a server that cannot count.
     return reply?.isForeign === true ? undefined : reply
   })
 
   return (key: string, takes: ReadonlyArray<Take>): Effect.Effect<Found | undefined, NoMoreServers | KeyError> => {
     const request = { sender, serial: ++serial, retriedFor, takes }
-    // The server keeps its count in the entry where clients put their odd-numbered versions, so each finds the other's.
+    // Clients put their latest version into two entries in turn, the heads. The server keeps its count in the head for
+    // odd numbers, so that server and clients find each other's counts.
     return Effect.flatMap(counter(headOf(key, 1), request), (reply) =>
       reply?.isForeign === true ? takeOver(key, request, reply.now) : Effect.succeed(reply)
     )

@@ -1,8 +1,8 @@
 /**
  * Decides whether a full near cache holds an entry with tags. It must also hold each tag's **version**, the small entry
- * that shows whether the tag was expired. That costs more than reading them, and is wasted if they are evicted before
- * their next use. So if memory lacks several keys of a read, a version among them, they are held only once that read
- * has recurred often.
+ * that shows whether the tag was expired. Holding all these costs more than reading them from the server, and is wasted
+ * if they are evicted before their next use. So if memory lacks several keys of a read, a version among them, they are
+ * held only once that read has recurred often.
  */
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import type { NearEntries } from "./NearEntries.ts"

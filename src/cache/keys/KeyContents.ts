@@ -1,12 +1,20 @@
-/** Finds the parts of a key that its encoded form no longer shows: secrets, Sets, Maps and `undefined`. */
+/**
+ * Finds the parts of a cache key that its JSON no longer shows: secrets, Sets, Maps and `undefined`. They need care
+ * when the JSON becomes the key's text on the server, which must be the same for equal keys, and show no secret.
+ */
 
 import * as Redacted from "effect/Redacted"
 import { isUnordered } from "../codec/Difference.ts"
 
 export interface Contents {
+  /** Whether the key holds a `Redacted`. The server then gets only a digest of the text. */
   readonly hasSecret: boolean
-  /** The sizes of the key's Sets and Maps that have more than one item. */
+  /**
+   * The sizes of the key's Sets and Maps that have more than one item. In JSON they are lists, which must be sorted so
+   * that the order of insertion does not count. Only a list of one of these sizes can be one of them.
+   */
   readonly sizes: ReadonlySet<number>
+  /** A schema may encode such a member as `null`. It is removed, so that `{ a: undefined }` gets the text of `{}`. */
   readonly undefinedMembers: ReadonlyArray<readonly [owner: object, name: string]>
 }
 

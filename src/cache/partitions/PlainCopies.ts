@@ -20,7 +20,7 @@ const maxKeys = 10_000
 
 interface Copy extends Loaded {
   readonly checksum: number
-  /** Whether it is checked for writes that a network partition has hidden. If not, only tenants' writes ask for it. */
+  /** Whether reads check if its load may have missed a write. If not, it is kept only for tenants' writes to find. */
   readonly mayBeAffected: boolean
 }
 

@@ -1,8 +1,8 @@
 /**
  * In-memory leases on the change records (the triggers' log of changed rows) whose cache entries this process is
  * invalidating. Writers take records without a lease in the database, so this keeps two of one process from applying
- * the same record. Such a lease only saves work. It soon expires, since its holder may be waiting for a cache server
- * that only the holder's other records need.
+ * the same record. Such a lease only saves work. Others wait for it only briefly: its holder may be stuck on a slow
+ * cache server because of another record, which they do not need.
  */
 import * as Effect from "effect/Effect"
 import * as RealTime from "../../tables/connection/RealTime.ts"

@@ -91,10 +91,11 @@ export const make = Effect.fnUntraced(function* ({
       startNext()
       release(run, reason)
     })
+    // The run serves several writers, so it must not inherit the async context of the request that starts it.
     run.fiber = AsyncContext.outside(() => runFork(Effect.interruptible(work)))
   }
 
-  /** The runs with waiting writers that the database has not answered yet. */
+  /** The runs that have waiting writers, and no answer from the database yet: the first answer sets `unapplied`. */
   const unanswered = () =>
     [...running, next].filter(({ unapplied, writers }) => unapplied === undefined && writers.size > 0)
 

@@ -38,6 +38,7 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<WriterWaits, never, Scope.Scope> {
   const { health, lanes, query, requestRetry, stuck, watch } = settings
 
+  // `requestRetry` tells the background poll that records are left for it.
   const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)
   const execute = (waitsForAll: boolean) => {
     // A wait for all transactions, as by `Outbox.awaitApplied`, also asks the database whether the stuck records are
@@ -50,15 +51,20 @@ export const make = Effect.fnUntraced(function* (
         giveUp(Runs.queryFailed, health.failed(message, cause))
       )
   }
-  /** The runs that wait for all transactions, and those that wait only for a writer's recent ones. */
+  /** `all` schedules the runs that cover every transaction, and `recent` those that cover the ids from a given one. */
   const all = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
   // A further run may start beside slow ones (`mayOvertake`), unless its query would have to queue for a connection.
   const recent = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
 
   /**
-   * The wait for the transactions from the id `since` on. `withoutRestart` is for a caller that restarts the writer's
-   * own `NearCache.together` instead of all. `onUnapplied` is called if the write returns although its run gave up, and
-   * marks as stuck what that run has left: a range of transaction ids, in the tables of `rules`.
+   * The wait for the transactions from the id `since` on.
+   *
+   * - `wait` joins a run, and then restarts each `NearCache.together` of the process. The reads in such a block share
+   *   one check for writes, and would miss this write unless they check again.
+   * - `withoutRestart` only joins the run. Its caller knows the writer's fiber, and restarts just that fiber's block.
+   * - `onUnapplied` is called if the write returns although its run gave up. It marks as stuck what the run has left:
+   *   the records with transaction ids from `since` to below `next`, of the `rules` (each watches one table). `next`
+   *   and `rules` are unknown if the database has never answered the run.
    */
   const waitOf = (join: Runs.Join, since: number): Outboxes.WriteWait => {
     let joined: CatchUp.Run | undefined
@@ -67,7 +73,6 @@ export const make = Effect.fnUntraced(function* (
     })
     return {
       wait: Effect.map(withoutRestart, (reason) => {
-        // Reads that share one check for writes, in `NearCache.together`, must check again after this write.
         ReadGroups.restartAll()
         return reason
       }),
@@ -80,10 +85,12 @@ export const make = Effect.fnUntraced(function* (
   // A write that has not begun will get a transaction id of at least `horizon()`. One that has begun may have any id.
   const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(all, 0) : waitFrom(lanes.horizon()))
   const fromNow = () => forWrite(false).wait
+  // `watch` holds what is known of the database's triggers and functions, and `check` verifies the triggers anew.
   const inspect = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
   /**
    * The wait to run after these statements, or undefined if they only read. `functions` names the database's functions
-   * that may write. After DDL, the triggers are checked first. `wait` is from before the statements' transaction began.
+   * that may write. After DDL, the triggers are checked first. A caller whose transaction has already begun passes the
+   * `wait` that it made before, since one that is made now would cover only later transaction ids.
    */
   const forStatements = (texts: ReadonlyArray<string>, wait?: Outboxes.Wait) => {
     if (!texts.some((text) => WriteDetection.mayWrite(text, watch.current().functions))) return undefined

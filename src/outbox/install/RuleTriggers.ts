@@ -16,8 +16,10 @@ import * as Names from "../declare/Names.ts"
 import * as Compat from "./Compat.ts"
 
 /**
- * The rule's part in the SQL of `Triggers`: the names of its triggers, their function, and the `WHEN` clauses of those
- * that record a row which `MERGE` moves to another partition.
+ * What the generic SQL of `Triggers` needs to know of this rule: its triggers' names, their function, and `WHEN`
+ * clauses. Those are for the extra triggers that record a row which `MERGE` moves to another partition. Their
+ * conditions talk to each other through settings, whose names contain `idOf`, and look for the table's name (`wordOf`)
+ * in the statement to recognise a plain `UPDATE`. `Triggers` passes `clauseOf`, which makes a clause of the conditions.
  */
 const subjectOf = (schema: string, rule: Rule): Triggers.Subject => ({
   name: (event) => literal(Names.trigger(event, rule.name)),
@@ -46,7 +48,8 @@ const others = (schema: string, rule: Rule) => `(${membersOf("root")}) as member
 
 /**
  * A query for the tables that the migration must lock to change their triggers. Each `member` comes with
- * `is_exclusive`, which says that readers must wait too, as when a trigger is dropped.
+ * `is_exclusive`, which says that readers must wait too, as when a trigger is dropped. The `union` adds the tables
+ * whose triggers {@link replaceOthers} drops.
  */
 export const locks = (schema: string, rule: Rule): string =>
   Triggers.locks(
@@ -67,7 +70,8 @@ export const create = (schema: string, rule: Rule): string => {
 
 /**
  * Drops the rule's triggers that write to an outbox in another schema, and moves the change records from that
- * outbox (`notes`) to this one. Their trigger function (`noter`) is dropped too, unless other tables use it.
+ * outbox (`notes`) to this one. Their trigger function (`noter`) is dropped too, unless other tables use it, or
+ * it is gone already: a `regprocedure` then prints as its bare oid.
  *
  * COMPAT(0.2.0, data): It also drops the triggers of 0.2.0, whose function has another name.
  */

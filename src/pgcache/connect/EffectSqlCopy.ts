@@ -1,4 +1,7 @@
-/** Copies a client of `@effect/sql-pg`, so that `PgCache.layer` has connections of its own with the same settings. */
+/**
+ * Copies a client of `@effect/sql-pg`: opens a second pool with the same settings. `PgCache.layer` asks PostgreSQL what
+ * has changed before each hit, and on a pool of its own it does not queue behind the application's queries.
+ */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -20,7 +23,7 @@ const importPgClient = async () => {
   }
 }
 
-/** Gives undefined for any other SQL client, or if the copy cannot be made. */
+/** Makes a copy with at most `size` connections. Gives undefined for any other SQL client, or if copying fails. */
 export const of = Effect.fnUntraced(
   function* (sql: SqlClient.SqlClient, size: number) {
     const layer = "~@effect/sql-pg/PgClient" in sql ? yield* Effect.promise(importPgClient) : undefined
@@ -29,17 +32,20 @@ export const of = Effect.fnUntraced(
       ...Object(sql).config,
       maxConnections: size,
       minConnections: 0,
+      // Connections are replaced regularly, since one that stayed on a former primary would hear of no change.
       connectionTTL: limits.lifetime * 1000,
       multiplex: false,
-      // The layer backs off by itself, and this hook is about the application's requests.
+      // `PgCache.layer` backs off by itself, and `onAcquire` is meant for the application's requests.
       connectRetrySchedule: undefined,
       onAcquire: undefined
     })
     const scope = yield* Scope.make()
     const pool = Pool.ofClient(Context.get(yield* Layer.buildWithScope(made, scope), SqlClient.SqlClient))
+    // A client with one connection may lead to a PGlite, which takes no second. The caller checks that.
     const isOriginalSingle = yield* Pool.hasOneConnection(sql)
     return { pool, isOriginalSingle, close: Scope.close(scope, Exit.void) } satisfies PoolCopy
   },
+  // The pool's timers follow the system's clock, even where a test has provided another.
   Effect.provideService(Clock.Clock, Clocks.real()),
   Effect.withTracerEnabled(false),
   Effect.orElseSucceed(() => undefined)

@@ -26,7 +26,7 @@ const noRelease =
 const redefined = (name: string) =>
   `GhostDB PgCache: the query ${shown(name)} is defined more than once, and its definitions share no results, so one that is made for each request never hits; define it once, with all that it depends on as arguments, or give each definition its own name`
 
-/** Warns once if a call that is about to load cannot use results which the program may expect it to. */
+/** Called before a load. Warns once if the query shares no results, for lack of a version or by a duplicate name. */
 export const warning = <A, E, R>({ cache, query }: Call<A, E, R>): Effect.Effect<void> | undefined => {
   const { context, release, servers } = cache
   const wouldShare = servers !== undefined && !query.isLocal

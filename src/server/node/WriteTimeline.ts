@@ -1,6 +1,7 @@
 /**
- * Tells how many writes a node had taken by a recent time. With that number, the node can look up whether a key was
- * written since a late request was sent.
+ * Tells how many writes a cache node had taken by a recent time. A write that was delayed on its way must not overwrite
+ * a newer one. The node's history of writes is numbered, not timed, so this turns the time at which the late request
+ * was sent into a number, from which the node can look up whether the key was written since.
  */
 
 /** How many milliseconds with writes are remembered, at least. */
@@ -18,7 +19,7 @@ export class WriteTimes {
     this.#knownSince = since
   }
 
-  /** Records that there have been `count` writes before the present request. */
+  /** Called before each request, with the number of writes so far. Only a millisecond's first call is recorded. */
   tick(now: number, count: number): void {
     if (now <= this.#now) return
     this.#now = now
@@ -30,7 +31,7 @@ export class WriteTimes {
     this.#knownSince = this.#times.splice(0, capacity).at(-1) ?? now
   }
 
-  /** The number of writes by the end of a past millisecond; undefined if that is not known. */
+  /** The number of writes by the end of a past millisecond, as the first later tick saw it; undefined if unknown. */
   countAt(time: number): number | undefined {
     return time < this.#knownSince ? undefined : this.#counts[this.#times.findLastIndex((one) => one <= time) + 1]
   }

@@ -60,7 +60,10 @@ const textsOf = (
   return texts.length < 2 ? texts : [...new Set(texts)]
 }
 
-/** Gives undefined if an equality needs a column of the result that is unknown. `columns` is the result's width. */
+/**
+ * The texts for each equality of the scans. Gives undefined if one needs values from the result that are unknown: the
+ * caller then uses scans that do without the result. `columns` is how many columns the plan gives the result.
+ */
 export const of = (
   scans: ReadonlyArray<Scan>,
   statement: Statement,

@@ -15,7 +15,7 @@ export class Listed {
 
   /**
    * `columnsOf` takes a table's name (`all.table` of a declaration), and gives the columns that its triggers record,
-   * under their names in change records, which the two `nameOf` functions make.
+   * under their names in change records. Those come from `nameOf`, such as `digest(org)` for the column `org`.
    */
   constructor(tables: ReadonlyArray<Table>, columnsOf: (table: string) => ReadonlySet<string> | undefined) {
     this.#tables = tables

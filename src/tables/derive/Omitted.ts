@@ -12,8 +12,8 @@ import * as Words from "../text/Words.ts"
 type Counts = ReadonlyMap<string, number>
 
 /**
- * The tables that the statement names more often than the plan scans them. `reach` has all that its words may name, and
- * `secured` the tables whose policies apply.
+ * The tables that the statement names more often than the plan scans them. `reach` has the tables and views that the
+ * statement may use, `nodes` are the plan's, and `secured` has the oids of the tables whose row security applies.
  */
 export const of = (
   catalog: Catalog,

@@ -1,7 +1,11 @@
-/** Rebuilds the text of a query of postgres.js from the parts that it was written from, since the driver hides it. */
+/**
+ * Rebuilds the text of a query of postgres.js from the parts that it was written from. The cache must know whether a
+ * query writes before it is sent, and the driver shows the text only with the result.
+ */
 
 /** The parts that a query was written from. As in a tagged template, `values` go between the `strings`. */
 export interface Source {
+  /** Undefined if the text is unknown, as for a `sql(row)` that has a query among its values. */
   readonly strings: ReadonlyArray<string> | undefined
   readonly values: ReadonlyArray<unknown>
   /** Whether the text has its placeholders already, as the text of `unsafe` does. */
@@ -22,6 +26,10 @@ export const of = (made: unknown): Source | undefined =>
   // Any object may have the key.
   typeof made === "object" && made !== null ? (made as Made)[key] : undefined
 
+/**
+ * The text for one `${value}` of a template: that of a nested query (a **fragment**), of a list of fragments, or else a
+ * placeholder. Queries of postgres.js are promises, so a promise without a `Source` is a fragment of unknown text.
+ */
 const partOf = (value: unknown, parameters: Array<unknown>): string | undefined => {
   const source = of(value)
   if (source !== undefined) return textOf(source, parameters)
@@ -62,8 +70,10 @@ export const ofJoin = (separator: object, items: ReadonlyArray<unknown>): Source
 }
 
 /**
- * Reads from a query's `result` the text that postgres.js sent for the template, which is available nowhere else. A
- * helper may stand for any number of parameters, and their values then count as unknown.
+ * Reads from a query's `result` the exact text that postgres.js sent. `parameters` are the values that {@link textOf}
+ * has collected, and `types` has an item for each parameter that was sent. A helper such as `sql(row)`, known by its
+ * method `build`, may stand for any number of parameters. So with a helper, or if the counts differ, values cannot be
+ * matched to placeholders, and all are given as undefined.
  */
 export const sentOf = (
   result: unknown,

@@ -79,8 +79,8 @@ export class Traffic implements PoolActivity {
   }
 
   /**
-   * Counts a cursor from its first read until its last. The iterator is no generator, which would add a `throw`, and
-   * hold `return` back while a read is pending.
+   * Counts a cursor from its first read until its last. The iterator is written by hand, because a generator would add
+   * a method `throw`, and would delay `return` while a read is pending.
    */
   cursor(rows: AsyncIterable<unknown>): AsyncIterable<unknown> {
     return {

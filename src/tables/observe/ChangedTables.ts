@@ -48,6 +48,7 @@ export class ChangedTables {
       // A role or a setting may change any result.
       const { changes, isSessionOnly } = SessionChanges.of(text, [])
       if (changes.some(({ _tag }) => _tag !== "Savepoint")) return undefined
+      // A statement that only changes its session, such as `SAVEPOINT`, writes no table.
       for (const writtenBy of isSessionOnly ? [] : catalogs) {
         const tables = writtenBy(text, hasWritten)
         if (tables === undefined) return undefined
