@@ -1,7 +1,8 @@
 /**
  * The tests that run in `auditAll`, and the clients that are **audited**: their hits are compared with fresh loads, and
  * each difference is a **finding**. A server that tests share runs in fibers of its own, and a test need not have that
- * server's client in its context. So tests and clients find each other through this registry.
+ * server's client in its context. So tests and clients find each other through this registry. A `ClientContext`
+ * identifies a client, and `auditing` is the state that a fiber inherits from the `auditAll` around it, if any.
  */
 import * as Effect from "effect/Effect"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
@@ -15,10 +16,11 @@ export interface Test {
   readonly findings: Array<Error>
   /** Functions that are called when the test has ended, and give further findings. */
   readonly verdicts: Array<() => ReadonlyArray<Error>>
+  /** The `auditAll` that this one is nested in. */
   readonly outer: Test | undefined
   /** The clients that the test is known to use: that of its context, and those that its fibers have made or read. */
   readonly clients: Set<ClientContext>
-  /** These clients have served hits that nobody has audited while the test ran. */
+  /** These clients have served hits that nobody has audited while the test ran, which causes a warning. */
   readonly missed: Set<ClientContext>
   /** True once the test's own effect has ended. */
   isEnding: boolean
@@ -30,7 +32,10 @@ export interface Read {
   readonly test: Test | undefined
   /** Loads these keys again, and gives a finding for each entry that is outdated. */
   readonly check: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Error>>
-  /** Returns the keys whose entries exist, equal a fresh load, and must be invalidated by the program itself. */
+  /**
+   * Returns the keys whose entries exist, equal a fresh load, and must be invalidated by the program itself. Before a
+   * test starts, the reads of all other keys are forgotten, so that it is not blamed for what earlier tests have left.
+   */
   readonly confirm: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<string>>
 }
 
@@ -39,7 +44,7 @@ export class Audited {
   readonly context: ClientContext
   /** The last call that has read each key. */
   readonly reads = new Lru<string, Read>(10_000)
-  /** The names of the stores whose keys the program has written or deleted itself. */
+  /** The stores, by name, whose keys the program has written or deleted itself. Their loads need declare no table. */
   readonly written = new Set<string>()
 
   constructor(context: ClientContext) {

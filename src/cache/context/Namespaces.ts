@@ -48,8 +48,9 @@ export const mayBeLost = (namespace: Namespace, rule?: string): boolean =>
   tenants.exist && rule === undefined && namespace.owner === Owners.nobody && !isOutsideByChoice(namespace)
 
 /**
- * Runs an effect in a caller's namespace, whichever fiber runs it. `Watched.run` clears the flag `ForOtherTenants`,
- * which makes a resolver's batch ambiguous, and supervises the fiber, so that the batches which it begins are flagged.
+ * Runs an effect in a caller's namespace, whichever fiber runs it. A resolver's batch that may serve several tenants
+ * has the flag `ForOtherTenants`. This effect's tenant is known, so `Watched.run` clears that flag. It also supervises
+ * the fiber, so that any new batch which the effect begins gets the flag again.
  */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Watched.run(
@@ -66,9 +67,10 @@ export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, 
       JoinedBatches.watch()
     }
     const outer = local.of(fiber)
-    // `loads` are the running loads that have chosen this namespace themselves, so that their values do not depend on
-    // who calls them. If the owner changes, those are the loads of the innermost loading effect around this call. If it
-    // stays, no load is added: one that names its caller's own tenant has probably got that name from its caller.
+    // `loads` are the running loads that have chosen this namespace themselves. A load that always enters the tenant
+    // "demo" gives every caller the same value, so `recordTenantRead` leaves it shared. If the owner changes, the
+    // innermost loads around this call (`Frames.innermost`) have chosen it. If the owner stays, no load is added: a
+    // load that names its caller's own tenant has probably got that name from its caller.
     const loads = (outer?.owner === owner ? outer : Frames.innermost.of(fiber))?.loads ?? []
     return within({ owner, isChosen: true, loads }, effect)
   })

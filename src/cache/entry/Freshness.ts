@@ -8,9 +8,13 @@ import type { Found, StoredEntry } from "./EntryFormat.ts"
 export type Freshness =
   /** If `isDue`, the value should be refreshed before it expires. */
   | { readonly _tag: "Fresh"; readonly entry: StoredEntry; readonly isDue: boolean }
+  /** The value has expired, but may be served for `staleFor` more milliseconds while it is reloaded. */
   | { readonly _tag: "Stale"; readonly entry: StoredEntry }
+  /** A load's cached failure that is still valid. */
   | { readonly _tag: "Failure"; readonly entry: StoredEntry }
+  /** A valid record that the source has no value for the key. */
   | { readonly _tag: "Absence"; readonly entry: StoredEntry }
+  /** The stored JSON is not an entry of this format. */
   | { readonly _tag: "Broken"; readonly error: Schema.SchemaError }
   /** The entry cannot be served. If it holds a value, a load gets it as the previous value. */
   | { readonly _tag: "Expired"; readonly entry: StoredEntry | undefined }
@@ -19,9 +23,11 @@ export type Freshness =
 export const withoutReloads = { refreshAhead: 0, staleFor: 0 } as const
 
 /**
- * The freshness of an entry. Refreshing ahead follows XFetch: a value is due when `now - took * beta * ln(random)` is
- * past its expiry, for a `random` from 0 to 1. (Vattani, Chierichetti, Lowenstein: Optimal Probabilistic Cache Stampede
- * Prevention, 2015.)
+ * The freshness of the entry that a read has `found`, where `found.isInvalidated` says that a tag has ended it.
+ *
+ * Refreshing ahead follows XFetch: a value is due when `now - took * refreshAhead * ln(random)` is past its expiry.
+ * `took` is the duration of its load, and `random` is from 0 to 1, where 1 is never due. (Vattani, Chierichetti,
+ * Lowenstein: Optimal Probabilistic Cache Stampede Prevention, 2015.)
  */
 export const of = (
   found: Found,
@@ -31,7 +37,9 @@ export const of = (
 ): Freshness => {
   if (Result.isFailure(found.entry)) return { _tag: "Broken", error: found.entry.failure }
   const stored = found.entry.success
-  // An entry that `keepStale` has ended is stale at once, even if its writer's clock is ahead of this one.
+  // An invalidation with the option `keepStale` makes an entry stale instead of invalid. `staleSince` is when that
+  // happened to one of its tags, and `isKept` marks an entry that was invalidated so itself, or made from such a value.
+  // The expiry is capped at `now`, so that the entry is stale at once, even if its writer's clock is ahead of this one.
   const entry =
     Number.isFinite(found.staleSince) || stored.isKept === true
       ? { ...stored, expiresAt: Math.min(stored.expiresAt, found.staleSince, now) }

@@ -30,6 +30,7 @@ interface Outside<A, R> {
   readonly removesLoaded: boolean
 }
 
+/** The check expects no tags, so the read prefetches nothing for them. */
 const noTags = { named: [], guessed: [] }
 
 /** The written entries that a `get` outside any namespace would find under these keys of a tenant. */
@@ -38,11 +39,12 @@ const writtenOutside = Effect.fnUntraced(function* <A, R>(
   keys: ReadonlyArray<string>
 ) {
   const outside = keys.map((key) => ReservedKeys.outOfNamespace(String(key)).text)
-  // An entry without an envelope is the value's plain JSON, which does not say whether it was put or loaded. So
+  // An envelope is the JSON around a stored value, which says whether it was put or loaded. For an entry without one,
   // `PlainCopies` tells whether this client has loaded it, in which case the tenant's write removes it anyway.
   const isFromLoad =
     removesLoaded && !entries.format.hasEnvelope ? PlainCopies.beforeRead(client.context, outside) : undefined
-  // A near cache must not keep these misses, or a later read of such a key would be answered with the kept miss.
+  // `strict` makes an outage an error instead of a miss. The other options bypass a near cache: if it kept these
+  // misses, it would answer later reads of the keys with them.
   const options = { strict: true, skipsMemory: true, holdFor: 0 } as const
   const reads = yield* Entries.findMany(WithReadTimeout.within(client, readTimeout), entries, outside, noTags, options)
   const now = yield* Clock.currentTimeMillis
@@ -54,6 +56,7 @@ const writtenOutside = Effect.fnUntraced(function* <A, R>(
 })
 
 const warn = <A, R>({ client: { context }, entries: { name } }: Outside<A, R>): Effect.Effect<void> => {
+  // One warning is enough, so the flag spares later writes the request of `warnIfAny`.
   StoreUse.of(context, name.text).isWarned = true
   return Warnings.tenantWriteLeftOutsideEntry(context, name.text)
 }
@@ -63,8 +66,8 @@ export const warnIfAny = <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<stri
   Effect.flatMap(writtenOutside(outside, keys), (found) => (found.length === 0 ? Effect.void : warn(outside)))
 
 /**
- * Like {@link warnIfAny}, but dies. It only warns if the entries' envelopes all lack `writtenAt`, since such entries
- * may come from a load.
+ * Like {@link warnIfAny}, but dies. It only warns if the entries' envelopes all lack `writtenAt`, the time of a `put`,
+ * since such entries may come from a load after all.
  */
 export const refuse = Effect.fnUntraced(function* <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>) {
   const { format, name } = outside.entries

@@ -23,7 +23,10 @@ export interface Expected {
 /** A key whose data a load is about to read, with what its lookup has learned. */
 export interface Target {
   readonly expected: Expected
-  /** The tag states (each a version, or that it is missing) that the lookup has read, and the found entry's tags. */
+  /**
+   * The tag `states` (each a version, or that it is missing) that the lookup has read, and the found `entry`'s tags.
+   * `isFresh` says that the states come from the servers, or from memory that is known to be up to date.
+   */
   readonly compared?: Compared | undefined
 }
 
@@ -65,13 +68,14 @@ export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<st
 }
 
 /**
- * Creates the missing tag versions, except the `skipped` ones, while `load` takes its tokens for conditional writes on
- * Redis, so that both share a round trip. `load` gets an effect that waits for the new states. The version of a wrongly
- * guessed tag has its lifetime shortened when the load ends.
+ * Creates the missing tag versions while `load` begins. On Redis, a load first takes a lease on its keys, and the new
+ * versions share that round trip. `load` gets an effect that waits for the new states. `skipped` are guesses that have
+ * often been wrong. The versions are made to outlive an entry of `entryLifetime` milliseconds, and `mayShorten` lets
+ * `lifetimes` cut a version's TTL if no entry needs it when the load ends.
  *
- * This also prevents an old value. A guessed tag gets its version before the load reads its data, so any expiry during
- * the load invalidates the entry. If the version were first read after the load, times would decide, and an expiry by a
- * process whose clock is behind would seem to have come before the load.
+ * This also keeps an outdated value out. A guessed tag gets its version before the load reads its data, so any expiry
+ * during the load invalidates the entry. A version that is first read after the load can only be judged by its
+ * timestamp, and an expiry by a process whose clock is behind would seem to have come before the load.
  */
 export const makingMissing = <A, E, R>(
   lifetimes: Lifetimes,

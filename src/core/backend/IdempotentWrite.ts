@@ -30,12 +30,14 @@ export class WriteSequence {
 
   /** Numbers a write, which holds its lane until {@link free}. */
   next(now: number): Identity {
-    // Processes that are restored from one image of memory would otherwise pass for each other's repeats.
+    // After a pause in which servers have forgotten its outcomes, the sender takes a new name. Otherwise processes that
+    // are restored from one memory image would share a name and serials, and their writes would look like retries.
     if (now - this.#usedAt > keptFor) this.#sender = newSender()
     this.#usedAt = now
     return { sender: this.#sender, lane: this.#freeLanes.pop() ?? this.#lanes++, serial: ++this.#serial }
   }
 
+  /** Makes a lane reusable. Once all are free, their numbering starts at 0 again. */
   free(lane: number): void {
     if (this.#freeLanes.push(lane) < this.#lanes) return
     this.#freeLanes.length = 0
@@ -60,7 +62,7 @@ export class IdempotentWrite {
     this.#relayed = relayed
   }
 
-  /** The idempotency key of an attempt that is sent now, and usually arrives `within` so many milliseconds. */
+  /** The idempotency key of an attempt that is sent now, and is late if it takes more than `within` milliseconds. */
   attempt(server: string, within: number): IdempotencyKey {
     const now = this.#writeSequence.clock.currentTimeMillisUnsafe()
     const offset = this.#writeSequence.clockOffsets.get(server) ?? 0
@@ -68,6 +70,7 @@ export class IdempotentWrite {
     if (this.#relayed !== undefined) return { ...this.#relayed, sentAt: this.#relayed.sentAt + offset }
     if (this.#identity === undefined) {
       this.#identity = this.#writeSequence.next(now)
+      // The call has ended before its write was first sent, so no later `end` would free the lane.
       if (this.#hasEnded) this.#writeSequence.free(this.#identity.lane)
     }
     this.#within = Math.max(this.#within, within)
@@ -75,7 +78,7 @@ export class IdempotentWrite {
     return { sender, lane, serial, sentAt: now + offset, within: this.#within }
   }
 
-  /** Corrects the clock offset of a server that has got the latest attempt at its own `time`. */
+  /** Corrects a server's clock offset. `time` is when the latest attempt arrived, by that server's clock. */
   arrived(server: string, time: number): void {
     const { clock, clockOffsets } = this.#writeSequence
     const now = clock.currentTimeMillisUnsafe()
@@ -83,7 +86,11 @@ export class IdempotentWrite {
     clockOffsets.set(server, Math.min(Math.max(clockOffsets.get(server) ?? 0, time - now), time - this.#attemptedAt))
   }
 
-  /** Handles a server's refusal of the latest attempt as late, at its own `time`. Returns whether to send another. */
+  /**
+   * Handles a server's refusal of the latest attempt as late, at `time` by the server's clock. Returns whether to send
+   * another attempt. A relayed write keeps its original time of sending, so it gets only one more, and only if it is
+   * still on time by this client's clock: the refusal then came from a wrong clock offset.
+   */
   refused(server: string, time: number): boolean {
     this.arrived(server, time)
     const now = this.#writeSequence.clock.currentTimeMillisUnsafe()

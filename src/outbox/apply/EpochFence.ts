@@ -14,7 +14,10 @@ import type { Query, QueryError } from "../../tables/connection/Session.ts"
 import { type CatalogWatch, derived } from "../check/CatalogWatch.ts"
 import type { FencedWrite, Records } from "./Records.ts"
 
-/** Fences the writes of `records`: each leaves out other caches' queues, and is repeated if the epoch has changed. */
+/**
+ * Fences the writes of `records`: each leaves out other caches' queues, and is repeated if the epoch has changed. A
+ * record's `rule` names its queue. `watch` holds the owners as last read, and its two checks read them again.
+ */
 export const around = (records: () => Records, watch: CatalogWatch): (() => Records) => {
   const write = Effect.fnUntraced(function* <A extends { readonly rule: string }>(
     all: ReadonlyArray<A>,
@@ -37,6 +40,7 @@ export const around = (records: () => Records, watch: CatalogWatch): (() => Reco
     remove: (keys) => write(keys, (own) => records().remove(own)),
     update: (updates) => write(updates, (own) => records().update(own))
   }
+  // This is computed anew when the state of `watch` changes. An outbox without an ownership table has no epoch.
   return derived(watch, ({ ownerStatus }) =>
     ownerStatus.epoch === undefined ? records() : { ...records(), ...writes }
   )

@@ -28,7 +28,8 @@ type UntypedOptions = Readonly<Record<string, unknown>>
 
 /**
  * Makes the test of whether an entry's tags cover all rows that `reads` names now, so that each change of those rows
- * would invalidate the entry. An entry in memory keeps the same array of tags, and so is tested once.
+ * would invalidate the entry. An entry that was stored before `reads` named further rows fails it, and is a miss. An
+ * entry in memory keeps the same array of tags, and so is tested once.
  */
 const coverageBy = (rowsOf: (key: unknown) => ReadonlyArray<DeclaredTable.Rows>) => {
   const covering = new WeakSet<ReadonlyArray<string>>()

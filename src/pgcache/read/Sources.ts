@@ -3,6 +3,9 @@
  * `PgCache.layer` has stored. A result holds only while its pool would give the same answer. So all entries are dropped
  * when a connection changes its state, as by `SET search_path`, or a pool no longer leads to the layer's server, as
  * after a switchover. A new temporary table ends only the entries that have read a table of its name.
+ *
+ * `Log` is the layer's link to the database's log of changes. Its `deriver` knows the catalog, and so a table's tag.
+ * Its `follower.position` says how far the changes have been applied to `Memory`, which holds the entries.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -17,6 +20,7 @@ export const limits = { interval: 1000 }
 
 interface SourceUse {
   readonly source: WeakRef<Source>
+  /** Whether the statement of any of its stored results has read a setting. */
   readsSettings: boolean
   isChecking: boolean
 }
@@ -26,10 +30,10 @@ export class Sources implements Watcher {
   drops = 0
   readonly #log: Log
   readonly #memory: Memory
-  /** A program may make a pool for each tenant, and give it up. */
+  /** Sources are held weakly, since a program may make a pool for each tenant, and give it up. */
   #bySource = new WeakMap<Source, SourceUse>()
   readonly #uses = new Set<SourceUse>()
-  /** The count of the layer's queries for changes, at the last check. Reads cause those, so it shows any use. */
+  /** How often the layer had queried for changes at the last check. Reads cause such queries, so a rise shows use. */
   #confirmations = 0
 
   constructor(log: Log, memory: Memory) {
@@ -53,6 +57,7 @@ export class Sources implements Watcher {
     const [tag, { position }] = [this.#log.deriver.tagOf(name), this.#log.follower]
     if (tag === undefined || position === undefined || !this.#bySource.has(source)) return
     this.#countDrop()
+    // As in `#dropAll`, but for one table. The empty list says that no writing transaction is known.
     this.#memory.expire(tag, [], { ...position, sequenceNumber: ReadGroups.tick() })
   }
 
@@ -97,7 +102,7 @@ export class Sources implements Watcher {
     this.#countDrop()
     this.#bySource = new WeakMap()
     this.#uses.clear()
-    // The drop gets a sequence number later than that of any running query, whose result is then not stored either.
+    // `tick` gives a number above that of every running query, so their results count as older and are not stored.
     if (position !== undefined) this.#memory.dropAll({ ...position, sequenceNumber: ReadGroups.tick() })
   }
 }

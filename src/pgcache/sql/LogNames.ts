@@ -26,11 +26,13 @@ export interface Names {
   readonly prune: string
   /** The function whose answer changes when DDL touches one of some tables. */
   readonly watch: string
-  /** The three functions that the trigger functions of all declarations call. */
+  /** The function by which a trigger writes its record. */
   readonly write: string
+  /** The function that helps a trigger to sum up the rows of a large statement. */
   readonly summary: string
+  /** The function by which a trigger finds the columns that an update has left unchanged. */
   readonly compare: string
-  /** The function by which statements are planned. */
+  /** The function that gives a statement's plan, which shows the rows that the statement reads. */
   readonly plan: string
   /** The setting in which a transaction's triggers remember whether it has written a record. */
   readonly flag: string

@@ -1,6 +1,7 @@
 /**
- * Asks the masters of a Cluster which slots they have, and where slots are moving. `CLUSTER SLOTS` omits a node that
- * has no slot yet, and other nodes hear of a finished move only later.
+ * Asks the masters of a Cluster which slots they have, and where slots are moving. A flush needs this, since it scans
+ * each master, and would miss a key that moves meanwhile. Each master is asked for its own `CLUSTER NODES`, because
+ * `CLUSTER SLOTS` omits a node that has no slot yet, and other nodes hear of a finished move only later.
  */
 import * as Effect from "effect/Effect"
 import * as Num from "effect/Number"
@@ -11,6 +12,7 @@ import { askWithDeadline } from "./ServerCall.ts"
 
 /** Matches the start of a line of `CLUSTER NODES`. Only the line of the answering node lists moving slots. */
 const nodeLine = /^(?<id>\w+) (?<ip>\S*?):(?<port>\d+)@\d+(?:,(?<hostname>[^, ]*))?/gm
+/** Matches `[slot->-id]`, a slot that is moving to the node with that id. */
 const movingSlot = /\[\d+->-(\w+)\]/g
 
 /** What a master says of the slots. */
@@ -24,6 +26,10 @@ export interface SlotView {
   readonly targets: () => ReadonlyArray<Server>
 }
 
+/**
+ * The servers that `source` is moving slots to, according to its `reply`. A known master is found by the node id at the
+ * end of its `id`. Any other node is reached by its address: by host name if `source` is, and otherwise by IP.
+ */
 const targetsIn = ({ servers }: CallEnvironment, source: Server, reply: string): ReadonlyArray<Server> => {
   const ids = new Set(Array.from(reply.matchAll(movingSlot), ([, id]) => id))
   const nodes = Array.from(reply.matchAll(nodeLine), ({ groups }) => groups ?? {})

@@ -49,16 +49,16 @@ export class HintStore {
   #addedSinceCheck = 0
 
   /**
-   * Records that a key was written for an owner, by `time` of the monotonic clock. Without a key, all keys of the owner
-   * count as written.
+   * Records that a key was written for an owner. Without a key, all keys of the owner count as written. `writtenAt` is
+   * by the monotonic clock, and is passed on with the hint. `now` only schedules the reminders.
    */
-  add(owner: string, key: string | undefined, now: number, time: number): void {
+  add(owner: string, key: string | undefined, now: number, writtenAt: number): void {
     if (this.#unconfirmed.size === 0) this.#remindAt = now + reminderInterval
     if (!this.#unconfirmed.has(owner) && this.#unconfirmed.size < maxOwners)
       this.#unconfirmed.add(structuredClone(owner))
     const { pending } = this.#hintsOf(owner)
     if (key === undefined) pending.addEveryKey()
-    else pending.add(key, time)
+    else pending.add(key, writtenAt)
     this.#addedSinceCheck += sizeOf(key ?? "")
     if (this.#addedSinceCheck > checkInterval) this.#makeRoom()
   }
@@ -102,14 +102,15 @@ export class HintStore {
   get saved(): SavedHints {
     return Array.from(this.#unconfirmed, (owner) => {
       const lists = listsOf(this.#hintsOf(owner))
+      // Keys that were too many to list are in a Bloom `filter`, or `listed` is null. Both are saved as "all keys".
       const isListed = lists.every(({ filter, listed }) => listed !== null && filter === undefined)
       return [owner, isListed ? lists.flatMap(({ listed }) => [...(listed?.keys() ?? [])]) : null]
     })
   }
 
-  /** A snapshot lacks the times of the writes, so they all count as made at `time`. */
-  restore(saved: SavedHints, now: number, time: number): void {
-    for (const [owner, keys] of saved) for (const key of keys ?? [undefined]) this.add(owner, key, now, time)
+  /** A snapshot lacks the times of the writes, so they all count as made at `writtenAt`. */
+  restore(saved: SavedHints, now: number, writtenAt: number): void {
+    for (const [owner, keys] of saved) for (const key of keys ?? [undefined]) this.add(owner, key, now, writtenAt)
   }
 
   /**

@@ -17,6 +17,7 @@ import type { JsonText } from "../../core/model/Wire.ts"
 import type { Write } from "./Keyspace.ts"
 import { type NodeReply, ok } from "./ServerDialect.ts"
 
+/** `serial` numbers a sender's requests, and a retry repeats the number. */
 type Receipt = readonly [sender: string, serial: number, keptUntil: number, reply: string]
 
 const isReceipt = (u: unknown): u is Receipt =>
@@ -31,7 +32,7 @@ const defaultMaxReceipts = 16
  */
 const maxLength = 100_000
 
-// In v1, a value is a document inside a string.
+/** Parses a value. In `v1`, the dialect of GhostDB's first protocol, the JSON document is itself inside a string. */
 const documentOf = (dialect: Dialect, json: JsonText | undefined): unknown => {
   if (json === undefined || json.length > maxLength) return undefined
   const value = parse(stringOf(json))
@@ -49,15 +50,17 @@ export const countRequestOf = (dialect: Dialect, value: JsonText): CountRequest 
 export const malformedCount: NodeReply = { ...ok('{"Message":"\\"Value\\" is not a request to count"}\n'), status: 400 }
 
 /**
- * Whether a key holds a rate-limit counter, including one that is held for another node or that clients update
- * themselves. All tokens of a counter are back `serverSlack` before its entry expires, so from then on the entry is
- * useless.
+ * Whether a key holds a rate limit's count, including one that is held for another node or that clients update
+ * themselves. Such an entry is useless for the last `serverSlack` milliseconds of its life, since all its tokens are
+ * back by then.
  */
 export const isCountKey = (key: string): boolean => key.includes("\u0001RateLimiter:") && /:head[01]$/.test(key)
 
 /**
  * Applies a request to the rate limit's count under `key`. Returns the value of the reply, and what to store if the
- * count has changed.
+ * count has changed. `takes` are the request's calls of the limiter, and the sender may retry it for `retriedFor`
+ * milliseconds. The reply has the time and the count from before those calls, from which the sender computes the
+ * answer to each.
  */
 export const count = (
   dialect: Dialect,
@@ -70,7 +73,8 @@ export const count = (
   const document = documentOf(dialect, read(key))
   const stored = RateCount.isVersion(document) ? document : undefined
   const isByNode = stored !== undefined && stored.number % 2 === 0
-  // Clients have written this count. The sender must repeat its request with their latest count, as `inherited`.
+  // Clients that count by themselves have written this count, and may have a later one elsewhere. `isForeign` tells the
+  // sender to repeat its request with their latest count, as `inherited`.
   if (stored !== undefined && !isByNode && inherited === undefined) {
     return { reply: valueOf(dialect, JSON.stringify({ now, isForeign: true })) }
   }
@@ -91,6 +95,7 @@ export const count = (
       ? RateCount.shifted(last.count, now - last.count.at)
       : last?.count
   const reply = JSON.stringify({ now, count: found })
+  // If the calls take nothing, as when all are refused, `next` is `found` itself, and a retry needs no receipt.
   const next = RateCount.countAfter(takes, found, now)
   if (next === undefined || (isByNode && next === stored.count)) return { reply: valueOf(dialect, reply) }
 
@@ -99,6 +104,7 @@ export const count = (
   const isCrowded = marker !== undefined || others.length >= maxReceipts
   const version = {
     id: `${sender}-${serial}`,
+    // Clients name a chain of counts by its first one. All chains that a server writes have the same name.
     first: onServer,
     number: 2 * Math.floor((last?.number ?? 0) / 2) + 2,
     count: next,
@@ -109,6 +115,7 @@ export const count = (
     key,
     entry: { value: valueOf(dialect, JSON.stringify(document)), expiresAt }
   })
+  // The count matters until `next.until`. Its entry lives `serverSlack` longer, since clocks differ.
   const left = Math.max(0, Math.ceil(next.until - now))
   const counted = put(key, version, ttlForServer(left) === Ttl.forever ? Infinity : now + left + serverSlack)
   return {

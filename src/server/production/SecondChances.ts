@@ -45,7 +45,7 @@ export class SecondChances {
     this.earn(earnedByHit * share)
   }
 
-  /** Records an eviction from the main list. */
+  /** Records an eviction from the main list, the only LRU list whose entries get second chances. */
   evicted(share: number): void {
     this.earn(earnedByEviction * share)
   }

@@ -9,19 +9,31 @@ import type { Lender } from "./Lender.ts"
 export interface Hooked {
   readonly proxy: object
   readonly lender: Lender
-  /** The driver's identity and address, by which a write finds the outboxes that it must wait for. */
+  /** The driver's identity and address. By these a write finds the outbox layers whose invalidation it must await. */
   readonly writer: Writer
-  /** `known`: it has several, and its hook tracks each one's session itself. `unknown`: they cannot be told apart. */
+  /**
+   * Says to which connection a statement such as `SET` is attributed, since session state can change a query's result.
+   *
+   * - `one`: the driver has a single connection.
+   * - `known`: it has several, and its hook tracks each connection's session itself, as for a pool of pg.
+   * - `unknown`: it has several that cannot be told apart, as in postgres.js, so a change counts for all of them.
+   */
   readonly connections: "one" | "known" | "unknown"
-  /** The oid of the type with which it sends a parameter. Without this, it leaves all types to the server. */
+  /** The oid of the type with which the driver sends a parameter. If absent, the server infers all types. */
   readonly typeOf?: (value: unknown) => number
-  /** For a warning, the kind of statement whose writes can be lost if a layer shares this driver, if there is one. */
+  /**
+   * Set if a layer's queries on the application's connections can disturb some statements and lose their writes. It
+   * names those statements for a warning, as "a transaction that is sent by pool.query".
+   */
   readonly atRisk?: string
-  /** A layer calls this when it starts on the driver. On pg, it then listens to the errors of idle connections. */
+  /** A layer calls this when it starts on the driver. On pg, the hook then handles idle connections' errors. */
   readonly onLayer?: () => void
 }
 
-/** Whether the application has asked for a driver's proxy, which shows that it uses the driver too. */
+/**
+ * Whether the application has asked for a driver's proxy, and so uses the driver too. Until then only layers use it,
+ * and they need not take care of the application's statements or errors.
+ */
 export class Usage {
   isWrapped = false
   readonly #wrapping = Promise.withResolvers<void>()

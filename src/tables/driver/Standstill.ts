@@ -1,8 +1,10 @@
 /**
  * Detects a deadlock between a pool and the cache: a transaction holds a connection while it waits for another caller's
- * load of a cached value, and that load waits for a connection. The sign is a full pool with an idle transaction that
- * the `Transactions` module does not track, and no answer or returned connection for half a second. `StuckPools` then
- * ends such waits. A pool that is merely busy is not reported, since sharing loads matters most then.
+ * load of a cached value, and that load waits for a connection. The sign is a full pool with an idle transaction, and
+ * no answer or returned connection for half a second. `StuckPools` then ends all waits for other callers' loads.
+ *
+ * A transaction that runs through the `Transactions` module (`isTracked`) does not count: the cache knows which callers
+ * are inside it, and they share no loads. Nor is a merely busy pool reported, since sharing loads matters most then.
  */
 import type { Open } from "../../cache/context/DriverTransactions.ts"
 import * as StuckPools from "../../cache/flight/StuckPools.ts"
@@ -25,7 +27,7 @@ export class Standstill {
     this.#isFull = isFull
   }
 
-  /** Whether it has to hear of answers. */
+  /** Whether a transaction is open. Only then does the driver need to call {@link onProgress}. */
   get isWatching(): boolean {
     return this.#transactions.size > 0
   }
