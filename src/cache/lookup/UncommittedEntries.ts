@@ -21,6 +21,7 @@ import { type Reply, unusable, type Verdict } from "./LookupVerdict.ts"
 
 /** The flag of an entry whose transaction is not known to have committed. */
 export const flagOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {
+  // Only an entry that was put can have a flag, and not one that a load has stored.
   if (entry._tag === "Failure" || entry.success.isLoaded) return undefined
   // An entry of plain JSON has no room for a flag, so the client that has put it keeps the flag in memory.
   const flag = entry.success.uncommitted ?? UncommittedJson.flagOf(context, key, json)
@@ -37,10 +38,12 @@ export const verdictOf = <A, E, R>(
 ): Effect.Effect<Verdict<A, E>, never, R> | undefined => {
   const { asked, backend, caller, entries } = call
   const servesFlagged = asked.method === "get" && entries.areCopies !== true
-  // `caller.loads` are the loads that the caller runs inside. A `get` within one still has to look for the commit.
+  // `caller.loads` are the loads that the caller runs inside. A `get` within one still has to look for the commit,
+  // because a loaded value that is made of an uncommitted entry may not be cached.
   if (reply._tag !== "Found" || (servesFlagged && caller.loads.length === 0)) return undefined
   const flag = entries.isOnlyCopy === true ? undefined : flagOf(backend, reply)
   if (flag === undefined) return undefined
+  // A transaction sees its own entries, whether it runs on Effect's SQL client or directly on a database driver.
   const sqlTransaction = call.transaction?._tag === "Untracked" ? call.transaction.id : undefined
   if (Uncommitted.isOwn({ sql: sqlTransaction, driver: caller.driverTransaction }, flag)) return undefined
   return ofFlagged(call, reply, flag, servesFlagged)
@@ -48,7 +51,8 @@ export const verdictOf = <A, E, R>(
 
 /**
  * The verdict for another transaction's entry. If that has committed meanwhile, `Classify.of` judges the entry like any
- * other. The server is asked for the commit only if the flag is stored in the entry, which takes an envelope.
+ * other. The server is asked for the commit only if the store wraps its values in an envelope of metadata. Otherwise
+ * the flag is in this client's memory, and not on the server.
  */
 const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, servesFlagged: boolean) =>
   Effect.flatMap(call.entries.format.hasEnvelope ? readCommit(call.backend, flag) : Effect.void, () =>
@@ -65,8 +69,8 @@ const readCommit = (backend: Backend, flag: string): Effect.Effect<void> =>
   })
 
 /**
- * Turns a flagged entry into a miss, whose load does not get it as the previous value. Until the entry expires, the
- * loaded value is not stored over it (`keepsEntry`).
+ * Turns a flagged entry into a miss (`unusable`, with the reason for the statistics), whose load does not get it as the
+ * previous value. Until the entry expires, the loaded value is not stored over it (`keepsEntry`).
  */
 const withheld = <A, E, R>({ caller }: Call<A, E, R>, found: Found): Verdict<A, E> =>
   Freshness.of(found, caller.clock.currentTimeMillisUnsafe(), Freshness.withoutReloads)._tag === "Fresh"

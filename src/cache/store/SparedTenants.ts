@@ -1,7 +1,8 @@
 /**
- * Middleware for writes of keys **outside** any tenant's namespace that must leave the tenants' entries of those keys
- * valid. Such a write comes from a caller in `withoutNamespace`, or from a tenant, whose write of its own entry also
- * invalidates the key outside, but must not affect other tenants.
+ * Each tenant has its own entry of `user:1`, under the prefix of its namespace. The key without such a prefix is
+ * **outside**, and its write usually ends all tenants' entries too, since a job without a tenant may have changed their
+ * data. This middleware is for the writes outside that must leave those entries valid: that of a caller in
+ * `withoutNamespace`, and that of a tenant, whose write of its own entry also invalidates the key outside.
  *
  * A key outside has a **version**: a small entry that other entries record, and without which they are invalid. Each
  * tenant's loaded entry of the same key records it, and so does an entry whose load has read the key. A write usually
@@ -62,7 +63,7 @@ const make = (backend: Backend): Backend => {
   })
 }
 
-/** Removals are grouped by their back end, so each back end has one such middleware. */
+/** Callers group their removals by the identity of the back end, so `of` must always give the same object for one. */
 const made = new WeakMap<Backend, Backend>()
 
 export const of = (backend: Backend): Backend => made.getOrInsertComputed(backend, make)

@@ -43,7 +43,10 @@ export const isSender = (text: string): boolean => /^[\w-]{1,40}$/.test(text)
 /** For how many milliseconds a server keeps the receipt of a write. */
 export const keptFor = 60_000
 
-/** Sent in place of an idempotency key with the `delete` before a `put`. A node that knows it skips that delete. */
+/**
+ * A client sends a `delete` before each `put` for servers whose `put` does not replace the old entry. That delete has
+ * this text in place of an idempotency key, so that this package's nodes can skip it.
+ */
 export const beforePut = "before put"
 
 export const encode = ({ lane, sender, sentAt, serial, within }: IdempotencyKey): string =>

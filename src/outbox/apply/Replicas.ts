@@ -53,6 +53,7 @@ const checkerOf = (replica: () => Records, index: number, health: Health, scope:
       )
     if (!isUrgent && !wasSuspect) return yield* Fiber.join(answer)
     const present = yield* RealTime.joinWithin(answer, timeLimits.replica)
+    // A single slow answer is tolerated. The replica becomes suspect once its unanswered queries pile up.
     if (Option.isNone(present) && running > 1) isSuspect = true
     return Option.getOrElse(present, () => nothing)
   })

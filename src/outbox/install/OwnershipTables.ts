@@ -1,16 +1,19 @@
 /**
  * The SQL that makes the ownership tables, which say which cache takes each table's queue of change records (the
- * triggers' log of changed rows). The SQL calls an ownership a claim. They are unlogged, so that no publication
- * includes them. Layers (each running `Outbox.layer`) use them only through two functions, and so need no grant.
- * Row-level security could also spare the grants, but it fails the `pg_dump` of a role that only reads.
+ * triggers' log of changed rows). A record is deleted once its entries are invalidated, so a queue can serve only one
+ * cache. The SQL calls an ownership a claim, and the table of records `notes`.
+ *
+ * The tables are unlogged, so that no publication includes them. Layers (each running `Outbox.layer`) use them only
+ * through two functions, and so need no grant. Row-level security could also spare the grants, but it fails the
+ * `pg_dump` of a role that only reads.
  *
  * | column         | meaning                                                                                 |
  * | -------------- | --------------------------------------------------------------------------------------- |
- * | `claims.state` | an `Ownership` of `check/ownership/Election.ts`                                         |
+ * | `claims.state` | the queue's earlier owners and then its current one (`holders`), as an `Ownership`      |
  * | `claims.heir`  | the id of the cache to which an administrator hands the queue                           |
  * | `claims.epoch` | a number that grows with each change of a `state`. The highest is the outbox's epoch    |
  * | `layers.held`  | for each queue that a running layer owns, the id of its cache or `GhostDBMemory`        |
- * | `layers.place` | the oids of the database and the table, since no layer runs on a copy that has its rows |
+ * | `layers.place` | the oids of the database and the table, so that rows in a copy of either do not count   |
  * | `layers.seen`  | when the layer has last reported                                                        |
  * | `layers.until` | when the layer counts as ended, unless it reports again                                 |
  */
@@ -25,7 +28,9 @@ const signaturesIn = (schema: string) => [`${Names.ownershipFunction(schema)}(js
 const asOwner = "returns text language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off"
 
 /**
- * Registers that a layer runs, stores its `changes` if the epoch is still the one that it has seen, and gives the
+ * The body of the function that a layer calls with one JSON argument. It stores the layer's `changes` of ownerships,
+ * unless the epoch shows that another layer has changed one meanwhile, and clears an `heir` that has become the owner.
+ * It then registers the layer as running for the interval `lease`, if it owns any queue (`held`), and gives the
  * ownerships of its `queues`. A caller who may not delete records gets null.
  */
 const ownershipBody = (schema: string) => {

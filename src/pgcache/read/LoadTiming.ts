@@ -40,8 +40,9 @@ export class LoadTiming {
   #missesToConfirm = limits.firstMisses
   #confirmedAt = -Infinity
   /**
-   * The cache drops entries when a pool changes its state, as by `SET`, and counts those drops. This is the count at
-   * which this query last stored a result. While the count is higher, the query uses no other process's entry.
+   * A statement such as `SET search_path` may change what a pool's queries return, so the cache then drops entries, and
+   * counts those drops. This is the count at which this query last stored a result. After a further drop, the query
+   * takes no entry that other processes have shared, until it has loaded and stored a result of its own again.
    */
   storedAfter = 0
 

@@ -9,7 +9,8 @@
  * unchanged as of the caller's own confirmation**.
  *
  * Suppose that a load relies on confirmation 10. A caller with the sequence number 9 may always take its result. One
- * with 11 waits for confirmation 12, and joins only if that has brought no change of the load's tags.
+ * with 11 waits for confirmation 12, and joins only if that has brought no change of the load's **tags**, which name
+ * the rows that it has read.
  */
 import type * as Cause from "effect/Cause"
 import type * as Fiber from "effect/Fiber"
@@ -27,12 +28,12 @@ export type Tags = ReadonlyArray<string>
 export interface Outcome {
   /** The sequence number of the confirmation on which the result relies. */
   readonly asOf: number
-  /** Its first caller's key in memory, with all services that the load has read. */
+  /** The result's key in this process's cache. It includes the first caller's Effect services that the load read. */
   readonly memoryKey: string
   readonly tags: Tags
-  /** The joins whose rows are not looked up yet. Each has broad tags for its tables. */
+  /** Its SQL joins. Only a further query can tell which rows they have read, so they have broad tags until then. */
   readonly joins: ReadonlyArray<Join>
-  /** True if it depends on something that its tags do not cover. */
+  /** True if it depends on something whose changes no confirmation would show. */
   readonly isUnguarded: boolean
   readonly result: Content | { readonly failure: Cause.Cause<unknown> }
 }
@@ -46,25 +47,31 @@ export const knownTags = ({ isUnguarded, joins, result, tags }: Outcome): Tags =
   isUnguarded || "failure" in result ? [] : [...tags, ...tagsOfJoins(joins)]
 
 export class Flight implements Frames.Framed {
+  /** The runs of user code that do its work. They show when waiting for this flight would be a deadlock. */
   readonly frames: Array<Frames.Frame> = []
+  /** False if no confirmation backs its load, as in an outage. Its result is then not stored. */
   readonly reliesOnConfirmation: boolean
   /** The services and `AsyncLocalStorage` values of its first caller. */
   readonly resources: CallerResources
   /** When it began, and from when on it counts as hung, by the monotonic clock. */
   readonly startedAt: number
   readonly dueAt: number
-  /** Whether a waiting caller still holds every service that the load has read. */
+  /**
+   * The load uses its first caller's services, which may close when that caller leaves. This says whether some waiting
+   * caller, an **owner**, still holds every service that the load has read. Otherwise the result is not used.
+   */
   readonly hasOwner: () => boolean
   fiber: Fiber.Fiber<unknown, unknown> | undefined
-  /** It is undefined while the flight asks the servers of `layerShared`. */
+  /** It is undefined while the flight first looks for another process's entry, under `PgCache.layerShared`. */
   load: Load | undefined
+  /** Notes whether the result is ever read again, by which the cache judges whether this query is worth caching. */
   loadCost: LoadCost | undefined
   outcome: Outcome | undefined
   hasEnded = false
   /** Gives its first caller the load's value early, while the tags of the rows that it has read are being derived. */
   answer: ((value: unknown) => void) | undefined
   hasAnswered = false
-  /** Is told when its load reads a further service. */
+  /** Is called when its load reads a further service, so that `hasOwner` can be checked again. */
   onRead: (() => void) | undefined
 
   constructor(
@@ -83,14 +90,16 @@ export class Flight implements Frames.Framed {
 
   /**
    * Decides whether a call may wait for this flight. It gives undefined if the result is known to be too old for the
-   * call, and otherwise the tags that are unchanged as of that call. `expected` are the tags of the key's last result,
-   * since the load may name its own only at its end. They are undefined if that result could not be reused.
+   * call. Otherwise it gives the tags that it has checked and found unchanged, which {@link serves} then skips: none if
+   * the load is newer than the call, or has not begun. `expected` are the tags of the key's last result, since the load
+   * may name its own only at its end. They are undefined if that result could not be reused.
    *
    * A confirmed call never takes the result of a load that relies on no confirmation, because of this race:
    * 1. A confirmation is sent, and has its sequence number.
    * 2. The unconfirmed load begins, and reads a row.
    * 3. A write to that row commits, and the confirmation's snapshot sees it.
-   * 4. An outer query that has made the call stores the old row, since no change record arrives during its load.
+   * 4. Another cached query begins a load that relies on this confirmation, makes the call, and gets the old row.
+   * 5. That query stores the old row, and no later confirmation reports the write again.
    */
   join<A, E, R>(call: Call<A, E, R>, expected: Tags | undefined): Tags | undefined {
     const { load } = this

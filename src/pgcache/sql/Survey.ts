@@ -12,7 +12,7 @@ import { advisoryKey } from "../../tables/triggers/LockRetries.ts"
 import * as Triggers from "../../tables/triggers/Triggers.ts"
 import { functionPrefix, type Names } from "./LogNames.ts"
 
-/** A row of {@link tables}. */
+/** A row of {@link tables}. A table is migrated again when either hash differs from that of its last migration. */
 export interface Table {
   readonly name: string
   /** A hash of what decides which triggers the table needs: its partitions, columns, indexes and constraints. */
@@ -45,6 +45,7 @@ export const hasDisabledTrigger = (triggerFunction: string): string =>
 /** A query for a {@link Table} of each declaration. */
 export const tables = (names: Names, rules: ReadonlyArray<Rule>): string => {
   const functions = `pg_proc where pronamespace = to_regnamespace(${literal(identifier(names.schema))}) and`
+  // The log and its bookkeeping. Their oids change if they are dropped and made again.
   const relations = [names.log, names.pruned, names.lastLoss, names.lastPrune]
   const log = [
     ...relations.map((name) => `to_regclass(${literal(name)})::oid`),
@@ -77,8 +78,8 @@ export interface Holder {
 }
 
 /**
- * A query for the transactions that a declaration's migration would wait for: other migrations, and those that write or
- * alter its table. An autovacuum, which has no user, gives way.
+ * A query for the transactions that a declaration's migration would wait for: those that write or alter its table, and
+ * other migrations, whose advisory lock has no `relation`. An autovacuum, which has no user, gives way by itself.
  */
 export const holders = (rules: ReadonlyArray<Rule>): string =>
   `with locks as materialized (select relation, virtualtransaction from pg_locks

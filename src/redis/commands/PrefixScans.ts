@@ -38,6 +38,7 @@ const ownEntriesOf = Effect.fnUntraced(function* (env: CallEnvironment, keys: Re
   for (const key of keys) {
     const prefix = prefixMarkedBy(key)
     if (prefix === undefined || markers.has(key)) continue
+    // An entry's key may look like a marker, so the value decides. Without a server, `MGET` goes to the key's master.
     const [values] = yield* askWithDeadline(env, undefined, [["mget", key]])
     if (!Array.isArray(values) || values[0] !== markerValue) continue
     markers.add(key)
@@ -55,8 +56,9 @@ const ownEntriesOf = Effect.fnUntraced(function* (env: CallEnvironment, keys: Re
 })
 
 /**
- * Scans the keys of a server, and gives each page to `onKeys`. `filter` is added to each `SCAN`. Each step has a
- * deadline of its own, so the scan ends however large the database is. `onMarkers` first gets the prefix's own markers.
+ * Scans the keys of a server, and gives each page to `onKeys`, which returns the keys to collect in the result.
+ * `filter` has further arguments for each `SCAN`. Each step has a deadline of its own, so no database is too large.
+ * Before the first page, `onMarkers` gets the markers of the client's own prefix, so that a flush can remove them too.
  */
 export const scan = Effect.fnUntraced(function* (
   env: CallEnvironment,

@@ -14,8 +14,8 @@ import type { RedisRequest } from "./RedisCall.ts"
 
 /**
  * Takes a version's JSON, its TTL in seconds, and the latest `until` that it may inherit, and replies with the text
- * that it has stored. It reads by `MGET`, for which the list that a running load leaves on an empty key is a miss. It
- * formats the times itself, since `cjson` rounds them to 14 digits.
+ * that it has stored. An empty key may hold a Redis list while a load is running, so it reads by `MGET`, which takes a
+ * list for a miss where `GET` would fail. It formats the times itself, since `cjson` rounds them to 14 digits.
  */
 const script = new Script(`
 local new = cjson.decode(ARGV[1])
@@ -52,19 +52,24 @@ export class Successors {
 
   /**
    * The request for one version. It answers `REFUSED` after any error that a retry would not fix, as from a full server
-   * or for a user without scripts, because plain commands may still work there.
+   * or for a user without scripts, because plain commands may still work there. `valueForRetry` gives each retry a new
+   * id: the first may have been stored and replaced since, and storing it again would revive its entries.
    */
   request(entry: Entry, inheritsUntil: number, valueForRetry: WriteOptions["valueForRetry"]): RedisRequest<Written> {
     const text = JSON.stringify(entry.value)
     const args = [text, `${Ttl.toSeconds(entry.ttl)}`, `${inheritsUntil}`]
     let stored = text
     return {
-      // After a failover, a version that differs from this checksum is removed, so it is that of the script's text.
+      // After a failover, the client removes each recently written key whose value differs from its write's checksum.
+      // So the checksum must be of the text that the script has stored, whose times may differ from those sent.
       get checksum() {
         return checksumOf(stored)
       },
+      // The server may refuse this write. A conditional write of a version would count as part of a load, which ends no
+      // entry, so `kind` says that this one does end entries.
       isConditional: true,
       kind: "removal",
+      // `call.once` runs the script under an idempotency key, so that it is applied neither twice nor late.
       send: (_, __, onReply, call) =>
         call.once(script, args, (fault, reply) => {
           if (typeof reply === "string") stored = reply

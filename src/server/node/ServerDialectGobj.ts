@@ -1,7 +1,11 @@
 /**
  * How a node reads requests and writes replies in the protocols (dialects) of GhostDB since 2.0, where both carry an
- * object such as `"Gobj":{"Key":"a","Value":1,"TTL":-1}`. The member `Fence` is this package's: a token by which a node
- * refuses an outdated load. In `document`, the parsed request, 0 stands for the root and for a missing member.
+ * object such as `"Gobj":{"Key":"a","Value":1,"TTL":-1}`. With `emulateQuirks`, the node imitates the original servers,
+ * which are written in Go: it re-encodes values as they do, and carries out invalid requests instead of refusing them.
+ *
+ * The member `Fence` is this package's own. It is a token that a client gets with a miss and sends back with the value
+ * that it has loaded, so that the node can refuse the value if the key was written in between. In a request, an empty
+ * one says that the client supports fences.
  */
 
 import type { JsonText } from "../../core/model/Wire.ts"
@@ -28,6 +32,11 @@ import {
 /** Matches the usual request without a value, so that it needs no parsing. Its key has nothing that JSON escapes. */
 const keyOnly = /^\{"Gobj":\{"Key":"([^"\\\u0000-\u001f]*)"\}(,"Fence":"")?\}$/
 
+/**
+ * Makes the reader of requests. `problemOf` parses a body into the shared `document`, or says why it cannot. Members of
+ * `document` are numbers, where 0 stands for the root and for a missing member. `extensionMembers` reads those that
+ * only this package's clients send, such as `Fence`.
+ */
 const decodeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean) => {
   const ttlProblem =
     dialect === "v2" ? '"TTL" is not a whole number of seconds' : '"TTL" is not a string of a whole number of seconds'
@@ -82,10 +91,12 @@ export const makeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean): Server
     decode: decodeGobj(dialect, emulateQuirks),
     validate: ({ problem }) =>
       emulateQuirks || problem === undefined ? undefined : message(0, problem, "INVALID_REQUEST_ERR"),
+    // A Go server puts this before its reply if it could not decode the body.
     errorDocument: (_, body) => error(body),
     unknownCommand: (name) => message(0, `Command '${name}' is not a recognized command`, "INVALID_COMMAND_ERR"),
     hit: (_, json) => new FoundReply(head, json, tail),
     miss: () => miss,
+    // A miss with a fence, and then the refusal of a loaded value whose key may have been written since that miss.
     fenced: (_, fence) => ok(`${beforeFence},"Fence":"${fence}"}\n`),
     outdated: withMember(notStored, '"Fence":""'),
     put: () => stored,
@@ -96,6 +107,7 @@ export const makeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean): Server
     flushed: message(1, "FLUSH"),
     notFlushed: message(0, "ERR_FLUSH"),
     pong,
+    // The answer to a client's ping that asks whether a `put` replaces an existing entry, as it does on this node.
     replacing: (...members) => withMember(pong, greetingMembers(...members)),
     notLeader: message(500, "Error commiting to raft cluster"),
     nodeSize: (size) => value(String(size)),

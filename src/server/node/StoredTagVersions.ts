@@ -36,8 +36,9 @@ export const madeAt = (key: string, json: JsonText | undefined): number | undefi
   isTagVersion(key) ? timeIn(membersOf(json)) : undefined
 
 /**
- * The time at which a tag was expired, read from its version. It is undefined for a version that a load has made, whose
- * id begins with `?` and has no `~`. Such a version invalidates nothing, and so may be lost without harm.
+ * The time at which a tag was expired, read from its version. It is undefined for a version that a load has made since
+ * the tag had none: that version invalidates nothing, and so may be lost without harm. Its id begins with `?`. An
+ * expiry replaces the id, or with `keepStale` appends `~` and a random text.
  */
 export const expiredAt = (key: string, json: JsonText): number | undefined => {
   const version = isTagVersion(key) ? membersOf(json) : {}
@@ -45,8 +46,9 @@ export const expiredAt = (key: string, json: JsonText): number | undefined => {
 }
 
 /**
- * Whether the key holds the version of a user's tag or key, and not the version by which a store or an adapter is
- * cleared. The former can be numerous: there may be a tag for each database row.
+ * Whether the key holds the version of a user's tag, or that of a cache key, which the values computed from that key
+ * record. These can be numerous, as with a tag for each database row, unlike the versions by which a whole store or
+ * adapter (another library's cache on this package) is cleared.
  */
 export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:") || KeyVersion.is(key)
 
@@ -75,8 +77,10 @@ export const nextVersion = (
   expiresAt: number
 ): Write => {
   const at = Math.max(now, (timeIn(membersOf(entries.use(key, now, /* isPeek */ true)?.value)) ?? 0) + 1)
+  // A node keeps an entry for `serverSlack` (a minute) longer than clients use it, since their clocks differ.
   const until = Number.isFinite(expiresAt) ? expiresAt - serverSlack : undefined
   const version = JSON.stringify({ at, id: crypto.randomUUID(), until })
   const value = dialect === "v1" ? JSON.stringify(version) : version
+  // With `isSuccessor`, a full node evicts the new version as readily as the one that it replaces.
   return { _tag: "Put", key, entry: { value, expiresAt }, isSuccessor: isOfTag(key) }
 }

@@ -29,7 +29,7 @@ export class RestoreOrder {
     this.blocks += this.memory.blocksFor(bytes)
   }
 
-  /** The entry to evict for one that was last used in the second `use`; 0 if none is older. */
+  /** The entry to evict for an arriving one, whose last use was at the time `use`, in seconds; 0 if none is older. */
   victimFor(use: number): number {
     const { memory, order } = this
     if (this.entries > maxUnsorted * order.length || this.blocks > maxUnsorted * memory.used) {

@@ -4,6 +4,10 @@
  * Each name of a user's relation, function or domain has a **tag**, a hash that changes with its definition. A cached
  * result has the tags of all names that its statements use, also through views and functions. So `create or replace
  * view recent` invalidates only the readers of `recent`, and a process can check a result that another has stored.
+ *
+ * A word is a name as `keyOf` spells it: in lower case, and cut to PostgreSQL's length. A **carrier** is a type whose
+ * casts may change a value or whose collation calls different texts equal, or a function or an operator that takes or
+ * gives such a type. A statement that uses a carrier may match other rows than the equalities in its plan say.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import { keyOf } from "../text/Words.ts"
@@ -27,10 +31,7 @@ export class Catalog {
   readonly answer: Omit<Answer, "relations" | "routines" | "types" | "origins">
   /** The oids of the tables given to the cache (`listed`) that have row-level security enabled. */
   readonly secured: ReadonlyArray<number>
-  /**
-   * The operators that take or give a type with a **trait**: a type whose casts may change a value, or whose collation
-   * calls different texts equal.
-   */
+  /** The carriers that are operators. */
   readonly carryingOperators: ReadonlyArray<Carrier>
   readonly #carriers: ReadonlyMap<string, ReadonlyArray<Carrier>>
   readonly #looseColumns: ReadonlyMap<number, ReadonlyArray<readonly [relation: number, column: string]>>
@@ -73,12 +74,14 @@ export class Catalog {
     return this.#routines.get(word) ?? []
   }
 
-  /** The **carriers** of a name: the types with a trait, and the functions that take or give such a type. */
   carriersOf(word: string): ReadonlyArray<Carrier> {
     return this.#carriers.get(word) ?? []
   }
 
-  /** What can produce and consume a value of a user's type. `Overloads.ts` rules out overloads by that. */
+  /**
+   * What can produce and consume a value of a user's type. A statement that uses nothing that produces one cannot call
+   * an overload for that type, so a volatile overload need not keep it out of the cache.
+   */
   usageOf(type: number): TypeUsage | undefined {
     return this.#origins.get(type)
   }

@@ -60,7 +60,10 @@ const watched = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union
 export const versionOfRelation = `case when c.relkind <> 'm' and c.oid in (${watched}) then c.xmin::text
   else concat_ws(' ', c.oid, relname, relnamespace, relnatts, relowner, relacl, relrowsecurity) end`
 
-/** Lists of oids that the version uses several times. No cached result reads a temporary relation. */
+/**
+ * The arrays of oids `temporary` and `watched`. With `offset 0`, each is computed only once. The version leaves
+ * temporary relations out, since no cached result reads one.
+ */
 const lists = `select temporary, array(${watched} except select unnest(temporary)) as watched
   from (select array(select oid from pg_class where relpersistence = 't') as temporary offset 0) as lists offset 0`
 
@@ -78,11 +81,12 @@ export const version = `(select concat_ws(' ', ${[
   `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isUserDefined("attrelid")} and attrelid <> all (temporary) and attcollation in (${looseCollations})`)} end`,
   constraintsOf(`in (select oid from pg_class where ${isUserDefined()} and ${isRelation})`),
   hashOf("pg_inherits"),
-  // These two also cover `SideEffects.ts`: a foreign key has triggers, and a default depends on its functions.
+  // These two cover which further tables a write may change: a foreign key has triggers, and a default or a constraint
+  // depends on the functions that it calls.
   hashOf("pg_trigger"),
   hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isUserDefined("refobjid")} and objid <> all (temporary
     || array(select oid from pg_attrdef where adrelid = any (temporary)) || array(select oid from pg_constraint where conrelid = any (temporary)))`),
-  // The columns of the users' types, for `Overloads.ts`.
+  // The columns that have a user's type. They decide which overloads of a function a statement may call.
   hashOf(
     `pg_depend where refclassid = 'pg_type'::regclass and ${isUserDefined("refobjid")} and objsubid > 0 and objid <> all (temporary)`
   ),
@@ -91,10 +95,10 @@ export const version = `(select concat_ws(' ', ${[
 ].join(",\n  ")}) from (${lists}) as lists)`
 
 /**
- * The **DDL marker**, a cheap substitute for the version that changes at least as often as a definition does. Most of
- * the version's rows are the columns, indexes and triggers of relations, and PostgreSQL invalidates a relation's cached
- * plans with each change of those. `markerOf` gives an expression that changes then, or with the list of the relations'
- * oids.
+ * The **DDL marker**, a cheap substitute for the version that changes at least as often as a definition does. It skips
+ * most of the version's rows: the columns, indexes and triggers of relations. In their place, `markerOf` gives the time
+ * at which the session last parsed a prepared statement that names the relations with these oids. PostgreSQL parses
+ * that statement again after any DDL on one of them, and another list of oids gets a new statement.
  */
 export const ddlMarker = (markerOf: (oids: string) => string): string =>
   `concat_ws(' ', ${[

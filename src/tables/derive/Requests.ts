@@ -21,7 +21,10 @@ interface State {
 export class Requests {
   /** The quoted name of the PL/pgSQL function through which these queries run (`PlanFunction.ts`). */
   readonly planFunction: string
-  /** Whether key lookups run at each miss. They then cost more than the hits that they win, so plans avoid them. */
+  /**
+   * Whether key lookups run with each load, and are never put off until a joined table changes. They then cost more
+   * than the hits that they win, so a table gets one only if nothing else narrows down its rows.
+   */
   readonly looksUpEachLoad: boolean
   readonly #states = new WeakMap<Source, State>()
   #lastId = 0

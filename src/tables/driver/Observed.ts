@@ -23,7 +23,9 @@ export const sourceOf = (writer: Writer): Source | undefined => wrapped.get(writ
 
 /**
  * Records a query that goes to the driver right now, and gives the function to call at its answer, which also calls
- * `hook`. `slot` has the open transaction of its connection, and `steps` are the query's single statements.
+ * `hook`. That may hold a write's result back until the cache is invalidated. `slot` has the open transaction of the
+ * query's connection, and `steps` are its single statements. A **recording** is the log of one load's statements, and
+ * `Callers.recordings` gives those of all loads that the current code runs inside.
  */
 export const follow = (
   writer: Writer,
@@ -40,12 +42,12 @@ export const follow = (
   if (connections !== "known") source.follow(steps, parameters, connections === "one" ? writer : source)
   const statements = record(recordings, source, slot, steps, parameters)
   if (recordings.length === 0) return hook
-  // A stream's answer is not followed, so each load notes a wait that was not observed.
+  // A stream's rows are not seen. `onUnseen` notes that the load has an unknown input, which may prevent its caching.
   if (isStream === true) {
     for (const recording of recordings) recording.onUnseen("unseen/stream")
     return hook
   }
-  // Until the answer, a promise that these loads await is taken for this statement's, and not for some other input.
+  // A promise that a load awaits may be such an unknown input too. Until the answer, this statement accounts for it.
   const endWait = Waits.startDriverWait(recordings)
   for (const recording of recordings) recording.unanswered++
   return (hasFailed, result) => {

@@ -53,7 +53,8 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
         isSending = wasSending
       }
     }
-    // The cast is safe: `Query.hook` awaits a result only if pg gives a promise for these arguments.
+    // `Query.hook` makes a `query` that passes its statement to `sender`, and runs it by `send`. It gets the client for
+    // its type parsers. The cast is safe: it awaits a result only if pg gives a promise for these arguments.
     const viaSender = Query.hook({ query: send as Query.Queryable["query"] }, sender, "client", () => client)
     const query = (...parts: Array<unknown>) => {
       // A patch may call this hook in a later turn, so `isSending` alone does not show that another is in front.
@@ -72,8 +73,9 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
     begin: () => {
       isCheckedOut = true
       const patch = client.query
-      // A patch that was made during an earlier checkout has wrapped a hook, and needs no further one. It stays on top,
-      // so that the library which made it still recognizes it.
+      // No further hook is needed if `query` is one, or is a patch that was made during an earlier checkout and so has
+      // wrapped one. Such a patch was already there at the last release, is not the class's method, and has never had a
+      // hook in front. It stays on top, so that the library which made it still recognizes it.
       if (hooks.has(patch) || (patch === queryAtRelease && patch !== ofClass() && !hookOfPatch.has(patch))) return
       wrappedPatch = patch
       const inFront = hookOfPatch.get(patch) ?? hookFor(() => patch)

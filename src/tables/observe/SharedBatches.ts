@@ -38,12 +38,12 @@ const onAnswer: Watched.OnAnswer = (fiber, isAnnounced) => {
     // The flag keeps the recording open for a microtask after the load ends, so that the other loads can still copy it.
     own.hasBegunBatch = true
     // If a fiber of this load that is no batch ends the wait, it has interrupted the request. The batch may then run
-    // with the next caller's context, so `onUnseen` marks this recording as incomplete.
+    // with the next caller's context, so `onUnseen` notes that this load may have got rows that it has not recorded.
     if (answerer !== undefined && !Callers.isInBatch(answerer)) own.onUnseen()
     return
   }
-  // Nothing is copied from a cache store's own resolver, which passes each entry's tags on to its caller. It is
-  // recognized by knowing its caller while it runs inside none of that caller's loads.
+  // A cache store's own resolver needs no copying, since it passes each entry's tags on to the caller's loads itself.
+  // Such a batch knows of `fiber` (`isAnnounced`), and yet runs inside none of the loads that `fiber` runs inside.
   const servedLoads = answerer && EnclosingLoads.of(answerer)
   if (isAnnounced && servedLoads !== undefined && !EnclosingLoads.of(fiber).some((load) => servedLoads.includes(load)))
     return

@@ -36,6 +36,7 @@ const existsQuery = `select exists (select from pg_catalog.pg_class
 export class TemporaryTables {
   readonly #pool: Pool
   readonly #hasPermanentTable: (name: string) => boolean
+  /** Tells the caches that use this pool of a new temporary table. */
   readonly #onCreated: (name: string) => void
   readonly #byName = new Map<string, TablesOfName>()
   /** The names that each known connection seems to have. */
@@ -62,25 +63,30 @@ export class TemporaryTables {
   follow(step: Step, connection: object): void {
     if (this.#byName.size === 0) return
     if (step.control !== undefined) {
+      // A rollback may have undone the creation of a table. If it has not, `#confirm` still finds that table.
       if (step.control === "rollback") this.releaseAll(connection)
       return
     }
     const first = firstWordOf(step.text)
     if (first === "discard" && /\b(?:all|temp|temporary)\b/i.test(step.text)) this.releaseAll(connection)
     if (first !== "drop" && first !== "alter") return
-    const names = Words.of(step.text).words.flatMap(({ qualifier, text }) =>
+    // The statement's words, keywords included, as in `drop table a b`. A name in a permanent schema is left out.
+    const words = Words.of(step.text).words.flatMap(({ qualifier, text }) =>
       (qualifier ?? "pg_temp").startsWith("pg_temp") && text !== "pg_temp" ? text : []
     )
-    if (!/^(?:table|view|sequence)$/.test(names[1] ?? "")) return
-    const [from = "", rename, to, name] = names.slice(-4)
-    if (first === "drop") for (const dropped of names) this.#release(dropped, connection)
+    if (!/^(?:table|view|sequence)$/.test(words[1] ?? "")) return
+    const [from = "", rename, to, name] = words.slice(-4)
+    if (first === "drop") for (const dropped of words) this.#release(dropped, connection)
     else if (rename === "rename" && to === "to" && name !== undefined && this.#byName.has(from)) {
       this.#release(from, connection)
       this.add(name, connection)
     }
   }
 
-  /** Removes a connection as the holder of all its tables. With `newHolder`, the tables pass to that. */
+  /**
+   * Notes that a connection seems to have no temporary tables any more. `newHolder` is the pool, if the connection
+   * keeps its tables but returns to a pool in which it cannot be told from the others.
+   */
   releaseAll(connection: object, newHolder?: object): void {
     for (const name of this.#byConnection.get(connection) ?? []) {
       if (newHolder !== undefined) this.#byName.get(name)?.holders.push(newHolder)

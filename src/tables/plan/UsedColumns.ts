@@ -4,7 +4,10 @@
  * too.
  *
  * One such use is a subquery's **test**, the comparison with its rows, as in `org in (select …)`. Plans print it only
- * from PostgreSQL 17 on (`printsTests`).
+ * from PostgreSQL 17 on (`printsTests`). Before that, the plan has only `(SubPlan 1)`, and never mentions `org`.
+ *
+ * A **scan** is a plan node that reads a table, and its `path` leads from the root down to it. `sideOf` gives a node's
+ * `Parent Relationship`, and `textsOf` its printed expressions, such as filters and sort keys.
  */
 import type { Reach } from "../catalog/Reach.ts"
 import { keyOf } from "../text/Words.ts"
@@ -47,9 +50,16 @@ const printedIn = (all: ReadonlyArray<NodeWithPath>): ReadonlyMap<string, Readon
   return printed
 }
 
-/** Whether a subquery may give several columns, and so be compared with a row. A union does not print its output. */
+/**
+ * Whether a subquery may give several columns. It then has a test even without `IN`, as in `(a, b) = (select …)`. A
+ * union may, since it does not print its output.
+ */
 const mayBeRow = ({ node }: NodeWithPath) => isUnion(node) || (node.Output?.length ?? 0) > 1
 
+/**
+ * Gives a function that tells the used columns of each scan in the plan `root`. The `Reach` describes the SQL text of
+ * the statement and of the definitions that it uses, such as views. Its `words` are their names and keywords.
+ */
 export const make = (
   root: Node,
   { hasBounds, hasTests, words }: Reach,
@@ -60,9 +70,11 @@ export const make = (
   // The plan does not print the rows of `VALUES`, or the computed bounds of a limit or a window (`hasBounds`).
   const hidesAnywhere = hasBounds || all.some(({ node }) => node["Node Type"] === "Values Scan")
   const subqueries = all.filter(({ node }) => sideOf(node) === "SubPlan")
-  // `hasTests`: the SQL has a keyword such as `IN`. A scalar subquery has no test, nor has an unhashed `EXISTS`.
+  // A scalar subquery has no test, nor has an unhashed `EXISTS`. The signs of a test are a keyword such as `IN` in the
+  // SQL (`hasTests`), several columns, or a `(hashed SubPlan 1)` in the plan, which `hidesTest(root, false)` looks for.
   const mayTest = !printsTests && (hasTests || subqueries.some(mayBeRow) || hidesTest(root, false))
   return ({ node, path }) => {
+    // A test may use the scan's columns only if its subquery is inside the query or subquery that has the scan.
     const ownQuery = path.findLast((one) => sideOf(one) === "SubPlan") ?? root
     const isTested = mayTest && subqueries.some((other) => other.node !== ownQuery && other.path.includes(ownQuery))
     // The index may be partial, and the plan then omits the conditions that its predicate implies.

@@ -6,17 +6,19 @@
  * Before an owner deletes records, it **announces** that in the ownership (`isTaking`), so that an earlier owner which
  * gets the queue back can tell that it has missed changes.
  *
- * The database names a cache by a random id, which is stored in that cache. So `Negotiator.ts` reads the ownerships
- * ({@link onDatabaseAnswer}), asks its cache which of the ids it has ({@link onCacheAnswer}), and proposes the
- * ownerships that `Election.ts` chooses ({@link withProposal}), until the database agrees.
+ * The database names a cache by a random id, which is stored in that cache, so only the cache can tell whether an id is
+ * its own. A layer therefore repeats three steps until the database agrees (`Negotiator.ts`): it reads the ownerships
+ * ({@link onDatabaseAnswer}), asks its cache which of their ids are stored there ({@link onCacheAnswer}), and proposes
+ * the next ownerships ({@link withProposal}). `Election.ts` chooses those: mainly, a cache keeps its queue while it has
+ * a running layer, and otherwise another cache stands in until it returns.
  */
 import * as Election from "./Election.ts"
 
 /** Which queues a layer's cache owns, and which it does not. */
 export interface OwnerStatus {
   /**
-   * A counter in the database that grows with each change of an owner. It is undefined without an ownership table, and
-   * any layer then takes records.
+   * A counter in the database that grows with each change of an owner. A delete of records does nothing unless it names
+   * the current epoch. It is undefined without an ownership table, and any layer may then delete records.
    */
   readonly epoch: string | undefined
   /** The queues whose records the layer leaves alone, because they may be another cache's. */
@@ -28,14 +30,14 @@ export interface OwnerStatus {
 }
 
 export interface OwnershipState {
-  /** The layer's cache. Its `owns` says whether it has an id, which is undefined until it has answered. */
+  /** The layer's cache. `owns(id)` says whether the id is this cache's, or undefined until the cache has answered. */
   readonly ownCache: Election.LayerCache
   readonly ownerStatus: OwnerStatus
-  /** The database's last answer for each queue. */
+  /** The database's last answer for each queue: its ownership, its heir, and its owners' `running` layers. */
   readonly rows: ReadonlyMap<string, Election.QueueRow>
   /** The ownerships with which the layer has last agreed. It puts them back after a crash of the database. */
   readonly agreed: ReadonlyMap<string, Election.Ownership>
-  /** The database's time at its first answer. */
+  /** The database's time at its first answer. An owner that has not reported since then may have been killed. */
   readonly began: number
   /** Which of the ids in `rows` were this cache's at the last call of {@link onCacheAnswer}, joined for comparison. */
   readonly cacheAnswers: string
@@ -70,7 +72,7 @@ const ownerStatusOf = (
   return { epoch, unowned, unannounced: [...held.keys()].filter((queue) => !ownerships.get(queue)?.isTaking), held }
 }
 
-/** The ids of the caches on servers that the ownerships name. */
+/** The ids to ask the cache about: all owners and heirs, except `inProcess`, the id of any cache inside a process. */
 export const idsIn = ({ rows }: OwnershipState): ReadonlyArray<string> => {
   const all = [...rows.values()].flatMap(({ claim, heir }) => [
     ...(claim?.holders.map(({ cache }) => cache) ?? []),
@@ -123,7 +125,7 @@ export const withProposal = (
   toAnnounce: ReadonlyArray<string>
 ): OwnershipState => {
   const { began, ownCache } = self
-  // Another running cache that owns one of this layer's queues, if there is one.
+  // If another running cache owns one of this layer's queues, this cache only stands in for it in a new queue.
   const otherOwner = Election.otherOwnerIn(self.rows.values(), ownCache)
   const agreed = new Map<string, Election.Ownership>()
   for (const [queue, row] of self.rows) {
@@ -139,8 +141,9 @@ export const changesOf = ({ agreed, rows }: OwnershipState): ReadonlyArray<reado
   [...agreed].filter(([queue, ownership]) => ownership !== rows.get(queue)?.claim)
 
 /**
- * For each owned queue, the id under which the layer tells the database that the owner is still running. Caches inside
- * a process all have the id `inProcess`, which is never reported, but a `GhostDBMemory` has an id of its own, `memory`.
+ * For each owned queue, the id under which the layer tells the database that the owner is still running. `inProcess` is
+ * never reported, so that a cache inside a process gives way to any cache on a server. The in-memory cache
+ * `GhostDBMemory` reports under a second id, `memory`, which only other caches of its kind heed.
  */
 export const runningIds = ({ ownCache, ownerStatus }: OwnershipState): Readonly<Record<string, string>> => {
   const ids = [...ownerStatus.held].map(([queue, { cache }]) => [queue, ownCache.memory ?? cache])
