@@ -11,7 +11,7 @@ const isShared = (part: unknown): boolean => Object.isFrozen(part) || part === O
 
 /**
  * Freezes the parts of a decoded value that hold only plain data, and says whether {@link handOut} can copy all the
- * rest.
+ * rest. `handOut` shares every frozen object, so a part that needs a copy but is frozen already is refused.
  */
 export const seal = (value: unknown, depth = 0): boolean => {
   if (!ValueKinds.isObject(value) || value === Option.none()) return true
@@ -20,6 +20,8 @@ export const seal = (value: unknown, depth = 0): boolean => {
   if (ValueKinds.of(value) === "date") return !Object.isFrozen(value)
   const isData = ValueKinds.isOfJson(value) || Option.isOption(value)
   const parts: Array<unknown> = isData ? (Array.isArray(value) ? value : Object.values(value)) : []
+  // `withParts` copies an object with a function applied to its parts, and here only collects them. It gives undefined
+  // for an instance that it cannot copy, which may have private fields.
   if (!isData && ValueKinds.withParts(value, (part) => parts.push(part)) === undefined) return false
   let isAllShared = isData
   for (const part of parts) {

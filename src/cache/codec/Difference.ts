@@ -10,16 +10,19 @@ import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 
-/** The names of the members that lead to a part of a value. */
+/** The names of the members that lead to a part of a value. An empty path stands for the value itself. */
 export type Path = ReadonlyArray<string>
 
 /** The names of an object's enumerable members, symbols included. */
 export const namesOf = (part: object): ReadonlyArray<string | symbol> => Reflect.ownKeys({ ...part })
 
-/** In an exact comparison, the objects that enclose the part at hand, so that a cycle ends. */
+/** Undefined, except in {@link findExactly}. There it has the objects that enclose the part, so that a cycle ends. */
 type Exact = Set<object> | undefined
 
-/** As {@link find}, but an instance also differs from a struct with the same members. */
+/**
+ * As {@link find}, but an instance also differs from a struct with the same members. This is for values whose parts no
+ * schema describes, as under `Schema.Unknown`: nothing there says that the class may be lost.
+ */
 export const findExactly = (original: unknown, copy: unknown): Path | undefined => find(original, copy, new Set())
 
 /**
@@ -119,7 +122,7 @@ const inMembers = (original: object, copy: object, exact: Exact): Path | undefin
   // The tag of an Option or a Result is a member of its prototype.
   const tag = "_tag" in copy ? ["_tag"] : []
   for (const name of new Set([...tag, ...namesOf(original), ...namesOf(copy)])) {
-    // A member that an instance's own transformation leaves out, such as a cached result, is as good as undeclared.
+    // If the copy is an instance too, a member that it lacks, such as a result that a getter has cached, is no loss.
     if (exact !== undefined && hasClass(copy) && Reflect.get(copy, name) === undefined) continue
     const path = find(Reflect.get(original, name), Reflect.get(copy, name), exact)
     if (path !== undefined) return [String(name), ...path]

@@ -12,7 +12,7 @@
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { illegal, shown } from "../../core/model/shown.ts"
 
-/** This is {@link nobody}, {@link everybody}, or the escaped name of a namespace. */
+/** This is {@link nobody}, {@link everybody}, or the escaped name of a tenant's namespace. */
 export type Owner = string
 
 export const nobody: Owner = ""

@@ -1,4 +1,7 @@
-/** The keys of a store, as texts in the cluster. Equal keys have one text, and different keys never do. */
+/**
+ * Turns the keys of a store, which may be structured values, into the texts that the servers hold. Equal keys have one
+ * text, and different keys never do. `ReservedKeys.ofUser` escapes a text that looks like a key of this package.
+ */
 
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -96,10 +99,14 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
     }
     const { copy, encoded, isDecodedFrom, text: encodedText, withoutUndefined } = encode(id)
     const { hasSecret, sizes, undefinedMembers } = KeyContents.of(id)
+    // A member that is `undefined` must equal an absent one, but a schema may have encoded it as `null`.
     const defined = undefinedMembers.length > 0 && encodedText.includes('":null') ? withoutUndefined() : encoded
+    // The order of a Set or a Map must not matter, but they are encoded as arrays. Their `sizes` show which arrays may
+    // be sorted, and `isDecodedFrom` checks that the sorted form still decodes to this key.
     const normal = trimmed(id, KeyOrder.sorted(defined, sizes, isDecodedFrom))
     // In a union with numbers, the bigint 5n is encoded as "5", and must not get the entry of 5.
     const text = isNumberText(normal) ? KeyText.json(normal) : normal === encoded ? encodedText : KeyText.of(normal)
+    // A key with a `Redacted` part is hashed, so that the servers never see the secret.
     return { key: inCluster(hasSecret ? KeyText.digest(start, text) : text), id: copy }
   }
 }

@@ -1,4 +1,7 @@
-/** Runs the argument of `getOrElse` after a miss: an effect, or a function that makes one from the previous value. */
+/**
+ * Runs the argument of `getOrElse` after a miss: an effect, or a function that makes one from the previous value, which
+ * an outdated entry still holds. `Source` is the interface by which the cache loads missing keys, one or many.
+ */
 
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -16,6 +19,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
   /** The key's text on the server. `id` is the key as the user has given it. */
   private readonly key: string
   private readonly id: unknown
+  /** Decodes the store's entries. */
   private readonly entries: Entries.Entries<A, R>
   private readonly settings: Settings<A>
   private readonly effect: Argument<A, E, R>
@@ -41,6 +45,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     return this.id
   }
 
+  /** The list has only this source's key, with what the lookup has found of its old entry. */
   load([one]: ReadonlyArray<Wanted>): Effect.Effect<ReadonlyMap<string, A>, E, R> {
     const { effect, key } = this
     const value = Effect.isEffect(effect) ? effect : this.#fromPrevious(one)
@@ -56,7 +61,8 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     const { effect, entries, id } = this
     if (one?.previous === undefined) return Effect.suspend(() => callWithPrevious(effect, id, Option.none()))
     const { isOfOtherVersion, json } = one.previous
-    // `isOfOtherVersion` says that the value was stored under another schema.
+    // `isOfOtherVersion` says that another schema has stored the value. Strict decoding then refuses members that this
+    // schema would drop. A value that does not decode counts as none.
     const decoded = isOfOtherVersion === true ? entries.decodeStrictly(json) : entries.decode(json)
     return Effect.flatMap(ValueCodec.orNone(decoded), (previous) => {
       let isRead = false
@@ -70,9 +76,10 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
         // The old entry's dependencies. `shared` has those that were stored once for its whole batch.
         const { shared, tagKeys = [] } = one.compared?.entry ?? {}
         const oldTagKeys = tagKeys.filter((key) => !ofOptions.has(key)).concat(shared?.tagKeys ?? [])
-        // `loads` are the running loads that this fiber works for. `gained` has a load's dependencies so far, and
-        // `parts` splits them into tags and cached keys (which `KeyVersion.is` recognizes). If the new value contains
-        // part of the old one, it inherits both kinds. Otherwise it inherits only a kind of which the load has none.
+        // `loads` are the running loads that this fiber works for, and `isOfStore` leaves out those of SQL queries.
+        // `gained` has a load's dependencies so far, and `parts` splits them into tags and cached keys (which
+        // `KeyVersion.is` recognizes). If the new value contains part of the old one, it inherits both kinds. Otherwise
+        // the load's own tags, if it has any, replace the old tags, and likewise its cached keys replace the old ones.
         for (const { gained, parts } of loads.filter(EnclosingLoads.isOfStore)) {
           const [hasTags, hasKeys] = [parts.tagKeys.length > 0, parts.innerKeys.length > 0]
           const hasPart = gained.size > 0 && hasPartOf(previous.value, value)

@@ -1,4 +1,4 @@
-/** Makes a store's lookups into requests, which Effect batches. */
+/** Makes a store's lookups of single keys into Effect's requests, so that concurrent ones share one `getMany`. */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -13,14 +13,17 @@ import * as Watched from "../context/Watched.ts"
 
 interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly _tag: "effect-ghostdb/Get"
-  // `owner` and `group` keep the requests of different stores and clients apart. Requests are equal if their members
-  // are, and one request cache may hold those of all stores and clients.
+  // `owner` is the store's resolver, and `group` names the client. Requests are equal if their members are, and one
+  // request cache may hold those of all stores and clients, so the key alone would not tell them apart.
   readonly owner: object
   readonly group: string
   readonly key: K
 }
 
-/** Concurrent requests are sent together, without duplicate keys. Each further request of a key gets a `copy`. */
+/**
+ * Makes the lookup of one key. `tag` finds the client. If a batch has several requests of one key, all but the first
+ * get a `copy` of the value, so that no caller can change another's.
+ */
 export const make = <Self, K, A, E, R>(
   tag: Context.Service<Self, GhostDBService>,
   getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Result.Result<Option.Option<A>, E>>, never, Self | R>,
@@ -30,7 +33,8 @@ export const make = <Self, K, A, E, R>(
   const lookup = Request.tagged<Lookup>("effect-ghostdb/Get")
   const resolver = RequestResolver.makeGrouped<Lookup, string>({
     key: ({ request }) => {
-      // Declares that this resolver keeps the callers of different tenants and loads apart, as most do not.
+      // The cache assumes that a batch may mix the callers of several tenants and loads, and takes precautions. This
+      // runs in the caller's fiber, and says that its request needs none, since this resolver keeps them apart.
       Watched.announceRequest()
       return request.group
     },
@@ -51,6 +55,8 @@ export const make = <Self, K, A, E, R>(
   })
   return (key) =>
     Effect.flatMap(Effect.zip(tag, Effect.context<never>()), ([db, context]) => {
+      // Only requests of one group share a batch, which runs with its first caller's services. A user's wrapper of the
+      // client may read a tenant from those, so behind a wrapper the group also names the caller's services.
       const group = groupOf(db, () => CallerIdentity.ofContext(context))
       return Effect.request(lookup({ owner: resolver, group, key }), resolver)
     })

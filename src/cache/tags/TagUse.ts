@@ -1,5 +1,5 @@
 /**
- * Expires tags, and tells whether entries had them.
+ * Expires tags, and tells whether entries had them, so that the command line can report a tag that nothing has used.
  *
  * No server lists entries, so the answer comes from each tag's **version**, the small entry that an expiry replaces.
  * Its `until` is the time up to which it promises to stay, and a client renews it if an entry needs it for longer. The
@@ -16,14 +16,14 @@ import * as TagVersions from "./TagVersions.ts"
 /** Whether entries had a tag. `used` does not prove that one was still there, since a version outlives its entries. */
 export type Use = "used" | "unused" | "unknown"
 
-/** Whether this is a version of {@link expire} that no entry has used. */
+/** Whether {@link expire} has written this version, and no entry has renewed it. `at` is the time of the expiry. */
 export const promisesNothing = (state: TagState.TagState): boolean =>
   state._tag === "Version" && state.until <= state.at
 
 /**
  * Expires the tag versions with these keys, and returns for each whether entries had used it. A tag is expired even if
- * it seems unused, since a load may be running. For a tenant's tag, `closeOutside` first invalidates the entries that
- * callers without a tenant have loaded with the same tag.
+ * it seems unused, since a load may be running. For a tenant's tag, `invalidateOutside` first invalidates the entries
+ * that callers without a tenant have loaded with the same tag, since the tenant's entries may be built from them.
  */
 export const expire = (
   backend: Backend,
@@ -31,16 +31,17 @@ export const expire = (
 ): Effect.Effect<ReadonlyMap<string, Use>, CommandError> =>
   Effect.flatMap(
     Effect.andThen(GenerationWrites.invalidateOutside(backend, keys), TagVersions.expireWithoutPromise(backend, keys)),
-    (before) => {
-      const targets = [...before].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
-      // This fill stores nothing. It only finds out which servers have fences (conditional writes). On other servers,
-      // versions are never renewed, so an unrenewed version proves nothing.
-      return Fill.run(backend, targets, { kind: "load", isExact: false }, (fill) => {
+    (replaced) => {
+      const unrenewed = [...replaced].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
+      // Versions are renewed only on servers that have fences (tokens for conditional writes). Elsewhere, an unrenewed
+      // version proves nothing. `Fill.run` asks for a fence for each key, as before a load, and gives them back unused.
+      // Nothing is stored, and `isFenced` tells whether the key's server has given one.
+      return Fill.run(backend, unrenewed, { kind: "load", isExact: false }, (fill) => {
         const useOf = (key: string, state: TagState.TagState): Use => {
           if (promisesNothing(state)) return fill.isFenced(key) ? "unused" : "unknown"
           return state._tag === "Version" ? "used" : state._tag === "Missing" ? "unused" : "unknown"
         }
-        return Effect.sync(() => new Map(Array.from(before, ([key, state]) => [key, useOf(key, state)])))
+        return Effect.sync(() => new Map(Array.from(replaced, ([key, state]) => [key, useOf(key, state)])))
       })
     }
   )

@@ -4,16 +4,17 @@
  * it had one. The danger is that such an entry would be valid again if the tag version that `expireTags` wrote expired
  * first.
  *
- * A tag's **version** is a small entry on the server, whose id a tagged entry records and must find again.
+ * A tag's **version** is a small entry on the server. A tagged entry stores the version's id in a text, its **record**,
+ * and is valid only while the version has that id. A node's **epoch** changes whenever it may have lost a version.
  */
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { perOwner } from "../../core/model/perProcess.ts"
 import { isAbsence } from "./TagIds.ts"
 
 /**
- * The version id that an entry has recorded for a tag, given the fields of a record that has no token (see
- * `TagState.recordOf`). It is undefined if that id cannot be compared with `currentId`, so that the caller must compare
- * times. Later releases write a single field, which is that id.
+ * The version id that an entry has recorded for a tag, given the fields of its record. Later releases write a single
+ * field, which is that id, or a form with a random token, which `TagState.ts` compares itself. The result is undefined
+ * if the id cannot be compared with `currentId`. The caller then judges the entry by the time of its load.
  */
 export const recordedId = ([id = "", ownerId]: ReadonlyArray<string>, currentId: string): string | undefined => {
   // An entry that was stored while its tag's usual node was away also has the id that the tag had there.

@@ -19,17 +19,21 @@ export class Upkeep {
     this.#services = services
   }
 
-  /** Starts work at once. It belongs to no caller, unless the transport allows no such work. */
+  /**
+   * Starts work at once, in an empty async context, since it outlives the request that has triggered it. With
+   * `isolatesCallers`, as on Cloudflare Workers, work ends with its request, and so stays in that request's context.
+   */
   run<A>(work: Effect.Effect<A>): Fiber.Fiber<A> {
     const run = () => Effect.runForkWith(this.#services)(Effect.interruptible(work))
     return this.#context.isolatesCallers ? run() : AsyncContext.outside(run)
   }
 
-  /** Runs work until it ends or the connections close. */
+  /** Starts work after the calling code has gone on. It is interrupted when the scope of the connections closes. */
   fork<A>(work: Effect.Effect<A>): Fiber.Fiber<A> {
     return Fiber.runIn(this.run(Effect.andThen(Effect.yieldNow, work)), Context.get(this.#services, Scope.Scope))
   }
 
+  /** Runs a finalizer when the client closes. */
   onClose(finalizer: Effect.Effect<unknown>): void {
     if (this.#context.scope !== undefined) this.run(Scope.addFinalizer(this.#context.scope, finalizer))
   }

@@ -62,11 +62,11 @@ export const decodeSeen = (text: string | undefined): ReadonlyArray<Sighting> =>
 
 /** A node has not carried a command out. The client does what the redirect asks for, and sends the command again. */
 export type Redirect =
-  /** The node has been away, and does not serve until a client has told it which of its keys were written meanwhile. */
+  /** The node has been away. It does not serve until a client passes on the keys that peers wrote in its place. */
   | { readonly _tag: "Returning" }
   /**
-   * The node still waits for some peers' hints (the keys that they have written in its place). The client may be able
-   * to reach those peers.
+   * The node is back, but hides its old entries, since some peers' hints (the keys that they have written in its place)
+   * are still missing. The client may be able to reach those peers.
    */
   | { readonly _tag: "Quarantined" }
   /** The node has written keys in place of `owner`, and nobody has passed that list (the hints) on to the owner. */

@@ -28,7 +28,7 @@ interface Timer {
 
 /**
  * Makes an empty `Deadlines`. After the scope closes, no callback runs. Callbacks of the same millisecond share a
- * timer. With `isolated`, each has its own, as where a timer ends with the request that has started it.
+ * timer. With `isolated`, each has its own, for runtimes on which a timer ends with the request that has started it.
  */
 export const make = Effect.fnUntraced(function* (isolated = false): Effect.fn.Return<Deadlines, never, Scope.Scope> {
   const clock = yield* Clock.Clock
@@ -41,6 +41,7 @@ export const make = Effect.fnUntraced(function* (isolated = false): Effect.fn.Re
     timers.set(key, timer)
     // The runtime may be that of an uninterruptible region, whose timers could not be cancelled.
     const sleep = Effect.interruptible(Fibers.sleepUntil(clock, at))
+    // A shared timer outlives the request that starts it, so it runs in an empty async context.
     timer.fiber = AsyncContext.outside(() => runFork(sleep))
     timer.fiber.addObserver((exit) => {
       if (timers.get(key) === timer) timers.delete(key)

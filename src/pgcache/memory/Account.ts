@@ -1,7 +1,8 @@
 /**
  * Tells `read/Admission.ts` whether caching a query pays, by weighing the cost of its loads (runs of its function)
- * against their hits. A result that is read again earns 1. Caching a load has a **price** of 1/8, or less if the load
- * is slow. An account **closes** when the wasted prices add up to 8, and the query's misses then bypass the cache.
+ * against their hits. A result earns 1 with its first hit. Caching a load has a **price** of 1/8, or less if the load
+ * is slow. An account **closes** when the wasted prices add up to 8, and the query's misses then bypass the cache. A
+ * few are still cached as trials, and a hit of one of them opens the account again.
  *
  * A load counts as waste only once it is known to be: its result was not stored, or has ended unread. So the first pass
  * of a warm-up wastes nothing, however long it is.
@@ -21,13 +22,19 @@ export const limits = {
   watched: 512
 }
 
+/** The price of caching a load that took this long: the cache's overhead as a share of what a hit would save. */
 export const priceOf = (loadMillis: number): number => Math.min(limits.price, limits.overhead / loadMillis)
 
-/** An account's loads since its hits have last paid for all of them. The waste of earlier periods does not count. */
+/**
+ * An account's loads since its hits have last paid for all of them. A load that is paid for must not close the account
+ * when it ends unread later, so its waste goes to its own period, which no longer counts.
+ */
 interface Period {
-  /** The prices of all its loads, and those of its wasted loads, each less what its hits have earned. */
+  /** The prices of all its loads, less what hits have earned. At 0, a new period begins. */
   debt: number
+  /** The prices of only its wasted loads, less what hits have earned. At `limits.waste`, the account is closed. */
   waste: number
+  /** Stored results that may still be unread, in the order in which `watch` checks them. */
   readonly watched: Array<LoadCost>
 }
 
@@ -52,6 +59,7 @@ export class Account {
     return this.#period
   }
 
+  /** Counts a result's first hit. The waste is capped first, so that one hit always opens a closed account. */
   earn(): void {
     const period = this.#period
     this.hits++
@@ -60,7 +68,11 @@ export class Account {
     if (period.debt <= 0) this.#period = newPeriod()
   }
 
-  /** Nothing notices that a result has expired if its key never comes again. So each new result checks earlier ones. */
+  /**
+   * Adds a stored result to the watched ones. Nothing else notices that a result has expired if its key never comes
+   * again, so each call also checks earlier ones: it drops those that are read or have ended, up to the first that is
+   * still waiting for a hit, which goes to the back.
+   */
   watch(loadCost: LoadCost, hasEnded: (loadCost: LoadCost) => boolean): void {
     const { watched } = this.#period
     for (let first = watched.shift(); first !== undefined; first = watched.shift()) {
@@ -77,12 +89,12 @@ export class Account {
 export class LoadCost {
   /** It is undefined if the load is free, because an earlier result of its key was read. */
   readonly account: Account | undefined
-  /** The hash of its key. */
+  /** The hash of its key, under which `KeyHistory.ts` remembers whether the key's results get hits. */
   readonly hash: number
   isRead = false
   hasEnded = false
-  /** When its result expires, and the sequence number of the last query for changes before its load. */
   expiresAt = Infinity
+  /** The number of the last query for database changes before the load. It shows if memory was emptied since. */
   asOf = 0
   #price = 0
   #period: Period | undefined
@@ -97,7 +109,7 @@ export class LoadCost {
     this.#period = this.account?.charge(price)
   }
 
-  /** Says that its result can serve no later caller. */
+  /** Says that its result can serve no later caller. If it has had no hit, its price becomes waste. */
   end(): void {
     if (!this.isRead && !this.hasEnded && this.#period !== undefined) this.#period.waste += this.#price
     this.hasEnded = true

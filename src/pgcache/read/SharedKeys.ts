@@ -1,9 +1,11 @@
 /**
- * Computes the part of a shared entry's key that stands for the services which its query reads from the caller's
- * context. Under `layerShared`, other processes must be able to compare it, so an object's identity cannot serve. Data
- * counts by its content, and a database's client by its role and its database. Any other service must be the layer's
- * own, or have been built together with it, since one that a request provides could be any user's. Otherwise the result
- * stays in the process.
+ * A cached query's result may depend on the services that it reads from its caller's context, such as the current user,
+ * so they are part of its key. This file computes that part for a **shared** entry: one that `layerShared` stores on
+ * the cache servers, for all processes. Other processes must be able to compare it, so an object's identity cannot
+ * serve. Data counts by its content, and a database's client by its role and its database.
+ *
+ * Any other service, such as one with methods, is **opaque**. It must be the layer's own, or have been built together
+ * with the layer, since one that a request provides could be any user's. Otherwise the result stays in the process.
  */
 import * as Context from "effect/Context"
 import * as Layer from "effect/Layer"
@@ -23,14 +25,17 @@ export interface SharedKey {
    * even before it has learned that the query reads a client.
    */
   readonly suffix: string
-  /** It covers all services, and must equal the digest inside the entry. */
+  /** Covers all services. It is stored inside the entry, which serves only callers with the same digest. */
   readonly digest: string
 }
 
 const has = (value: unknown, ...names: ReadonlyArray<string>) =>
   names.every((name) => Predicate.hasProperty(value, name))
 
-/** The options of an SQL client or a driver, also under Drizzle. */
+/**
+ * The options of a database's client, or undefined for any other value. It looks through Drizzle (`$client`), and
+ * recognizes, in this order: Effect's `SqlClient`, a pool of node-postgres, postgres.js, and a client of node-postgres.
+ */
 const optionsOf = (value: unknown): Readonly<Record<string, unknown>> | undefined => {
   const client = Object(Object(value).$client ?? value)
   if (has(client, "withTransaction", "reserve", "unsafe")) return { ...client.config }
@@ -50,6 +55,7 @@ const identifying = [
   "connection"
 ]
 
+/** A text for a client's database and role, without its password. It is undefined for any other value. */
 const ofClient = (value: unknown): string | undefined => {
   const options = optionsOf(value)
   if (options === undefined) return undefined
@@ -60,6 +66,7 @@ const ofClient = (value: unknown): string | undefined => {
   return JSON.stringify(parts, (name, part) => (name === "application_name" ? undefined : part))
 }
 
+/** Whether a value is itself a `Schema.Class` or a `Data.Class`, which processes can compare by its name. */
 const isDataClass = (value: WeakKey): value is () => void =>
   typeof value === "function" &&
   (Schema.isSchema(value) || ValueKinds.isOfDataClass(Object.create(value.prototype ?? {})))
@@ -74,12 +81,16 @@ export class SharedKeys {
     this.#own = own
   }
 
-  /** The key for these services of a caller, or else the name of one that no other process could compare. */
+  /**
+   * The key for a caller's values of the services with these `names`. If no other process could compare one of them, it
+   * gives that service's name instead, and the result is not shared.
+   */
   of(names: ReadonlyArray<string>, context: Context.Context<never>): SharedKey | string {
     const [data, all]: [Array<string>, Array<string>] = [[], []]
     for (const name of [...names].sort()) {
-      // A name may also stand for the whole context, or for an `AsyncLocalStorage` that a load has read. Of those,
-      // processes can compare only OpenTelemetry's storage, and only once a load of this process has found it.
+      // A name may also stand for the whole context, or for an `AsyncLocalStorage` that the query reads. Of those, only
+      // OpenTelemetry's storage has the same name in all processes. If that name comes from another process's entry,
+      // this process may not have found the storage yet (`!isStorage`), and then cannot read the caller's value.
       const isStorage = Services.storageOf(name) !== undefined
       if (name === Services.wholeContext || (name === Services.ofOpenTelemetry ? !isStorage : isStorage)) return name
       const value = Services.valueOf(context, Services.keyOf(name))

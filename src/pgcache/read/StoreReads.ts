@@ -1,29 +1,32 @@
 /**
- * Notices that a load (a run of a cached query's function) may have got its answer from another caller's batch of
- * promises, as made by a DataLoader or Prisma. Such a batch runs in the async context of its first caller:
+ * A cached query's key includes each **store** (value of an `AsyncLocalStorage`) that its **load**, the run of its
+ * function, is seen to read. This file notices that a load may have depended on a store unseen, through another
+ * caller's batch, as made by a DataLoader or Prisma. Such a batch runs in the async context of its first caller:
  *
  * 1. Ann's load and Bob's each call `loader.load(id)`, and wait for a promise.
  * 2. The batch reads the tenant from an `AsyncLocalStorage`, and gets Ann's. Only her load is seen to read it.
  * 3. Bob's result is made for Ann's tenant, and would be stored under a key without any.
  *
- * So a load is not stored if, during such a wait, another load of its query has read a store (a value of an
- * `AsyncLocalStorage`) that is not its caller's.
+ * So a load that has waited for such a promise is not cached if, while it ran, another load of its query has read a
+ * store that differs from its caller's.
  */
 import type * as Context from "effect/Context"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as Readers from "../../tables/observe/Readers.ts"
 import * as Services from "./Services.ts"
 
-/** The last store that a load has read from one storage. `at` and `otherAt` are sequence numbers. */
+/** The last read of one storage by any load of a query. Times are the rising numbers of `ReadGroups.tick`. */
 interface Last {
+  /** The text that stands for the store in a key. */
   readonly fingerprint: string
   readonly at: number
-  /** When a load last read any other store. */
+  /** When a load last read a store with another fingerprint. */
   readonly otherAt: number
   /** The file and the line of the query's first read, for messages. */
   readonly location: string | undefined
 }
 
+/** For each query, the last reads by the names of their storages. */
 const byQuery = new WeakMap<object, Map<string, Last>>()
 
 /** Records that a load of a query has read the storage with this name. */
@@ -41,11 +44,15 @@ export const record = (query: object, name: string, fingerprint: string): void =
 
 export const locationOf = (query: object, name: string): string | undefined => byQuery.get(query)?.get(name)?.location
 
-/** A service that a query has read, as the subject of a sentence. */
+/** Names a service that a query has read, as the subject of a message. A comma ends its "which" clause, if any. */
 export const describe = (query: object, name: string): string =>
   Services.describe(name, locationOf(query, name)).replace(/, which .*/, "$&,")
 
-/** Whether a store that is not the caller's was read after `since`, from a storage that the load has not `read`. */
+/**
+ * Whether a load of the query has read a store other than the caller's since the caller's own load began (`since`).
+ * That is so if two different stores were read since then, or one that differs from the caller's. `read` has the names
+ * of the storages that the caller's load has read itself. They are skipped, since they are in its key.
+ */
 export const hasForeign = (
   query: object,
   since: number,

@@ -31,6 +31,7 @@ export class RingInUse {
    * request has no valid `Ring`. The id "" means none: a client that sends it only asks.
    */
   answer(now: number): string | undefined {
+    // This reads a member of the request that was parsed last, whose top-level object has the number 0.
     const id = textOf(0, names.ring)
     if (!isIdOrEmpty(id)) return undefined
     if (now - this.#claimedAt >= idleTime) this.forget()

@@ -15,7 +15,10 @@ import * as LostCommits from "../LostCommits.ts"
 import * as ColumnFingerprints from "./ColumnFingerprints.ts"
 import type * as Reconciler from "./Reconciler.ts"
 
-/** Whether the table's triggers work, and no other table shares its queue. */
+/**
+ * Whether each change of the table gives this cache a record: its triggers work, and no other table shares its queue,
+ * whose programs could take the records. A `Rule` is one declaration of a table, with the columns to record.
+ */
 export const isReliable = ({ name }: Rule, { broken, shared }: Installation): boolean =>
   !broken.includes(name) && !shared.has(name)
 
@@ -33,22 +36,28 @@ export const hash = (parts: unknown): string => Sha256.hex(JSON.stringify(parts)
 export const historyOf = ({ file, serverInfo }: Installation, trustsRestarts: boolean): string =>
   `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
 
-/** The last recovery, if restarts are trusted and the server still knows of one. */
+/**
+ * A hash of the server's last recovery, as after a crash, which may have lost commits. The list is empty if the server
+ * knows of none, or if restarts are not trusted, since {@link historyOf} then covers recoveries.
+ */
 export const recoveryOf = ({ serverInfo }: Installation, trustsRestarts: boolean): ReadonlyArray<string> =>
   trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
 
 /**
- * Computes each declared table's tags and fingerprints. These cover, in this order:
+ * Computes each declared table's fingerprints, with the cache keys that hold them, and the `tags` whose expiry
+ * invalidates all entries that have read the table. The fingerprints cover, in this order:
  *
  * 1. {@link historyOf}, the last time that a trigger failed to write a record, the transactions that may still commit
  *    that unrecorded change (those **in doubt**), and the table's identity and partitions (`members`). All declarations
  *    (`rules`) of the table share this fingerprint.
- * 2. one declaration's triggers and columns. Each declaration has its own key, so that a deploy which declares other
- *    columns does not change this fingerprint.
- * 3. each `ALTER TABLE` that changes values
- * 4. the last recovery, if restarts are trusted. A clean restart makes the server forget it, and must change nothing,
- *    so it is then left out.
- * 5. the `mark` of this cache's ownership of the queue, a text that changes when another cache has taken records
+ * 2. one declaration's triggers, and which of its columns really have their declared `kinds`, such as `"integer"`
+ *    (`exact`). Each declaration has its own key, so that a deploy which declares other columns does not change this
+ *    fingerprint.
+ * 3. each `ALTER TABLE` that changes values, which fires no trigger
+ * 4. the last recovery, if restarts are trusted. A clean restart makes the server forget it, but must invalidate
+ *    nothing, so this fingerprint is then omitted rather than changed.
+ * 5. this cache's ownership of the queue. Only one cache gets a queue's records, and `mark` is a text that changes when
+ *    another cache has taken some.
  */
 export const tableStatesOf = (
   rules: ReadonlyArray<Rule>,
@@ -60,6 +69,7 @@ export const tableStatesOf = (
   // The bound on the ids of the transactions in doubt, and their number. The fingerprint thus changes whenever one
   // ends, and even a process that starts after the last has ended finds a difference, and invalidates.
   const unsettled = inDoubt === undefined ? [] : [inDoubt.below, inDoubt.open]
+  // Several declarations may name one table, and so one queue. These maps merge what the catalog says of them.
   const members = new Map<string, ReadonlyArray<string>>()
   const columns = new Map<string, ReadonlyArray<string>>()
   for (const { name } of rules) {
