@@ -23,7 +23,10 @@ interface RequestBatch {
 
 interface NearRequest {
   readonly key: string
-  /** Only reads of a key with the same variant share a request. A request without a variant is never shared. */
+  /**
+   * Stands for the read's options, such as how it handles outages and timeouts. Only reads of a key with the same
+   * variant share a request. A request without a variant is never shared.
+   */
   readonly variant: string | undefined
   readonly batch: RequestBatch
   /** Called with the request when it has its result. */

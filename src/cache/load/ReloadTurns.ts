@@ -113,6 +113,7 @@ export class ReloadTurns {
   }
 }
 
+/** Sets how many reads a key skips for a waiting key: one at first, and more if it has had another turn meanwhile. */
 const giveWay = ({ givesWayTo, hasFailed, lastTurn }: Contender, other: Wait, now: number): void => {
   const before = givesWayTo.get(other) ?? { total: 1, lastTurn }
   const grown = before.lastTurn === lastTurn ? before.total : before.total * growth

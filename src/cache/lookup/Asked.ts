@@ -1,14 +1,19 @@
-/** The keys that a read of a store asks for, and by which method. The `Source` of a load implements this too. */
+/**
+ * What a lookup must know of the store's method that has called it: which entries that method accepts, and the user's
+ * own keys, of which the option `tags` may be a function. The classes here are for the methods that load nothing.
+ */
 import type { EncodedKey } from "../keys/StoreKeys.ts"
 
 export interface Asked {
   /**
-   * | method            | loads               | takes besides fresh values                               |
+   * | method            | loads               | accepts these entries, besides fresh values              |
    * | ----------------- | ------------------- | -------------------------------------------------------- |
    * | `"get"`           | nothing             | nothing                                                  |
    * | `"getOrElse"`     | one key             | stale values, and cached failures                        |
    * | `"getOrElseMany"` | a batch             | stale values, absences, and failures that a batch cached |
    * | `"resolver"`      | a batch, not shared | nothing                                                  |
+   *
+   * An absence is an entry which records that a batch has returned no value for its key.
    */
   readonly method: "get" | "getOrElse" | "getOrElseMany" | "resolver"
   /** Turns a key's text on the server back into the user's key. */

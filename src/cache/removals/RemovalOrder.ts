@@ -1,10 +1,12 @@
 /**
  * Orders the removals (deletes of keys and expiries of tags) that a program has queued, as in a transaction. They
- * become steps, each of which is sent when the one before it is confirmed. A removal's `spares` names the newer values
- * that it must leave, so a merged removal spares only what all its parts spare.
+ * become steps, each of which is sent when the one before it is confirmed.
  *
  * A page may be built from cached names. If the page were removed first, a reader would rebuild it from the old names.
  * So each call is a step of its own, as it is outside a transaction, until the round trips become too many.
+ *
+ * A removal that is a repeat or a retry must **spare** the values that were put after its first attempt. Its `spares`
+ * says for each key which values those are. A key that is not listed there is removed whatever it holds.
  */
 import type { Backend } from "../../core/backend/Backend.ts"
 import type { Removal } from "./Removals.ts"
@@ -21,6 +23,7 @@ const keysPerRoundTrip = 50
 
 type Group = [Removal, ...Array<Removal>]
 
+/** One removal for all keys of a group. Under each key, it spares only what all removals of the key spare. */
 const merged = (group: Readonly<Group>): Removal => {
   const all = new Map<string, Sparing.Spare | undefined>()
   for (const { keys, spares } of group) {
@@ -36,7 +39,10 @@ const merged = (group: Readonly<Group>): Removal => {
 
 const isSameTarget = (one: Removal, other: Removal): boolean => one.backend === other.backend && one.kind === other.kind
 
-/** Merges removals into one for each back end, kind, and name that `nameOf` gives. It keeps no order. */
+/**
+ * Merges removals into one for each back end, kind (entries or tags), and name that `nameOf` gives. It keeps no order.
+ * Entries with `envelopes` stay apart from those of plain JSON, since `merged` would otherwise drop that member.
+ */
 export const together = (
   removals: ReadonlyArray<Removal>,
   nameOf: (removal: Removal) => string | undefined = () => undefined
@@ -51,7 +57,10 @@ export const together = (
   return [...byBackend.values()].flatMap((groups) => Array.from(groups.values(), merged))
 }
 
-/** Leaves out a key if it alone was removed in the step before, since nothing has changed in between. */
+/**
+ * Leaves out a key if it alone was removed in the step before, since nothing has changed in between. `Sparing.covers`
+ * checks that the earlier step has spared no value that this one would end.
+ */
 const withoutRepeats = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
   const steps: Array<Removal> = []
   for (const removal of removals) {
@@ -65,6 +74,7 @@ const withoutRepeats = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal
   return steps
 }
 
+/** Merges each run of more than `longestRun` successive removals of one store into a single step. */
 const withoutLongRuns = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
   const runs: Array<Group> = []
   for (const removal of removals) {
@@ -75,13 +85,14 @@ const withoutLongRuns = (removals: ReadonlyArray<Removal>): ReadonlyArray<Remova
   return runs.flatMap((run) => (run.length > longestRun ? merged(run) : run))
 }
 
+/** What steps cost, in round trips. */
 const cost = (steps: ReadonlyArray<Removal>): number =>
   steps.reduce((sum, { keys }) => sum + 1 + keys.length / keysPerRoundTrip, 0)
 
 /**
  * Merges the steps of a loop that alternates between stores into rounds, each with one removal for each store, if that
- * is cheaper. Every order of n stores is contained in n - 1 rounds and the first store once more: two stores need A, B,
- * A. There are at most `maxRounds` rounds.
+ * is cheaper. The rounds repeat, so that each order that the program may have meant still occurs: the steps A, B, A
+ * remove B after A, and A after B. For n stores that takes n - 1 rounds, at most `maxRounds`, and then A once more.
  */
 const inRounds = (steps: ReadonlyArray<Removal>, maxRounds: number): ReadonlyArray<Removal> => {
   const round = together(steps, ({ store }) => store)

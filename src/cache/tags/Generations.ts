@@ -5,16 +5,21 @@
  * loaded entry records the generations from before its load. `GenerationWrites.ts` writes them.
  *
  * For example, a page outside any namespace and Acme's session both record the version `7f` of the tag `users`. Globex
- * expires `users`, which sets `outside` to `closed`. The page is invalid, and the session stays. The page's next load
- * opens the version with a random generation, and records that. Until it does, further tenants' expiries write nothing.
+ * expires `users`, which sets the generation `outside` to `closed`. The page, which may show any tenant's users, is
+ * invalid, and Acme's session stays. The page's next load replaces `closed` with a random generation, and records that.
+ * Until it does, further tenants' expiries write nothing.
  *
- * A tenant's write of a key closes that key's version outside namespaces in the same way.
+ * A key has a version too, which the values that were made from its entry record. When a tenant writes a key, the
+ * version of the same key outside namespaces is closed in the same way.
  */
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 
 export interface Generations {
-  /** A new generation ends all loaded entries. It is set after the commit of a transaction that was not tracked. */
+  /**
+   * A new generation ends all loaded entries. It is set after the commit of a transaction that was not tracked, that
+   * is, whose expiries could not wait for its end. A load in between may have cached the old rows again.
+   */
   readonly loads?: string | undefined
   /** A new generation ends the loaded entries outside any namespace. A tenant's expiry sets it to {@link closed}. */
   readonly outside?: string | undefined
@@ -30,7 +35,10 @@ const separator = " |"
 
 export const hasGeneration = ({ loads, outside }: Generations): boolean => loads !== undefined || outside !== undefined
 
-/** What a loaded entry adds to its record of a version. */
+/**
+ * The text that a loaded entry appends to its record of a version: ` |<loads>|<outside>`, or nothing if the version has
+ * no generations. `isExempt` is for an entry that must ignore `outside`, such as a tenant's.
+ */
 export const recordOf = (generations: Generations, isExempt: boolean): string =>
   isExempt || hasGeneration(generations)
     ? `${separator}${generations.loads ?? ""}|${isExempt ? exempt : (generations.outside ?? "")}`
@@ -42,7 +50,10 @@ export const strip = (record: string): string => {
   return at < 0 ? record : record.slice(0, at)
 }
 
-/** Whether the generations of a version have ended a loaded entry. `seen` is what {@link recordOf} has given for it. */
+/**
+ * Whether a version's present generations have ended a loaded entry. `seen` is what {@link recordOf} gave at its load.
+ * An exempt entry is valid while `loads` is unchanged. Any other also needs the same `outside`, which is not closed.
+ */
 export const haveEnded = (seen: string, generations: Generations): boolean =>
   seen !== recordOf(generations, true) && (generations.outside === closed || seen !== recordOf(generations, false))
 
@@ -50,6 +61,8 @@ export const haveEnded = (seen: string, generations: Generations): boolean =>
 export const outsideOf = (keys: Iterable<string>): ReadonlySet<string> => {
   const outside = new Set<string>()
   for (const key of keys) {
+    // A key's version is stored under that key plus a suffix, which is taken off here and put back below. A tag's
+    // version has no suffix. `stripNamespace` gives undefined for a key that is in no namespace.
     const one = ReservedKeys.stripNamespace(KeyVersion.versionedKeyOf(key))
     if (one !== undefined) outside.add(KeyVersion.is(key) ? KeyVersion.of(one) : one)
   }

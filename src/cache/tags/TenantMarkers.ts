@@ -1,11 +1,13 @@
 /**
- * A **marker** is a small entry which says that some tenant has put a value under a key. A removal of that key outside
- * any tenant's namespace is meant for the tenants too, but cannot find their values. Nor can it end them through a
- * shared tag: a lost tag invalidates its entries too, and no load may be able to bring a put value back. So that
- * removal looks for the marker, and is refused if there is one.
+ * A **marker** is a small entry which says that some tenant has stored a value under a key by `put`. Say Acme puts
+ * `session:7` in its namespace, and a job without a tenant deletes `session:7`. The job means Acme's value too, but
+ * cannot find it. So the job's removal looks for the marker, and is refused if there is one.
  *
- * A marker is stored and read like a tag's version, under a reserved tag name that no entry depends on. Hits of the
- * value read the marker, so that a server evicts it no earlier than the value, and store it again if it is lost.
+ * A tag that all tenants share could end the value instead. But a tag's **version**, the small entry that records its
+ * expiry, may be evicted. That ends the tag's entries too, and a value that was put may have no other source.
+ *
+ * A marker is stored and read like a version, under a reserved tag name that no entry depends on. Hits of the value
+ * read the marker, so that a server evicts it no earlier than the value, and store it again if it is lost.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -17,7 +19,7 @@ import * as TagVersions from "./TagVersions.ts"
 /** The key of the marker for a store's key, with or without its namespace. */
 export const keyOf = (key: string): string => ReservedKeys.tag(`\u0001written:${ReservedKeys.outOfNamespace(key).text}`)
 
-/** No call waits longer for a silent server because of a marker. */
+/** `strict` reports an outage instead of hiding it as a miss. A silent server delays a marker's read by 500 ms. */
 const options = { strict: true, readTimeout: 500 } as const
 
 /** A value that a tenant has put. `lifetime` is for how many more milliseconds it is used. */
@@ -26,10 +28,13 @@ export interface Written {
   readonly lifetime: number
 }
 
-/** The marker of a value without a TTL ends too, or it would stay for good once the value is removed. */
+/** A marker's lifetime. It is finite even for a value without a TTL, or the marker would outlive that for good. */
 const lifeOf = ({ lifetime }: Written): number => (Number.isFinite(lifetime) ? lifetime : TagVersions.longestLife)
 
-/** `TagState.expired` just makes a new version here. `true` keeps it from being among the first that a node evicts. */
+/**
+ * The entry to store as a marker. Nothing is expired: `TagState.expired` only makes a version with a random id, which
+ * lasts until the given time. `true` keeps the entry from being among the first that a node evicts.
+ */
 const markerOf = (value: Written, now: number) =>
   TagVersions.entryOf(keyOf(value.key), TagState.expired(TagState.unknown, now, now + lifeOf(value)), now, true)
 
@@ -37,7 +42,7 @@ const markerOf = (value: Written, now: number) =>
 const isDue = (marker: TagState.TagState | undefined, value: Written, now: number, share: number): boolean =>
   marker?._tag === "Missing" || (marker?._tag === "Version" && marker.until < now + lifeOf(value) * share)
 
-/** Reads the markers of values, and stores those that are due. Tenants share a marker, so none may shorten it. */
+/** Stores the markers that are due. It reads them first: tenants share a marker, and none may shorten it. */
 const extend = (backend: Backend, values: ReadonlyArray<Written>, now: number, share: number): Effect.Effect<void> => {
   const keys = values.map(({ key }) => keyOf(key))
   return Effect.flatMap(TagVersions.read(backend, keys, /* fresh */ true), (states) => {
@@ -46,7 +51,10 @@ const extend = (backend: Backend, values: ReadonlyArray<Written>, now: number, s
   })
 }
 
-/** Gives values their markers. Those that exist are extended in the background. In an outage, a hit does it later. */
+/**
+ * Adds the markers of values that are put. A marker that exists already is extended in the background, to the value's
+ * whole life. After an outage, a later hit stores the marker.
+ */
 export const store = (backend: Backend, values: ReadonlyArray<Written>, now: number): Effect.Effect<void> => {
   const markers = values.map((value) => markerOf(value, now))
   return Effect.flatMap(backend.add(markers, options), (results) => {
@@ -55,19 +63,26 @@ export const store = (backend: Backend, values: ReadonlyArray<Written>, now: num
   })
 }
 
-/** Renews the marker of a value that was found, in the background. `marker` is its state, if the lookup has read it. */
+/**
+ * After a hit of a value, renews its marker in the background, unless that covers half of the value's remaining life.
+ * `marker` is the marker's state, if the lookup has read it. Gives undefined if there is nothing to do.
+ */
 export const renew = (
   backend: Backend,
   value: Written,
   marker: TagState.TagState | undefined,
   now: number
 ): Effect.Effect<void> | undefined => {
-  // A hit in a near cache does not protect the value from eviction on its server, so the marker needs no read.
+  // An unread marker is read now, so that the server sees it used as often as the value. Not so behind a near cache
+  // (`isNear`), whose hits do not reach the server for the value either.
   const mayBeDue = marker === undefined ? !backend.isNear : isDue(marker, value, now, 0.5)
   return mayBeDue ? backend.context.forkWrite(extend(backend, [value], now, 0.5)) : undefined
 }
 
-/** Whether one of these keys has a marker. In an outage, it has none. */
+/**
+ * Whether one of these keys has a marker; false in an outage. The read bypasses near caches (`fresh`), and leaves
+ * nothing in them (`holdFor`).
+ */
 export const isAnyMarked = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<boolean> =>
   Effect.map(backend.getMany(keys.map(keyOf), { ...options, fresh: true, holdFor: 0 }), (reads) =>
     reads.some((read) => Result.isSuccess(read) && read.success._tag === "Hit")

@@ -27,8 +27,8 @@ export const watch = ({ context }: Backend, keys: ReadonlyArray<string>): void =
 }
 
 /**
- * Whether a put is the client's last write of a watched key. It is false behind a user's service around the client,
- * where the put may have been another tenant's.
+ * Whether a put is the client's last write of a watched key. It is false if the back end has a `wrapper`, a user's
+ * service around the client, since the put may then have been another tenant's.
  */
 export const has = ({ context, wrapper }: Backend, key: string): boolean =>
   wrapper === undefined && watchedBy(context).keys?.use(key)?.isPut === true

@@ -1,7 +1,7 @@
 /**
- * Finds the SQL transaction that a context is in. Each SQL client keeps its transaction under a context key of its own,
- * and a reference holds the key of the innermost transaction. A client also runs callbacks after a commit, and
- * Reactivity's invalidations are among them.
+ * Finds the transaction of Effect's `SqlClient` that a context is in, since the cache must hold its removals back until
+ * the commit. Each SQL client keeps its transaction as a service under a context key of its own, and a further service
+ * holds the key of the innermost transaction. A client also runs callbacks after a commit, such as Reactivity's.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -16,13 +16,15 @@ import * as SqlServices from "./SqlServices.ts"
  */
 export const of = (context: Context.Context<never>): object | undefined => {
   const key = EffectInternals.transactionKey(context)
+  // `namesTransactions` is true once a self-test has shown that Effect sets the key in every transaction. Until then,
+  // a missing key proves nothing.
   if (key === undefined && EffectInternals.namesTransactions()) return undefined
   return (key && Context.getOrUndefined(context, key)) ?? SqlServices.transactionIn(context)
 }
 
 /**
- * The optional members of an `SqlClient` that are used here. Any object with a `withTransaction` can be tracked, so
- * they may be missing.
+ * The members of an `SqlClient` that are used here. They may be missing, since `Transactions.track` accepts any object
+ * with a `withTransaction`.
  */
 interface Client {
   readonly afterCommit?: (effect: Effect.Effect<void>) => Effect.Effect<void>
@@ -37,7 +39,10 @@ export const afterCommit = (client: Client, effect: Effect.Effect<void>): Effect
 export const hasLeft = (context: Context.Context<never>, { transactionService }: Client): boolean =>
   transactionService !== undefined && Context.getOrUndefined(context, transactionService) === undefined
 
-/** The connection of what {@link of} has given, and whether that is known to be no savepoint. */
+/**
+ * The connection of a transaction that {@link of} has given, and whether it is the outermost and not a savepoint.
+ * Effect's service is a pair of a connection and a depth. A service of any other shape counts as outermost.
+ */
 export const levelOf = (id: object): { readonly connection: object; readonly isOutermost: boolean } =>
   SqlServices.isTransaction(id)
     ? { connection: id[0], isOutermost: id[1] === 0 }

@@ -1,4 +1,4 @@
-/** The spans of commands. */
+/** Runs the commands that a client sends to a cache server, such as `get`, in tracing spans. */
 import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
 import type * as Tracer from "effect/Tracer"
@@ -9,6 +9,10 @@ type Attributes = Readonly<Record<string, unknown>>
 /** The span attribute that says that the server is a GhostDB node. */
 export const ghostdb: Attributes = { "db.system.name": "ghostdb" }
 
+/**
+ * Runs a command in a span that shows no key or value. A tracer gets an effect's result when its span ends, so `guard`
+ * hides the value, and the message of an error that may quote one. `Redaction.spanned` returns the real result.
+ */
 const spanned = <A, E>(
   server: Attributes,
   operation: string,

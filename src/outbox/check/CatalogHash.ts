@@ -1,4 +1,7 @@
-/** A cheap hash of PostgreSQL's catalog, which tells whether the outbox must inspect its triggers again. */
+/**
+ * A cheap hash of PostgreSQL's catalog. The outbox learns of changed rows through triggers, and checks that those still
+ * work by an **inspection**, an expensive query of the catalog. It repeats that query only when this hash has changed.
+ */
 
 import { literal } from "../../tables/declare/Quote.ts"
 import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
@@ -19,6 +22,7 @@ const sum = (rows: string, text = "xmin::text") => `(select sum(hashtextextended
  * watched tables. Two servers may give the same text for different catalogs, since each counts its own transactions.
  */
 export const of = (tables: string): string => {
+  // All tables that have a row trigger of any outbox, watched or not. With an empty name, `trigger` gives the prefix.
   const withTriggers = `array(select tgrelid from pg_trigger where tgname ^@ ${literal(Names.trigger("row", ""))})`
   const parts = [
     "md5(roots::text)",
@@ -31,7 +35,9 @@ export const of = (tables: string): string => {
     sum("pg_type where typtype in ('d', 'e')"),
     sum("pg_collation where not collisdeterministic"),
     ...["pg_inherits", "pg_subscription_rel", "pg_namespace", "pg_language"].map((catalog) => sum(catalog)),
+    // Whether all roles may call the built-in functions that the triggers for moves between partitions need.
     PartitionMoves.arePossible
   ]
+  // `offset 0` keeps PostgreSQL from inlining the subquery into each use of `roots`, the watched tables.
   return `(select json_build_array(${parts.join(", ")})::text from (select array(${tables}) as roots offset 0) as tables)`
 }

@@ -1,6 +1,7 @@
 /**
  * COMPAT(0.2.0, data): Finds the triggers that 0.2.0 has installed, so that the migration can replace them. A layer
- * does not start on that release's outbox until the migration has run.
+ * does not start on that release's outbox until the migration has run. A **rule** names a table, whose triggers record
+ * the changed rows so that their cache entries can be invalidated.
  */
 
 import { literal, qualified } from "../../tables/declare/Quote.ts"
@@ -8,7 +9,7 @@ import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
 import * as Names from "../declare/Names.ts"
 import * as RuleFunction from "./RuleFunction.ts"
 
-/** A rule's trigger function of 0.2.0. */
+/** A rule's trigger function of 0.2.0. `Names.functions` gives the present name first, and then the one of 0.2.0. */
 export const triggerFunction = (schema: string, rule: string): string =>
   `${qualified(schema, Names.functions(rule)[1])}()`
 
@@ -22,12 +23,20 @@ export const leftoverTriggerFunctions = (option: string | undefined, rule: strin
 const has = (table: string, trigger: string) =>
   `exists (select from pg_trigger where tgrelid = ${table} and tgname = ${trigger})`
 
-/** Expressions for a rule's table, its function's source, the function's name in 0.2.0, and two triggers' names. */
+/**
+ * SQL expressions for a rule's table, its trigger function's source, that function's name in 0.2.0, and the names of
+ * its triggers for `UPDATE` and `MERGE`.
+ */
 type Inspected = Readonly<Record<"table" | "source" | "formerName" | "ofUpdate" | "ofMerge", string>>
 
 /**
  * COMPAT(0.5.0, data): An expression for the earliest release whose triggers a rule still has, or null if it is up to
- * date.
+ * date. Each release is known by one sign:
+ *
+ * - 0.2.0: a trigger calls the function of the former name.
+ * - 0.3.0: the function's source lacks `releaseMarker`, a declaration that was added later.
+ * - 0.5.0: a partitioned table lacks the trigger for the rows that `MERGE` moves to another partition. That trigger is
+ *   expected only if every role may call the functions that it needs (`arePossible`).
  */
 export const outdatedReleaseSql = ({ formerName, ofMerge, ofUpdate, source, table }: Inspected): string => `case
       when exists (select from pg_trigger where tgrelid = ${table}

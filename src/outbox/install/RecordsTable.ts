@@ -1,7 +1,8 @@
 /**
  * The SQL that makes `ghostdb_outbox`, the table of change records. Triggers insert them, and each `Outbox.layer`
  * deletes them once the cache entries of their rows are invalidated, which is called applying them. `rule` names the
- * mapping from the rows to entries.
+ * mapping from the rows to entries. A record that must be applied again, as after an outage or when a replica of
+ * PostgreSQL has caught up, is **postponed**. One that would only fail again is **set aside**.
  *
  * COMPAT(0.2.0, data): `create` makes the table of 0.2.0 and `upgrade` completes it, so that new and old tables take
  * the same path.
@@ -51,7 +52,7 @@ const warnIfPublished = (schema: string) => `
 /**
  * Adds the columns, indexes and sequence that are missing. A table that is up to date is not locked. Truncation by
  * vacuums is off because it would lock the table, and compression because it would cost a large statement more than it
- * saves.
+ * saves. The sequence `lastLoss` holds the time at which a trigger last failed to write its record.
  */
 export const upgrade = (schema: string): string => {
   const records = Names.records(schema)

@@ -131,6 +131,7 @@ export class Fallback {
   collect(owner: string, isBack: boolean, now: number): Omit<Hints, "awaits"> | typeof busy {
     const lease = this.#hints.lease(owner, now)
     if (lease === undefined) return busy
+    // Without `isBack`, the term goes on, and `reached` only notes that some client can reach the owner.
     if (isBack) this.#endedServing()
     else this.#terms.reached(owner)
     // `listed` maps keys to the times of their writes, and is null if all keys count as written. `filter` is a Bloom
@@ -201,6 +202,7 @@ export class Fallback {
    * their values, and near caches are told to drop their copies.
    */
   #endedServing(): void {
+    // As a written key, the prefix alone stands for all keys that are held for other nodes.
     this.node.fences.written(fallbackPrefix)
     this.node.writes.allWritten()
   }

@@ -58,8 +58,9 @@ export class Fences {
   }
 
   /**
-   * Makes a fence for a load that begins now. Its first part is `since` or later. With `storedKey`, the key of one
-   * tag's version, that part ignores most losses of other tags' versions.
+   * Makes a fence for a load that begins now. Its first part is `since` or later, which is given if this node stands in
+   * for another or hides its older entries. With `storedKey`, the key of one tag's version, that part ignores most
+   * losses of other tags' versions.
    */
   next(since?: number, storedKey?: string): string {
     return `${this.tagLosses.since(since, storedKey)}-${this.#run}-${this.#history.count}`

@@ -53,5 +53,5 @@ export class Receipts<A> {
 /** Whether the write has taken longer to arrive than the `within` milliseconds that its sender allows. */
 export const isLate = ({ sentAt, within }: IdempotencyKey, now: number): boolean => now > sentAt + within
 
-/** Whether the sender's clock is ahead, so that its late writes would not show. */
+/** Whether the sender's clock is ahead. Its writes are refused, since `isLate` could not recognize the late ones. */
 export const isEarly = ({ sentAt, within }: IdempotencyKey, now: number): boolean => now < sentAt - within

@@ -36,7 +36,10 @@ export class TransactionWrites implements HookedTransaction {
    * changes the catalog. It is undefined until the transaction writes.
    */
   #decidingStatement: string | undefined
-  /** Whether a statement surely writes. One that only calls a function which may write also runs on replicas. */
+  /**
+   * Whether a statement is itself a write, which shows that the driver leads to a primary. A mere call of a function
+   * that may write does not, since it also runs on replicas.
+   */
   #surelyWrites = false
   /** The outboxes that have applied the records of the last commit. */
   #appliedBy: ReadonlyArray<Outboxes.Outbox> = []
@@ -73,7 +76,8 @@ export class TransactionWrites implements HookedTransaction {
 
   /**
    * Waits until each running outbox has applied the records, or gives undefined if there is nothing to wait for. It
-   * never fails: an outbox that gives up logs the reason.
+   * never fails: an outbox that gives up logs the reason. `hasFailed` says that the commit or the statement has failed.
+   * The wait is needed even then, since no error proves a rollback.
    */
   applied(hasFailed: boolean, blockedCallers?: BlockedCallers): Promise<void> | undefined {
     const statement = this.#decidingStatement
@@ -83,13 +87,17 @@ export class TransactionWrites implements HookedTransaction {
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
       // `onWrite` lets the outbox notice a driver that writes to another database than its own.
       if (this.#surelyWrites) outbox.onWrite(this.#writer)
-      // An outbox that has started after the transaction began waits for all change records.
+      // An outbox that has started after the transaction began has no wait here. `true` asks it for one that covers all
+      // change records, and not only those of the transactions that begin from now on.
       const { onUnapplied, wait: forRecords } = this.#waits.get(outbox) ?? Outboxes.waitOf(outbox, true)
+      // If the statement changes the catalog, `forStatements` puts a check of the outbox's triggers before the wait.
       const fullWait = outbox.forStatements([statement], forRecords) ?? forRecords
       // `givingWay` ends the wait early if the cache hangs while other callers are blocked.
       const wait = blockedCallers
         ? outbox.givingWay(fullWait, blockedCallers.hasQueue, blockedCallers.hasTransaction)
         : fullWait
+      // `afterWrite` runs the wait, which gives a `reason` if it gives up. After a successful write, it then calls
+      // `onUnapplied`, so that this process's cached reads of the written tables miss until the records are applied.
       return Effect.map(Outboxes.afterWrite({ wait, onUnapplied }, !hasFailed), (reason) => {
         if (reason === undefined && !hasFailed) appliedBy.push(outbox)
       })

@@ -78,7 +78,10 @@ const onClose = (): void => {
   if (--openRecordings === 0) shared.listeners.delete(reportRead)
 }
 
-/** Tells a recording of each read by its load, apart from a tracer's own, until it closes. */
+/**
+ * Calls `onStore` for each read by a load, apart from a tracer's own, until the load's `recording` (the record of its
+ * inputs) closes. If the hook cannot be installed, `refuse` keeps the load's result from being cached.
+ */
 export const watch = (recording: Recording, onStore: (storage: Storage) => void): void => {
   if (!hook()) recording.refuse("unseen/hook", "AsyncLocalStorage")
   recording.onStore = onStore

@@ -91,7 +91,10 @@ export const isOfTracer = (storage: object): boolean => ofTracers.get(storage) =
 
 let isTracing = false
 
-/** Sets whether a tracer is running, so that reads of its storage need no look at the stack. Gives the old value. */
+/**
+ * Sets whether only a tracer's code is running, as in its hook around each step of a fiber. A read of its storage is
+ * then its own, without a look at the stack, which would be too slow there. Gives the old value.
+ */
 export const setTracing = (isOn: boolean): boolean => {
   const before = isTracing
   isTracing = isOn

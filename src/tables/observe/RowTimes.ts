@@ -6,7 +6,7 @@
 import { day, Scanner } from "../text/Times.ts"
 import type { Recording, SentStatement } from "./Recording.ts"
 
-/** Each zone's midnight is a multiple of this. */
+/** Midnight in any time zone is a multiple of this many milliseconds, so any other time cannot be a plain date. */
 const quarterHour = 900_000
 
 /** The longest day, on which the clocks are set back. */
@@ -15,7 +15,10 @@ const longestDay = day + 3_600_000
 /** The rows may also serve a load that began this much earlier: an enclosing load, or one in the same batch. */
 const margin = 60_000
 
-/** The times in a value from `since` on. A date or a count of seconds covers a period, whose end counts too. */
+/**
+ * The times in a value from `since` on, in milliseconds since 1970. A date stands for a whole day, and a count of
+ * seconds for a whole second, so the end of that period is listed too.
+ */
 export const of = (value: unknown, since: number): ReadonlyArray<number> => {
   const times: Array<number> = []
   const keep = (time: number) => time >= since && times.push(time)
@@ -27,11 +30,14 @@ export const of = (value: unknown, since: number): ReadonlyArray<number> => {
     const date = new Date(time)
     if (date.getHours() === 0 && date.getMinutes() === 0) keep(date.setDate(date.getDate() + 1))
   }
+  // A text without a zone has two readings: `time` in UTC, and `local` in the process's zone. Else both are equal.
   const onTime = (time: number, local: number, isInSeconds: boolean) => {
     add(time)
     if (local !== time) add(local)
     if (isInSeconds) keep(time + 1000)
   }
+  // The scanner calls `onTime` for each timestamp at any depth, and may skip those before its second argument. That
+  // is a day early, since a date that began before `since` may end after it.
   new Scanner(onTime, since - longestDay).scan(value)
   return times
 }
@@ -42,7 +48,10 @@ const rowsOf = (result: unknown, isList: boolean): unknown => {
   return isList ? result.map((one) => rowsOf(one, false) ?? one) : result
 }
 
-/** Keeps the times of a query's result with the first of its statements, if one of its loads wants them. */
+/**
+ * Stores the times in a query's result on the first of `all`, the statements in the query's text. `recordings` has one
+ * element for each load that the query serves. Its `timesSince` is the earliest time that it wants, or `Infinity`.
+ */
 export const record = (
   recordings: ReadonlyArray<Recording>,
   all: ReadonlyArray<SentStatement>,

@@ -1,7 +1,10 @@
 /**
  * Wraps Effect's `Clock` for a load (a computation of a cached value). It counts the load's reads of the time, since
- * such a result may change without a write, and tells `Waits.ts`, which looks for inputs that the cache cannot see,
- * that a sleep is no such input. Logs and spans use the `Unsafe` methods, which do not count.
+ * such a result may change without a write. The count is in the load's `Recording`, the record of its inputs. Logs and
+ * spans use the `Unsafe` methods, which do not count.
+ *
+ * `Waits.ts` suspects each wait of a load, other than for SQL, of bringing an input that the cache cannot see, such as
+ * a `fetch`. The wrapper excuses sleeps from that check.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -17,10 +20,15 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 /** Each fiber's last read of the clock, until it takes on another context. */
 const lastReads = new WeakMap<AnyFiber, { time: unknown }>()
 
-/** `Effect.withLogSpan` reads the clock, and then adds a span with that time to its fiber. That read is uncounted. */
+/**
+ * Takes the clock read of `Effect.withLogSpan` out of the count, since no result depends on it. That function reads the
+ * clock, and then gives its fiber a context with one more log span, which has that very time. So the fiber's
+ * `setContext` is patched to look for such a span. The caller stores each read's time in the returned object.
+ */
 const watchLogSpans = (fiber: AnyFiber, recording: Recording) => {
   const last: { time: unknown } = { time: undefined }
   const { setContext } = fiber
+  // `shortLived` returns its argument. It only keeps V8 from allocating the closure in the old generation.
   fiber.setContext = shortLived((context) => {
     if (last.time !== undefined) {
       const [added, ...outer] = Context.get(context, References.CurrentLogSpans)
@@ -56,8 +64,8 @@ const around = (clock: Clock.Clock): Clock.Clock => {
     currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe(),
     currentTimeNanosUnsafe: () => clock.currentTimeNanosUnsafe(),
     monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
-    // A sleep is no hidden input. But unlike a statement, it explains no promise that the load awaits meanwhile
-    // (`true`).
+    // `true` excuses only the sleep itself. A promise that the load awaits meanwhile stays suspect, whereas during an
+    // SQL statement it would pass for the wait for that statement.
     sleep: (duration) => Waits.excused(clock.sleep(duration), true)
   }
   const own: Clock.Clock = Object.create(clock, Object.getOwnPropertyDescriptors(members))

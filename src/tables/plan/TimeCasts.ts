@@ -5,13 +5,17 @@ import { isUnion, type Node, textsOf, treeOf } from "./Nodes.ts"
 const token =
   /'[^']*'|"[^"]*"|\w*\(|\)(?:::(?:time(?:stamp)?|date|(?:ts|tstz|date)(?:multi)?range)\b)?| AT TIME ZONE | [^\w\s'"()]+ |\w+/g
 
-/** The functions and operators that may take a text, and give none. */
+/** The functions and operators that may take a text, but never return one, so that a cast of their result is safe. */
 const givesNoText = /^(?:(?:date_\w+|timezone|to_date|to_timestamp|make_\w+)\(| (?:AT TIME ZONE|[-+*=<>]|<>|<=|>=) )$/
 
 export const expressionsOf = (root: Node): ReadonlyArray<string> =>
   treeOf(root).flatMap((node) => [...textsOf(node), ...(node.Output ?? [])])
 
-/** Whether a text is cast to a time. `isSource` says whether a token may be that text. `->>` and `#>>` always may. */
+/**
+ * Whether a text is cast to a time. `isSource` says whether the token `part`, at `index` of the expression `text`, may
+ * be such a text. The JSON operators `->>` and `#>>` always give one. In `(lower(note))::date`, the text `note` passes
+ * outwards through each closing parenthesis, and is found at `)::date`. In `(to_date(note, …))::timestamp`, it stops.
+ */
 const hasCast = (root: Node, isSource: (part: string, index: number, text: string) => boolean): boolean =>
   expressionsOf(root).some((text) => {
     // For each open parenthesis: whether such a text is inside, and whether a call or operator makes it a non-text.
@@ -19,6 +23,7 @@ const hasCast = (root: Node, isSource: (part: string, index: number, text: strin
     for (const { 0: part, index } of text.matchAll(token)) {
       const closed = part.startsWith(")") ? open.pop() : undefined
       const isText = closed?.hasText === true && !closed.givesOther
+      // A closing token that is more than `)` has a cast to a time.
       if (isText && part !== ")") return true
       if (part.endsWith("(")) open.push({ hasText: false, givesOther: false })
       const inner = open.at(-1)
@@ -32,7 +37,10 @@ const hasCast = (root: Node, isSource: (part: string, index: number, text: strin
 /** For a message, what a statement reads if it casts a stored text. */
 export const stored = "a stored text as a time, such as 'now'"
 
-/** Whether a plan casts a stored text to a time. `columns` are the names of the text columns of its tables. */
+/**
+ * Whether a plan casts a stored text to a time. `columns` are the names of the text columns of its tables. Such a name
+ * does not count after `::`, where it is a type, or before a dot, where it is a table or a schema.
+ */
 export const castsStoredText = (root: Node, columns: ReadonlySet<string>): boolean =>
   hasCast(
     root,
@@ -40,7 +48,7 @@ export const castsStoredText = (root: Node, columns: ReadonlySet<string>): boole
       columns.has(part.replace(/^"|"$/g, "")) && !text.startsWith("::", index - 2) && text[index + part.length] !== "."
   )
 
-/** Whether a node may give a parameter or a constant under the name of a column. */
+/** Whether a node may give a parameter or a constant a column's name, as a union, a subquery or `VALUES` can. */
 const renames = (node: Node): boolean =>
   isUnion(node) ||
   node["Subplan Name"] !== undefined ||
@@ -48,8 +56,9 @@ const renames = (node: Node): boolean =>
 
 /** Whether a plan may cast the text of a parameter or a constant to a time. */
 export const castsParameterOrConstant = (root: Node): boolean => {
-  const isAny = treeOf(root).some(renames)
-  return hasCast(root, (part, index, text) => isAny || part.startsWith("'") || text[index - 1] === "$")
+  // A constant begins with `'`, and a parameter follows `$`. If a node renames them, any token may stand for one.
+  const isRenamed = treeOf(root).some(renames)
+  return hasCast(root, (part, index, text) => isRenamed || part.startsWith("'") || text[index - 1] === "$")
 }
 
 /** Matches a cast to any other type than these, such as a domain or a row, which may hold a time. */

@@ -63,7 +63,7 @@ const findMayCommit = `
 
 /**
  * The SQL that lists the tables to lock, in order. The table that the last attempt did not get comes first. The table
- * of records comes last, as it does in a write.
+ * of records comes last, since a writer also locks its own table first, and that one only in its trigger.
  */
 const findTables = `
       tables := '{}';
@@ -99,7 +99,8 @@ const stopVacuums = `
 /**
  * The SQL that locks a step's tables. A longer wait (the SQL variable `patience`) does not help against a long
  * transaction, so it is used only if the transactions that blocked the last attempt have ended. Once the attempt holds
- * one table, it stops waiting for the next before PostgreSQL would abort a writer for a deadlock with it.
+ * one table, it stops waiting for the next before PostgreSQL would abort a writer for a deadlock with it. The
+ * patience doubles after a failed wait, unless a holder of the table was itself waiting for this attempt (`is_cycle`).
  */
 const lockTables = `
         is_patient := not exists (select from pg_locks where virtualtransaction = any (blockers));
