@@ -95,6 +95,7 @@ const known: { readonly [Name in keyof NearCacheOptions]-?: true } = {
   invalidations: true
 }
 
+/** Whether the option is a channel or absent, and not an effect that makes a channel. */
 const isMade = (channel: AnyOptions["invalidations"]): channel is Invalidations | undefined => !Effect.isEffect(channel)
 
 /** The options but the channel, with times in milliseconds. Throws on an invalid option. */
@@ -128,12 +129,18 @@ export const resolve = Effect.fnUntraced(function* (
   const settings = checked(options)
   yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
   const ofUser = isMade(options.invalidations) ? options.invalidations : yield* options.invalidations
+  // A consistent near cache needs a channel that can `confirm` that all earlier writes have been reported. If the
+  // user's cannot, it listens to the client's channel, on which the servers themselves report written keys.
   if (!settings.consistent || ofUser?.confirm !== undefined) return { ...settings, invalidations: ofUser }
   const ofClient = yield* ClientChannel.make(backend)
   return { ...settings, invalidations: ofUser === undefined ? ofClient : alsoPublishing(ofClient, ofUser) }
 })
 
-/** Listens to the client's channel, and also publishes to the user's, for near caches that are not consistent. */
+/**
+ * Listens to the client's channel, and also publishes to the user's, where other processes' near caches with
+ * `consistent: false` may listen. The user's `publish` may wait or fail, so it must run in the background, and not as
+ * part of the write (`isImmediate`).
+ */
 const alsoPublishing = (ofClient: Invalidations, ofUser: Invalidations): Invalidations => ({
   ...ofClient,
   isImmediate: false,

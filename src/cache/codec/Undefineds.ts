@@ -54,6 +54,7 @@ export const restored = ({ [mark]: paths, value }: Marked): unknown => {
   return root.value
 }
 
+/** Removes, throughout a schema, the encoding that turns `undefined` into `null`. */
 const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
   const isNulled = (ast._tag === "Undefined" || ast._tag === "Void") && ast.encoding?.at(-1)?.to._tag === "Null"
   const links = isNulled ? undefined : ast.encoding

@@ -1,13 +1,16 @@
 /**
- * The keys and tags whose data a caller is changing, inside `invalidating` or in a transaction whose rollback this
- * package does not see. Their loaded entries may be older than the caller's own write, and so may other callers' loads
- * of them.
+ * The keys and tags whose data a caller is changing, so that it can read its own writes. The caller is inside
+ * `invalidating`, which runs a write and invalidates keys or tags for it, or in a transaction whose rollback this
+ * package does not see. Meanwhile, an entry that was loaded for such a key may be older than the caller's write, so it
+ * is a miss for that caller. The caller's own loads of the key are neither shared nor stored.
  */
 import * as Effect from "effect/Effect"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
-/** The keys of entries, or those of tags' versions. */
+/**
+ * The keys of entries, or those of tags. A tag's key is that of its version, the small entry that records its expiry.
+ */
 interface Changed {
   readonly kind: "entries" | "tags"
   readonly keys: ReadonlyArray<string>
@@ -18,7 +21,7 @@ export class Changes {
   isRunning = true
   hasTags = false
   readonly keys = new Set<string>()
-  /** The same keys outside namespaces, for those of `keys` that are in a tenant's namespace. */
+  /** For each of `keys` that is in a tenant's namespace, the same key without the namespace. */
   readonly outside = new Set<string>()
 
   add({ keys, kind }: Changed): void {
@@ -51,7 +54,11 @@ export const during = <A, E, R>(changed: Changed, write: Effect.Effect<A, E, R>)
     )
   })
 
-/** Whether a reader is in a tenant's namespace or outside, if writes on the other side invalidate its entries too. */
+/**
+ * Says when a write of the same key in another namespace concerns a reader. An `"outside"` reader has no tenant, and
+ * the writes of all tenants invalidate its entries. The entries of a `"tenant"` reader are invalidated by writes
+ * without a tenant. With undefined, only the exact key counts.
+ */
 export type Side = "outside" | "tenant" | undefined
 
 /** Whether a write that is still running changes the data of a key. */

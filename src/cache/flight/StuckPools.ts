@@ -21,15 +21,17 @@ export const report = (): void => {
 }
 
 /**
- * Lets a report wake a caller who waits for these flights, if another caller's load is among them. The result must be
- * called after the wait, and tells whether there was a report.
+ * Lets a report wake a caller who waits for these **flights**, the lookups or loads that concurrent callers share. The
+ * result must be called after the wait, and tells whether there was a report.
  */
 export const watch = (joined: ReadonlyArray<Joined>): (() => boolean) | undefined => {
+  // Only another caller's load is watched: not a lookup in the cache, nor a flight that this caller has started.
   if (joined.every(({ flight, since }) => flight.kind === "lookup" || since === "start")) return undefined
   const { reports: before, waits } = shared
   const endWait = () => {
     for (const { flight } of joined.filter(({ flight }) => FlightState.isRunning(flight.state))) {
-      // While a key has a hung load, new callers ask the cache before they join one of the loads that start now.
+      // The load goes on, but counts as hung, and its waiters are woken. Since it may still store its value, new
+      // callers ask the cache before they join a later load of the key. `owned` only exposes the mutable members.
       owned(flight).isHung = true
       wake(owned(flight), "hung")
     }

@@ -1,4 +1,7 @@
-/** Warnings about a program's use of transactions. Each names its remedy, and is logged once for a client. */
+/**
+ * Warnings about a program's use of transactions. Each names its remedy, and is logged once for a client. A transaction
+ * is **tracked** if it runs through `Transactions.track`, by which the cache learns of its commit or rollback.
+ */
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"

@@ -1,8 +1,8 @@
 /**
- * A user may wrap the service, as in `{ ...db, get }`. Such a wrapper passes on only a key, a value and a TTL, and
- * would lose the options and fences of a store's commands. So while `FromService` calls a wrapper, it leaves an
- * interceptor in the fiber. Each service of this package that the wrapper reaches hands its command to the interceptor,
- * which adds them again.
+ * A user may wrap the service, as in `{ ...db, get }`. Such a wrapper passes on only a key, a value and a TTL. It would
+ * lose the options of a store's commands, and their fences: the tokens by which a server refuses an outdated load. So
+ * while a store calls a wrapper (in `FromService.ts`), it leaves an interceptor in the fiber. Each service of this
+ * package that the wrapper reaches hands its command to the interceptor, which adds the options and fences again.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"

@@ -1,7 +1,10 @@
 /**
  * SQL expressions by which a running `Outbox.layer` learns at once that a migration has moved, upgraded or replaced its
  * outbox: the table in which triggers record changed rows, and the trigger function of each rule (a watched table's
- * mapping to cache entries). They need no rights. `option` is the user's option `schema`.
+ * mapping to cache entries). They need no rights.
+ *
+ * `option` is the user's option `schema`. Without it, the outbox may be in `ghostdb` or in `public`, so both are
+ * **candidate schemas**. The index `ghostdb_outbox_new` is watched too, since it marks an upgraded table of records.
  */
 
 import { array, identifier, literal } from "../../tables/declare/Quote.ts"
@@ -9,8 +12,8 @@ import * as Names from "../declare/Names.ts"
 import { startTime } from "./LostCommits.ts"
 
 /**
- * An expression whose text changes when the table of change records, the ownership table, or the function of one of
- * these rules, is made, dropped or renamed.
+ * An expression whose text changes when one of these is made, dropped or renamed: the table of change records, the
+ * function of one of these rules, or the table and functions that say which cache consumes the records (ownership).
  */
 export const exact = (option: string | undefined, rules: ReadonlyArray<string>): string => {
   const candidateSchemas = array(Names.candidateSchemas(option), "name")
@@ -32,10 +35,11 @@ export const coarse = (option: string | undefined): string => {
     candidateSchema: string
   ) => `case when has_schema_privilege(${namespace(candidateSchema)}, 'usage') then
     concat(to_regclass(${literal(Names.records(candidateSchema))})::oid, '/', to_regclass(${literal(Names.newRecordsIndex(candidateSchema))})::oid) end`
-  // Layers that name a default schema and layers that name none share one function for their queries, and so one
-  // version.
+  // This expression is also part of the database function that runs a layer's queries. Layers that name a default
+  // schema share that function with layers that name none, so both must get the same expression.
   const candidateSchemas = Names.candidateSchemas(option !== undefined && Names.isDefault(option) ? undefined : option)
-  // These are the two prefixes of the functions' names. A backtick is the character after the underscore.
+  // The range runs from `ghostdb_note_` to the end of `ghostdb_outbox_`, the two prefixes of the functions' names. A
+  // backtick is the character after the underscore.
   const [first, last] = Names.functions("")
   return `concat_ws(' ', ${candidateSchemas.map(tables).join(", ")}, (select sum(hashtext(xmin::text)) from pg_proc
     where proname > ${literal(first)} and proname < ${literal(last.replace(/_$/, "`"))} and pronamespace in (${candidateSchemas.map(namespace).join(", ")})))`

@@ -1,13 +1,17 @@
 /**
- * Helps to decide which misses are worth caching. It tells whether a key has missed before, and when its next **trial**
- * is due: a load whose result is cached although caching has not paid for its query. It is a hash table of fixed size,
- * in which a collision evicts, and only costs a load.
+ * Helps to decide which misses are worth caching. A query whose results mostly end unread stops being cached, apart
+ * from an occasional **trial**: a load (a run of its function) whose result is cached to see whether it gets a hit.
+ * This file tells whether a key has missed before, and when its next trial is due. It is a hash table of fixed size, in
+ * which a collision evicts, and only costs a load.
  */
 import * as Hash from "effect/Hash"
 
 /** Tests change these limits. */
 export const limits = {
-  /** A key that is not worth caching gets a trial once in so many calls. A prime avoids a rhythm of writes. */
+  /**
+   * A key that is not worth caching gets a trial once in so many calls. It is a prime, so that trials do not fall in
+   * step with periodic writes.
+   */
   trialInterval: 199,
   /** So many further loads of a key are cached after one of its results was read. */
   loadsAfterHit: 3

@@ -1,4 +1,9 @@
-/** Copies the arguments and results that no schema describes, so that nobody can change what another gets. */
+/**
+ * Deep copies of the arguments and results of cached queries. A cached result is given to many callers, and each must
+ * be free to change its own. `structuredClone` would lose classes, such as those of the drivers' results.
+ *
+ * Cached strings are copied too (`detached`), since in V8 a slice keeps its whole source string in memory.
+ */
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
@@ -32,10 +37,12 @@ const ofPgResult = (whole: object, copy: Copy): object | undefined => {
 }
 
 /**
- * An object of the same kind, with `copy` applied to its members. It is undefined if the object may hide state. With
- * `onlyObjects`, the caller says that `copy` changes no other member.
+ * A new object of the same kind, with `copy` applied to its members, or the object itself if it is immutable. It is
+ * undefined if the object may hide state, as in private fields. `onlyObjects` skips the primitive members, for speed.
  */
-const withParts = (whole: object, copy: Copy, onlyObjects = false): object | undefined => {
+const copyWith = (whole: object, copy: Copy, onlyObjects = false): object | undefined => {
+  // The kind goes by the exact prototype: a "struct" is what `{}` makes, a "dictionary" has no prototype, and a
+  // subclass of `Array` is no "array".
   const kind = ValueKinds.of(whole)
   if (Array.isArray(whole)) {
     if (kind !== "array") return ofPostgresJs(whole, copy)
@@ -56,27 +63,31 @@ const withParts = (whole: object, copy: Copy, onlyObjects = false): object | und
   }
   if (whole.constructor === URL) return new URL(String(whole))
   if (Result.isResult(whole)) return Result.mapBoth(whole, { onFailure: copy, onSuccess: copy })
+  // For the remaining kinds, such as maps and sets, `ValueKinds.withParts` copies those that it knows.
   const isImmutable =
     whole === Option.none() || Redacted.isRedacted(whole) || ValueKinds.textOfImmutable(whole) !== undefined
   return isImmutable ? whole : (ValueKinds.withParts(whole, copy) ?? ofPgResult(whole, copy))
 }
 
 /** A caller's own copy of a result that {@link ofLoaded} has copied. */
-export const handOut: Copy = (value) => (isObject(value) ? withParts(value, handOut, true) : value)
+export const handOut: Copy = (value) => (isObject(value) ? copyWith(value, handOut, true) : value)
 
 /** A copy of a value that a schema has decoded, and that therefore has no cycle and hides nothing. */
 export const ofData = <A>(value: A): A =>
   // The copy has the shape of the original.
-  (typeof value === "string" ? detached(value) : isObject(value) ? (withParts(value, ofData) ?? value) : value) as A
+  (typeof value === "string" ? detached(value) : isObject(value) ? (copyWith(value, ofData) ?? value) : value) as A
 
-/** Whether a copy would lack some members. */
+/**
+ * Whether a copy would lack some members: those of a proxy, the named members of an array, or symbols and members that
+ * are not enumerable. Long arrays are not checked, since that lists all their indexes.
+ */
 const hidesMembers = (value: object): boolean =>
   ValueKinds.isProxy(value) ||
   (Array.isArray(value)
     ? value.constructor === Array && value.length < 1000 && Object.keys(value).length > value.length
     : ValueKinds.isPlain(value) && Reflect.ownKeys(value).length > Object.keys(value).length)
 
-/** A copy of a load's result, or else a description of the part that cannot be copied. */
+/** A copy of what a query's function has returned, or else a description of the part that cannot be copied. */
 export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
   let [uncopyable, depth] = [undefined as string | undefined, 0]
   const copy: Copy = (value) => {
@@ -84,7 +95,7 @@ export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
     if (typeof value === "function") uncopyable ??= "a function"
     if (!isObject(value) || uncopyable !== undefined) return value
     if (++depth > maxDepth) uncopyable = "a cycle"
-    const made = hidesMembers(value) ? undefined : withParts(value, copy)
+    const made = hidesMembers(value) ? undefined : copyWith(value, copy)
     depth--
     if (made === undefined) uncopyable ??= `an instance of ${value.constructor?.name || "a class"}`
     return made
@@ -93,12 +104,16 @@ export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
   return uncopyable === undefined ? made : Result.fail(uncopyable)
 }
 
-/** A copy of the data in an argument. What is frozen, has methods or is an instance stays itself, and so do cycles. */
+/**
+ * A copy of the data in an argument, which the caller or the query's function might change later. A part that is more
+ * than data is passed on as it is: an object with methods, an instance of an unknown class, or a cycle. So is a frozen
+ * object of primitives, which cannot change.
+ */
 export const ofArgument = (value: unknown, ancestors: ReadonlyArray<object> = []): unknown => {
   if (!isObject(value) || ancestors.includes(value) || ancestors.length > maxDepth || hidesMembers(value)) return value
   const members = Object.values(ValueKinds.isPlain(value) ? value : {})
   if (members.some((member) => typeof member === "function")) return value
   if (Object.isFrozen(value) && members.length > 0 && !members.some(isObject)) return value
   const inner = [...ancestors, value]
-  return withParts(value, (part) => ofArgument(part, inner)) ?? value
+  return copyWith(value, (part) => ofArgument(part, inner)) ?? value
 }

@@ -107,6 +107,10 @@ export class Terms {
     return this.#prefixes.size > 0
   }
 
+  /**
+   * Gives the key under which this node stores `key` for its absent owners, or a redirect if the request names an old
+   * term. `seen` has what the client has seen of each owner, and `link` is its connection, which becomes a witness.
+   */
   fallbackKeyOf(
     key: string,
     absent: ReadonlyArray<Absent>,

@@ -25,11 +25,17 @@ export class KeyVersions {
     this.#areUsed ||= KeyVersion.is(key)
   }
 
-  /** Removes the version of `key`, which the node stores as `storedKey`. `remove` says whether it found an entry. */
+  /**
+   * Removes the version of `key`. The node stores that key as `storedKey`, which has a prefix if it is held for an
+   * unreachable node. `remove` deletes an entry, and says whether there was one.
+   */
   removeVersionOf(key: string, storedKey: string, now: number, remove: (storedKey: string) => boolean): void {
+    // Versions, whether of tags or of keys, have no versions of their own.
     if (isTagVersion(key) || KeyVersion.is(key)) return
     const version = KeyVersion.of(storedKey)
     if (!remove(version) && !this.#areUsed) return
+    // The first call makes the node refuse a version that a load already under way may add. The second tells the near
+    // caches (clients' in-process copies), which poll for written keys, to drop theirs.
     this.#fences.written(version)
     this.#writes.written(KeyVersion.of(key), now)
   }

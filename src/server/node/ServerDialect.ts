@@ -1,7 +1,8 @@
 /**
- * The server side of the three dialects (versions of GhostDB's protocol): how a node reads request bodies and writes
- * its replies. The replies equal those of GhostDB's Go servers byte for byte, except that a value's JSON is returned as
- * the client wrote it. `ServerDialectV1` and `ServerDialectGobj` are the implementations.
+ * The server side of the three dialects (versions of GhostDB's protocol: `v1`, `v2` and `raft`): how a node reads
+ * request bodies and writes its replies. The replies equal those of GhostDB's Go servers, the real servers, byte for
+ * byte, except that a value's JSON is returned as the client wrote it. `ServerDialectV1` implements `v1`, and
+ * `ServerDialectGobj` the other two.
  */
 
 import type { Dialect } from "../../core/model/Dialect.ts"
@@ -70,6 +71,7 @@ export interface NodeRequest {
   readonly value: JsonText
   /** Whole seconds; -1 is never. */
   readonly ttl: number
+  /** What is wrong with the request, in plain words, if anything. */
   readonly problem: string | undefined
   /**
    * The token that the client got with a miss, and sends back with the value that it has loaded, so that the node can
@@ -121,6 +123,7 @@ export interface ServerDialect {
   readonly fenced: (request: NodeRequest, fence: string) => NodeReply
   /** The reply to a `put` of a loaded value that is refused, because the key may have been written since the miss. */
   readonly outdated: NodeReply
+  /** The reply to a successful `put`. In v1 it repeats the value, and in the other dialects it is `stored`. */
   readonly put: (request: NodeRequest) => Answer
   readonly stored: NodeReply
   readonly notStored: NodeReply
@@ -226,6 +229,9 @@ export const ttlOf = (of: number, dialect: Dialect): number | undefined => {
   return Number.isSafeInteger(seconds) ? Number(seconds) : undefined
 }
 
-/** The reply to `locate` in all dialects. `KeptFor` is in milliseconds: null for ever, absent without an entry. */
+/**
+ * The reply to `locate`, which asks on which server a key is, and how long its entry is kept. It is the same in all
+ * dialects. `KeptFor` is in milliseconds: null for ever, absent without an entry.
+ */
 export const located = (keptFor?: number, server?: string): NodeReply =>
   ok(`${JSON.stringify({ KeptFor: keptFor, Server: server })}\n`)

@@ -15,17 +15,27 @@ const groups = 65_536
 export class TagLosses {
   private readonly hash: KeyHash
   private readonly onChange: () => void
+  /**
+   * A name for each missing version, which changes with each possible loss. Entries of old releases have recorded such
+   * a name, and are valid while it stays the same.
+   */
   readonly epochs: Epochs
   /** The node has lost no tag version since this time, except for the individual losses recorded in `#lostInGroup`. */
   #since: number
-  /** The time up to which the node may have lost any tag's version. */
+  /**
+   * The time up to which the node may have lost any tag's version. Unlike `#since`, it also binds a caller of {@link
+   * since} that gives its own start time.
+   */
   #lostAt = -Infinity
   /** For each group of tags, the time of the latest invalidation that was lost with an individual version. */
   #lostInGroup: Float64Array | undefined
   /** The latest time in `#lostInGroup`. */
   #lostInAny = -Infinity
 
-  /** `onChange` is called before a tag version is written or lost. */
+  /**
+   * `onChange` is called before a tag version is written or lost. The node notes that on disk, so that after a crash it
+   * knows that its snapshot's versions may be outdated.
+   */
   constructor(
     hash: KeyHash,
     { epoch, since }: { readonly since: number; readonly epoch?: string | undefined },
@@ -47,7 +57,8 @@ export class TagLosses {
 
   /**
    * The time since which the node has lost no version of the tag at `storedKey`, or of any tag if that is not given.
-   * The result is `from` or later.
+   * The result is `from` or later. A caller gives `from` if the node knows the tag only since then, as when it has
+   * begun to stand in for an unreachable node.
    */
   since(from = this.#since, storedKey?: string): number {
     const single =

@@ -1,4 +1,7 @@
-/** Starts HTTP servers whose answers are asynchronous, such as a gateway's, which answers from Redis. */
+/**
+ * Starts HTTP servers whose answers are asynchronous, such as a gateway, which speaks GhostDB's protocol to its clients
+ * and answers from Redis.
+ */
 import type * as http from "node:http"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -38,7 +41,10 @@ export const listen = (server: http.Server, host: string, port: number): Effect.
       })
   )
 
-/** Answers commands until the scope ends. Fails if it cannot listen, or if a certificate cannot be used. */
+/**
+ * Answers commands until the scope ends. It gives the port, and `renew`, which replaces the certificates and tokens
+ * while the server runs. Fails if it cannot listen, or if a certificate cannot be used.
+ */
 export const serve = Effect.fnUntraced(function* ({
   answer,
   isHealthy,
@@ -50,14 +56,19 @@ export const serve = Effect.fnUntraced(function* ({
   const listener = yield* Effect.acquireRelease(
     Listener.listen({
       ...options,
+      // The form `{ later }` tells the listener that answers are promises.
       answer: { later: answer },
       access: (authorization) => access(authorization),
       pages: health(isHealthy),
+      // As many connections as the limit of open files allows, 64 MiB for all partly received requests, and 30 seconds
+      // for a request to arrive.
       limits: { connections: possibleConnections(), unfinishedBytes: 64 * 1024 * 1024, requestSeconds: 30 }
     }),
     ({ close }) => close
   )
+  // The listener closes timed-out connections only in `checkTimes`, which it needs called each second.
   yield* Fibers.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
+  // Warns of certificates that are about to expire.
   yield* Fibers.forkScoped(ServerCertificates.warnDaily(() => certificates))
   const renew: StandaloneNode["renew"] = ({ tls, tokens }) =>
     Effect.try({

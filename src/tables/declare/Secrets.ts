@@ -1,7 +1,7 @@
 /**
- * The columns that the user declares as `"secret"` in `Outbox.table`, such as a token. The trigger hashes their values,
- * so its record of a changed row holds no secret, nor do the cache's tags. A process that does not know the kind treats
- * the record as if it came from a text column with another name. The spelling is a stored format.
+ * The columns that the user declares with the kind `"secret"` in `Outbox.table`, such as a token. The trigger hashes
+ * their values, so its record of a changed row holds no secret, nor do the cache's tags. To a process that does not
+ * know this kind, the hash looks like the value of a text column with another name. That name is a stored format.
  */
 
 /**

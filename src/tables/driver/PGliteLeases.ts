@@ -1,4 +1,7 @@
-/** Gives the cache's own queries the only connection of a PGlite, without touching a transaction of the application. */
+/**
+ * Gives the cache's own queries the only connection of a PGlite, without touching a transaction of the application. A
+ * **lease** is the exclusive use of that connection, until `release` is called.
+ */
 import { type Lease, unseenTransaction } from "./Lender.ts"
 
 interface Result {
@@ -46,8 +49,8 @@ const holdBack = (pglite: PGlite): (() => void) => {
 
 /**
  * Whether a transaction is open, since only there does a local setting outlast its statement. Neither statement takes a
- * snapshot, after which that transaction could not choose its isolation level. `outsideTransactionOnly` compares
- * timestamps, which fails if a test has stopped the clock.
+ * snapshot, after which that transaction could not choose its isolation level. The usual test, which compares the
+ * transaction's timestamp with the statement's, fails on a PGlite if a test has stopped the clock.
  */
 const isInTransaction = async (exec: Queryable["exec"]): Promise<boolean> => {
   await exec("set local ghostdb.probe = 'on'")
@@ -56,9 +59,11 @@ const isInTransaction = async (exec: Queryable["exec"]): Promise<boolean> => {
 }
 
 /**
- * Leases the connection. `transaction` is the only way to get exclusive use of a PGlite, so this calls it, ends that
- * transaction, and begins its own. That would commit a plain `BEGIN` of the application, so none may come between the
- * check and the call.
+ * Leases the connection. `transaction` is the only way to get exclusive use of a PGlite, so this calls it, commits at
+ * once so that the lease's queries run outside that transaction, and stays in the callback until `release`.
+ *
+ * If the application has sent a plain `BEGIN`, that commit would end the application's transaction. So the lease is
+ * refused if a transaction is open, and `holdBack` keeps one from beginning between the check and the call.
  */
 export const of = async (pglite: PGlite): Promise<Lease> => {
   // A PGlite calls its own methods while it starts.

@@ -10,7 +10,7 @@ import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 
 export class TransactionSteps {
-  /** Who has checked the connection out of its pool. */
+  /** What is known of the code that has taken the connection from its pool. Each new transaction gets it. */
   holder: Checkout | undefined
   /**
    * True once a load, the computation of a cached value, has used this connection, which has no pool. All callers'
@@ -20,6 +20,10 @@ export class TransactionSteps {
   #current: OpenTransaction | undefined
   /** The driver that the connection belongs to. */
   readonly #writer: Writer
+  /**
+   * Notices when a full pool stands still, because a transaction waits for a load that waits for a connection. While it
+   * watches a transaction, each answer on the pool's connections must be reported to it as progress.
+   */
   readonly #deadlockDetector: Standstill | undefined
 
   constructor(writer: Writer, deadlockDetector: Standstill | undefined) {
@@ -35,6 +39,8 @@ export class TransactionSteps {
     const before = this.#current
     // Only a pool's connections have a detector.
     if (this.#deadlockDetector === undefined && before === undefined) this.#servesLoads ||= Callers.loads().length > 0
+    // `onSent` and `onAnswer` tell a transaction whether it is idle, and whether some of its writes may be undone.
+    // `onStep` tells it what a statement may write.
     before?.onSent(statement)
     let committing: OpenTransaction | undefined
     // A `BEGIN` marks the calling code as inside (`enter`), and makes the transaction known to reads (`open`). Only the
@@ -51,6 +57,7 @@ export class TransactionSteps {
     }
     const begun = this.#current === before ? undefined : this.#current
     begun?.onSent(statement)
+    // Outside a transaction, only the deadlock detector may need to hear of the answer.
     if (before === undefined && begun === undefined)
       return this.#deadlockDetector?.isWatching ? this.#deadlockDetector.onProgress : undefined
     return (hasFailed) => {

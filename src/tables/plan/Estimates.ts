@@ -1,8 +1,11 @@
 /**
- * Estimates the selectivity of equalities from the catalog's statistics, to choose which of them describe the rows that
- * a cached query's scan reads. A **term** is a conjunction of equalities, and a list of terms is their disjunction. A
- * value may be `LookedUp` in a joined table, or come from the query's `Output`. A wrong estimate costs only hits or
- * extra queries, and never a wrong result.
+ * Estimates the selectivity of equalities from the catalog's statistics. A cached query depends on the rows that its
+ * scans read, which are described by equalities such as `org = 7`. The more selective the chosen ones are, the fewer
+ * writes invalidate the result. A wrong estimate costs only hits or extra queries, and never a wrong result.
+ *
+ * An **equality** says that a column has one of some values. A **term** is a conjunction of equalities, and a list of
+ * terms is their disjunction. A value may be `LookedUp` in a joined table by a further query, or come from the query's
+ * `Output`.
  */
 import { isNull } from "./Conditions.ts"
 import type { Column } from "./Nodes.ts"
@@ -25,11 +28,17 @@ const valuesIn = ({ values }: Equality) => sum(values.map(countOf))
 const sizeOf = ({ scan }: Column) =>
   Math.max(1, ...Object.values(scan.relation.columns ?? {}).map(({ distinct }) => distinct))
 
-/** Many rows tend to be null, or to have the status that a statement asks for. */
+/**
+ * Whether a value is taken to match all rows: many rows tend to be null, or to have the status that a statement asks
+ * for. A null with `ifNull` is exempt. It comes from `a IS NOT DISTINCT FROM $1`, and applies only if `$1` is null.
+ */
 const isCommon = (value: Value, { distinct, isUnique }: Column) =>
   value._tag === "Constant" && value.ifNull === undefined && (isNull(value) || (!isUnique && distinct <= fewValues))
 
-/** A column that no index begins with is likely to be less selective than it seems. */
+/**
+ * The fraction of rows that match. It is multiplied by 4 for a column that no index begins with, which is likely to be
+ * less selective than it seems.
+ */
 const shareOfEquality = ({ column, values }: Equality) => {
   const share = (column.isIndexed ? 1 : 4) / Math.max(column.distinct, column.isUnique ? manyValues : 1)
   return sum(values.map((value) => (isCommon(value, column) ? 1 : countOf(value) * share)))
@@ -61,6 +70,7 @@ export const shareOf = (terms: ReadonlyArray<Term>): number =>
     )
   )
 
+/** How many rows match one of the terms. Unlike {@link shareOf}, it takes the statistics as they are. */
 export const rowsOf = (terms: ReadonlyArray<Term>): number => {
   const rowsOfEquality = (one: Equality) => valuesIn(one) * (sizeOf(one.column) / Math.max(one.column.distinct, 1))
   return sum(terms.map((term) => Math.min(...term.map(rowsOfEquality), rowCap(term))))
@@ -76,6 +86,7 @@ export interface IndexPath {
 
 /** The indexes that can find a term's rows, with the one that reads the fewest rows first. */
 export const indexPathsOf = (term: Term): ReadonlyArray<IndexPath> => {
+  // The fraction of rows that are read. The cap of 0.9 makes each further matched column count as a gain.
   const costOf = ({ equalities }: IndexPath) =>
     equalities.reduce((all, one) => all * Math.min(valuesIn(one) / Math.max(one.column.distinct, 1), 0.9), 1)
   return indexesOf(term)

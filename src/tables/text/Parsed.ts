@@ -24,6 +24,7 @@ class Parsed {
     this.#text = text
   }
 
+  /** The statements of the text. */
   get steps(): ReadonlyArray<Steps.Step> {
     this.#steps ??= Steps.of(this.#text)
     return this.#steps
@@ -40,6 +41,7 @@ class Parsed {
     return this.#mayWrite
   }
 
+  /** The text without comments and with lists of placeholders normalized, for which a plan is made and cached. */
   get shape(): Shape.Shape {
     this.#shape ??= Shape.of(this.#text)
     return this.#shape

@@ -7,8 +7,9 @@ import * as TimeWords from "./TimeWords.ts"
 import * as Tokens from "./Tokens.ts"
 
 /**
- * An argument is `typed` if it has a type of its own. A string, a null, a row and an argument by name are `untyped`,
- * since they may fit a parameter of any type. So may a `placeholder`, unless it stands in a function.
+ * An argument of a call, by which callers rule out overloads of the function. It is `typed` if it has a type of its
+ * own. A string, a null, a row and an argument by name are `untyped`, since they may fit a parameter of any type. So
+ * may a `placeholder` such as `$1`, unless it stands in a function's body.
  */
 export type Argument = "typed" | "untyped" | "placeholder"
 
@@ -47,6 +48,7 @@ const [encoder, nameBytes] = [new TextEncoder(), new Uint8Array(63)]
 export const keyOf = (name: string): string =>
   (name.length < 21 ? name : name.slice(0, encoder.encodeInto(name, nameBytes).read)).toLowerCase()
 
+/** Matches a name (group 1), an operator (group 2), a number, or any other character. */
 const token = /([a-z_\x80-\uffff][\w$\x80-\uffff]*)|([-+*/<>=~!@#%^&|`?]+|::)|\d+\.?|\S/gi
 
 /** The keywords that a table follows, and those that end a `FROM` clause. */
@@ -69,9 +71,11 @@ export const of = (text: string): Words => {
   type Token = string | (typeof words)[number] | undefined
   const operators = new Set<string>()
   let [hasTime, hasEscapes, codeFrom] = [false, false, 0]
-  // The names and aliases of tables, and the words that may be values by themselves.
+  // The names and aliases of tables, and the words that may be values by themselves. A name that is in both, as `t` in
+  // `select t from todos t`, stands for a whole row.
   const [tables, values] = [new Set<Word>(), new Set<Word>()]
-  let [hasStar, isBeforeAlias] = [false, false]
+  // `isBeforeAlias`: the last token was a table, or the `as` after one, so the next name may be its alias.
+  let [usesAllColumns, isBeforeAlias] = [false, false]
   // The last two tokens. A name is kept as its `Word`, and any other token as a string.
   let [before, last]: Array<Token> = []
   const push = (next: Token) => {
@@ -89,6 +93,8 @@ export const of = (text: string): Words => {
   const follows = (keyword: RegExp) =>
     typeof last === "object" && !last.isQuoted && last.qualifier === undefined && keyword.test(last.text)
   const expectsTable = () => follows(beforeTable) || ((last === "," || last === "(") && inFrom.at(-1) === true)
+  // A type follows `::`. In the parenthesis after a name, it also follows `as` or `returning`, as in `cast(x as int)`,
+  // or the first word of an item, as in `t(id int)`.
   const expectsType = () => {
     if (last === "::") return true
     if (typeof last !== "object" || typeof openers.at(-1) !== "object") return false
@@ -102,6 +108,8 @@ export const of = (text: string): Words => {
   const [callsWithNames, rows] = [new Set<Token>(), new Set<string>()]
   // What precedes the bracket that was closed last.
   let lastOpener: Token
+  // Classifies the argument that has just ended, by its last token. A bare name is returned as it is: whether it is a
+  // column or a whole row is known only when all `FROM` clauses have been read.
   const endOfArgument = (): Word | Argument => {
     if (typeof last === "object") {
       if (follows(/^null$/) || (typeof before === "object" && before.text === "collate")) return "untyped"
@@ -121,7 +129,8 @@ export const of = (text: string): Words => {
     if (qualifying !== undefined) for (const some of [tables, values]) some.delete(qualifying)
     if (mayBeTable || (mayBeAlias && word.text !== "as")) tables.add(word)
     else if (qualifier === undefined && last !== ")" && !follows(/^as$/)) values.add(word)
-    hasStar ||= last === ")" && isAfterJoin && (isQuoted || !keyword.test(word.text))
+    // An alias of a whole join, as in `(a join b on …) j`, counts like a star.
+    usesAllColumns ||= last === ")" && isAfterJoin && (isQuoted || !keyword.test(word.text))
     if (inFrom.at(-1)) rows.add(word.text)
     words.push(word)
     push(word)
@@ -133,8 +142,10 @@ export const of = (text: string): Words => {
     for (const [whole, name, operator] of text.slice(codeFrom, end).matchAll(token)) {
       if (operator !== undefined) operators.add(operator)
       // A star after any other word is a multiplication, and one after `(` is that of `count(*)`.
-      if (whole[0] === "*") hasStar ||= typeof last === "object" ? follows(/^(?:select|distinct|all)$/) : last !== "("
+      if (whole[0] === "*")
+        usesAllColumns ||= typeof last === "object" ? follows(/^(?:select|distinct|all)$/) : last !== "("
       if (whole === "(" && typeof last === "object") last.isCall = true
+      // A named argument is written `name := value` or `name => value`.
       if (whole === ":" || whole.startsWith("=>")) callsWithNames.add(openers.at(-1))
       if (whole === "," || (whole === ")" && last !== "("))
         argumentEnds.getOrInsert(openers.at(-1), []).push(endOfArgument())
@@ -152,6 +163,7 @@ export const of = (text: string): Words => {
     }
   }
   let nameEnd = -1
+  // `scan` reports each string, quoted name, comment and placeholder, with its opening (`open`) and its range.
   Tokens.scan(text, (open, start, end) => {
     addCode(start)
     codeFrom = end
@@ -176,6 +188,6 @@ export const of = (text: string): Words => {
   }
   const names = new Set(tables.values().map((word) => word.text))
   const isRow = (word: Word) => names.has(word.text) && !word.isCall && (word.isQuoted || !keyword.test(word.text))
-  const hasWholeRows = hasStar || ofWholeRows.test(text) || values.values().some(isRow)
+  const hasWholeRows = usesAllColumns || ofWholeRows.test(text) || values.values().some(isRow)
   return { words, operators: [...operators], namesTime: hasTime, hasEscapes, hasWholeRows }
 }

@@ -61,6 +61,9 @@ const transitions = {
  * each. The wanted `state` is a letter of `pg_trigger.tgenabled`: `O` fires for ordinary writes, `R` for those of
  * logical replication, and `A` for all. A trigger whose state is null must not exist. The query needs `root`, which is
  * the rule's table, and `packs`, which is the result of `canUseStatementTriggers`.
+ *
+ * The triggers for moved rows are wanted only if every role may call the functions in their conditions (`arePossible`),
+ * since they would otherwise make writes fail. A foreign table gets only row triggers.
  */
 export const wantedOf = ({ clause, name }: Subject, packs = "packs"): string => {
   const ofStatement = (event: keyof typeof transitions) =>
@@ -85,8 +88,9 @@ export const wantedOf = ({ clause, name }: Subject, packs = "packs"): string => 
 }
 
 /**
- * A query for the tables whose triggers must change, as `LockRetries.Step` describes it. Dropping a trigger needs a
- * lock that stops readers too. `table` is an expression for the table's name, and `more` may add tables by a `union`.
+ * A query for the tables whose triggers must change, which a migration has to lock. `is_exclusive` says that a trigger
+ * will be dropped, which needs a lock that stops readers too. `table` is an expression for the table's name, and `more`
+ * may add tables by a `union`.
  */
 export const locks = (table: string, subject: Subject, more = ""): string => `
   select member, is_exclusive from cast(${table} as regclass) as root,
@@ -95,8 +99,9 @@ export const locks = (table: string, subject: Subject, more = ""): string => `
   ) as changes order by member <> root`
 
 /**
- * The condition that {@link create} would change nothing. It needs `root` and `packs`. Before PostgreSQL 15,
- * only a superuser can switch a row trigger that has copies on partitions.
+ * The condition that {@link create} would change nothing. It needs `root` and `packs`. One difference is tolerated: a
+ * row trigger in state `O` that should be `A`, on a partition or on a table that has partitions. Before PostgreSQL 15,
+ * only a superuser can switch such a trigger.
  */
 export const areCurrent = (subject: Subject): string => `not exists (${wantedOf({ ...subject, clause: () => "null" })}
     and tgenabled::text is distinct from state and (tgenabled = 'O' and state = 'A' and level = 'for each row'
@@ -105,8 +110,12 @@ export const areCurrent = (subject: Subject): string => `not exists (${wantedOf(
         else relispartition end) is not true)`
 
 /**
- * Creates the rule's triggers. It changes only what is not as it should be, so that a second run locks no table. It
- * uses the variables `root`, `packs` and `step`.
+ * PL/pgSQL that creates the rule's triggers. It changes only what is not as it should be, so that a second run locks no
+ * table. It uses the variables `root`, `packs` and `step`.
+ *
+ * The first loop drops the row triggers that partitions have of their own. The second creates the missing triggers and
+ * drops the unwanted ones, except for the row triggers of partitions, which PostgreSQL copies from the parent. The
+ * third puts each trigger into its wanted state.
  */
 export const create = (subject: Subject): string => {
   const ofRows = (["row", "leave", "enter"] as const).map(subject.name)

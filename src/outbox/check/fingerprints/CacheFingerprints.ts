@@ -1,13 +1,16 @@
 /**
- * The fingerprints of the events by which the cache itself can bring old values back. A fingerprint is a text in the
- * cache, and all entries that depend on a table of `Outbox.table` are invalidated when one of the table's fingerprints
- * is missing or differs.
+ * Invalidates the tables of `Outbox.table` after two events by which the cache itself can bring old values back. It
+ * does so by **fingerprints**. Each is a text in the cache, and all entries that depend on a table are invalidated when
+ * one of the table's fingerprints is missing or differs, unless its `accepts` allows that.
  *
- * - A server's restart from a snapshot gives each table a further fingerprint, which that snapshot cannot have. The
- *   first process to see the restart invalidates the table and stores the fingerprint, and the others find it.
- * - On GhostDB nodes, a fingerprint says on which hash ring the table was last invalidated. It only serves a process
- *   that starts. One that follows a new list of nodes invalidates in any case, since it may have written to the keys'
- *   former owners until then.
+ * A Redis server that restarts from a snapshot has lost the later invalidations. Each such restart gives each table a
+ * further fingerprint, which that snapshot cannot have. The first process to see the restart invalidates the table and
+ * stores the fingerprint, and the others find it.
+ *
+ * A new list of GhostDB nodes changes the hash ring, and may route a key to a node that still has an old value. So a
+ * fingerprint says on which ring the table was last invalidated, which a starting process compares with its own. A
+ * running process whose list changes invalidates in any case, since it may have written to the keys' former nodes until
+ * then.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
