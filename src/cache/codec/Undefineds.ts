@@ -28,7 +28,7 @@ export const join = <J>(value: J, paths: unknown): J | { readonly [mark]: Paths;
 export const split = (json: Json): readonly [value: Json, paths: Paths | undefined] =>
   isMarked(json) ? [json.value, json[mark]] : [json, undefined]
 
-/** Marks the JSON of a value. `kept` is the same value, encoded by the schema from {@link keeping}. */
+/** Marks the JSON of a value. `kept` is the same value, encoded by the schema from {@link keepingUndefined}. */
 export const marked = (json: Json, kept: unknown): Json => {
   const paths: Array<ReadonlyArray<string>> = []
   const visit = (part: unknown, other: unknown, path: ReadonlyArray<string>) => {
@@ -42,7 +42,7 @@ export const marked = (json: Json, kept: unknown): Json => {
   return join(json, paths)
 }
 
-/** A copy of marked JSON with `undefined` in its places, for the schema from {@link keeping}. */
+/** A copy of marked JSON with `undefined` in its places, for the schema from {@link keepingUndefined}. */
 export const restored = ({ [mark]: paths, value }: Marked): unknown => {
   const root = { value: JsonValue.copy(value) }
   for (const path of paths) {
@@ -63,4 +63,4 @@ const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
 })
 
 /** Makes a schema of JSON leave `undefined` as it is. */
-export const keeping = <S extends Schema.Top>(schema: S): S => Schema.make<S>(convert(schema.ast))
+export const keepingUndefined = <S extends Schema.Top>(schema: S): S => Schema.make<S>(convert(schema.ast))

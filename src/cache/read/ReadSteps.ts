@@ -117,7 +117,7 @@ const failure = <A, E, R>(reader: Reader<A, E, R>, key: string, cause: Cause.Cau
 
 /** Answers with a kept value. The values of the loads around the caller then become stale too. */
 const fallBack = <A, E, R>({ backend, caller }: Reader<A, E, R>, { found, since, value }: Kept<A>): Next<A, E, R> => {
-  EnclosingLoads.use(caller.loads, Lookup.ingredientOf(backend, found, since))
+  EnclosingLoads.use(caller.loads, Lookup.inheritedFrom(backend, found, since))
   return answer(Exit.succeed(value))
 }
 

@@ -98,8 +98,9 @@ export const usual: Variant = { hasFurther: false, order: "" }
 const further: Variant = { hasFurther: true, order: "" }
 
 /**
- * Wraps the user's function `f`: `withKeyAndLoad(f, args)(use)` is a function with the same parameters, which calls `use` with
- * the key of its arguments and the effect that runs `f`. `declared` is the user's own function, if `f` wraps it.
+ * Wraps the user's function `f`: `withKeyAndLoad(f, args)(use)` is a function with the same parameters, which calls
+ * `use` with the key of its arguments and the effect that runs `f`. `declared` is the user's own function, if `f` wraps
+ * it.
  */
 export const withKeyAndLoad = <A, E, R>(
   f: (...args: Args) => Effect.Effect<A, E, R>,

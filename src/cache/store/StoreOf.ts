@@ -143,8 +143,8 @@ export interface StoreOf<
   /**
    * Stores a value if the key has no entry.
    *
-   * In a `GhostDB.store`, or with `expiry: "exact"`, it also replaces an expired entry or a cached failure. On GhostDB's
-   * Go servers, two callers that do that at the same time can both get `STORED`, and the later value stays.
+   * In a `GhostDB.store`, or with `expiry: "exact"`, it also replaces an expired entry or a cached failure. On
+   * GhostDB's Go servers, two callers that do that at the same time can both get `STORED`, and the later value stays.
    *
    * @example
    * import { Effect, Schema } from "effect"

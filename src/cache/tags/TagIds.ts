@@ -50,6 +50,6 @@ export const originalOf = (name: string): Original => {
 }
 
 /** Makes the id for a repeated expiry. It spares only entries that were put: loaded ones end as by any expiry. */
-export const repeating = ({ name, since }: Original): string => `+${random()}${since}:${name}`
+export const makeRepeatId = ({ name, since }: Original): string => `+${random()}${since}:${name}`
 
 export const isRepeat = (id: string): boolean => id.startsWith("+") && !id.includes("~")

@@ -17,8 +17,7 @@ import * as TagVersions from "./TagVersions.ts"
 export type Use = "used" | "unused" | "unknown"
 
 /** Whether {@link expire} has written this version, and no entry has renewed it. `at` is the time of the expiry. */
-export const promisesNothing = (state: TagState.TagState): boolean =>
-  state._tag === "Version" && state.until <= state.at
+export const isUnrenewed = (state: TagState.TagState): boolean => state._tag === "Version" && state.until <= state.at
 
 /**
  * Expires the tag versions with these keys, and returns for each whether entries had used it. A tag is expired even if
@@ -32,13 +31,13 @@ export const expire = (
   Effect.flatMap(
     Effect.andThen(GenerationWrites.invalidateOutside(backend, keys), TagVersions.expireWithoutPromise(backend, keys)),
     (replaced) => {
-      const unrenewed = [...replaced].flatMap(([key, state]) => (promisesNothing(state) ? { key } : []))
+      const unrenewed = [...replaced].flatMap(([key, state]) => (isUnrenewed(state) ? { key } : []))
       // Versions are renewed only on servers that have fences (tokens for conditional writes). Elsewhere, an unrenewed
       // version proves nothing. `Fill.run` asks for a fence for each key, as before a load, and gives them back unused.
       // Nothing is stored, and `isFenced` tells whether the key's server has given one.
       return Fill.run(backend, unrenewed, { kind: "load", isExact: false }, (fill) => {
         const useOf = (key: string, state: TagState.TagState): Use => {
-          if (promisesNothing(state)) return fill.isFenced(key) ? "unused" : "unknown"
+          if (isUnrenewed(state)) return fill.isFenced(key) ? "unused" : "unknown"
           return state._tag === "Version" ? "used" : state._tag === "Missing" ? "unused" : "unknown"
         }
         return Effect.sync(() => new Map(Array.from(replaced, ([key, state]) => [key, useOf(key, state)])))

@@ -17,8 +17,8 @@ export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<n
     : Effect.void
 
 /**
- * How a command that names no key takes part in the comparison of hash rings: it ignores all differences. `announces` is
- * false for every command, so that nodes never record a command's ring, and a wrong option causes no warnings in
+ * How a command that names no key takes part in the comparison of hash rings: it ignores all differences. `announces`
+ * is false for every command, so that nodes never record a command's ring, and a wrong option causes no warnings in
  * running programs.
  */
 export const ignoringRole: RingId.RingCheckRole = { announces: false, onDifference: () => Effect.void }

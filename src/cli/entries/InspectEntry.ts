@@ -74,9 +74,9 @@ const guessPrefix = Effect.fnUntraced(function* (
       const state = states.get(ReservedKeys.prefix(prefix))
       return state?._tag === "Version" && fits(state)
     })
-  // A version that no entry has used (`promisesNothing`) is skipped, because `ghostdb clear` writes one even for a
+  // A version that no entry has used (`isUnrenewed`) is skipped, because `ghostdb clear` writes one even for a
   // store that is not clearable.
-  if (record === undefined) return longest((state) => state.at >= loadedAt && !TagUse.promisesNothing(state))
+  if (record === undefined) return longest((state) => state.at >= loadedAt && !TagUse.isUnrenewed(state))
   const later = longest(({ at }) => at >= loadedAt)
   const same = longest((state) => TagState.compare(record, loadedAt, state) !== "invalid")
   // Prefer a version that agrees with the entry's record, then one from after its load. With neither, take the key up

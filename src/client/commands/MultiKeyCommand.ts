@@ -3,6 +3,9 @@
  * few writes. Replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few
  * keys go ahead as single commands (**singles**), which find out which nodes are live, and the other keys follow in the
  * next round. That round begins at the first failure, so that no key waits for another key's slow node.
+ *
+ * `env.cluster` decides when a node is dead: `failed` adds to the node's run of failures and may ping it, and
+ * `succeeded` ends that run. `attemptFailed` only records a failure in metrics and spans.
  */
 
 import * as Effect from "effect/Effect"
@@ -182,7 +185,8 @@ class Batch<A> implements GroupOwner {
         this.#settle(index, Result.fail(breakerError))
         continue
       }
-      // A string says why there is no node: "no leader", "no node", or "gone" if the key's only possible node is dead.
+      // A string says why there is no node: "no leader" of a raft cluster, "no node", or "gone" if the key's only
+      // possible node is dead. A node has no `dialect` until a ping has shown which protocol it speaks.
       if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
         const noNodeError = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
         // These keys need the slow path of a single command. Of the keys with the same route only one takes it, and the
@@ -196,7 +200,7 @@ class Batch<A> implements GroupOwner {
         continue
       }
       if (failed !== undefined && failed.fault.reason !== "Redirected") {
-        // Other commands have found that the node of the failed attempt is dead, or does not lead.
+        // Other commands have found that the node of the failed attempt is dead, or is not the raft leader.
         attemptFailed(env, failed.node, failed.fault, this.addEvent)
         env.attempts.failedOver()
         this.addEvent?.("failover", failed.node, failed.fault.reason)
@@ -271,7 +275,7 @@ class Batch<A> implements GroupOwner {
       group.failuresAtLastReply = this.#failures
       this.#settle(index, Result.succeed(decoded.answer))
       // A success clears the node's recent failures. `suspects` is read when the reply arrives, since other commands
-      // may have failed after this command was sent.
+      // may have failed after this command was sent. `answered` only notes the time of the node's latest answer.
       const { cluster } = this.env
       cluster.answered(group.to.node, this.#startedAt)
       if (cluster.suspects.has(group.to.node)) this.#defer(group, cluster.succeeded(group.to.node))
@@ -345,7 +349,8 @@ class Batch<A> implements GroupOwner {
         toRequest: (protocol) => toRequest(protocol, index),
         startedAt: this.#startedAt
       })
-      // As with commands that run one by one, two failures are not consecutive if a reply came between them.
+      // As with commands that run one by one, two failures are not consecutive if a reply came between them. If the
+      // node has replied since this key's attempt failed, its run of failures is ended before this failure is counted.
       const report: FirstAttempt["report"] = (node, ...failure) =>
         node === failed?.node &&
         this.#groups.some(({ failuresAtLastReply, to }) => to.node === node && failuresAtLastReply >= failed.ordinal)
@@ -373,8 +378,10 @@ class Batch<A> implements GroupOwner {
     const { fault, node } = one
     const cause = `${node} ${fault.reason}`
     const known = this.#errors?.get(cause)
+    // The node has referred the key to another node, which is no failure of its own.
     if (fault.reason === "Redirected") return known ?? this.#rememberError(cause, noMoreServers([lateHandoff(node)]))
     attemptFailed(env, node, fault)
+    // No time is left to wait for a ping. `attemptTimedOut` sends one in the background, to find a hung node.
     if (known === undefined && failureOf(one, state) !== undefined) {
       if (fault.reason === "Deadline" || fault.reason === "AttemptTimeout")
         this.#defer(node, env.cluster.attemptTimedOut(node))

@@ -69,7 +69,7 @@ const copyWith = (whole: object, copy: Copy, onlyObjects = false): object | unde
   return isImmutable ? whole : (ValueKinds.withParts(whole, copy) ?? ofPgResult(whole, copy))
 }
 
-/** A caller's own copy of a result that {@link ofLoaded} has copied. */
+/** A caller's own copy of a result that {@link tryCopyResult} has copied. */
 export const handOut: Copy = (value) => (isObject(value) ? copyWith(value, handOut, true) : value)
 
 /** A copy of a value that a schema has decoded, and that therefore has no cycle and hides nothing. */
@@ -88,7 +88,7 @@ const hidesMembers = (value: object): boolean =>
     : ValueKinds.isPlain(value) && Reflect.ownKeys(value).length > Object.keys(value).length)
 
 /** A copy of what a query's function has returned, or else a description of the part that cannot be copied. */
-export const ofLoaded = (whole: unknown): Result.Result<unknown, string> => {
+export const tryCopyResult = (whole: unknown): Result.Result<unknown, string> => {
   let [uncopyable, depth] = [undefined as string | undefined, 0]
   const copy: Copy = (value) => {
     if (typeof value === "string") return detached(value)

@@ -185,7 +185,7 @@ const checkResult = <A, E, R>(
   if (
     recording.hasUnseenPromise &&
     load.spy &&
-    StoreReads.hasForeign(query, recording.beganAt, load.spy.read, call.context)
+    StoreReads.hasReadOtherStore(query, recording.beganAt, load.spy.read, call.context)
   )
     load.refuse(Refusal.make("unseen/loader"))
   // Rows are derived only for a success that can be checked against the log.

@@ -53,7 +53,7 @@ export const describe = (query: object, name: string): string =>
  * That is so if two different stores were read since then, or one that differs from the caller's. `read` has the names
  * of the storages that the caller's load has read itself. They are skipped, since they are in its key.
  */
-export const hasForeign = (
+export const hasReadOtherStore = (
   query: object,
   since: number,
   read: ReadonlyMap<string, string>,

@@ -16,7 +16,7 @@ import * as ValueKinds from "../../cache/codec/ValueKinds.ts"
 import { isObject } from "../../cache/codec/ValueKinds.ts"
 import type { Storage } from "../../tables/observe/AsyncStorage.ts"
 import * as Readers from "../../tables/observe/Readers.ts"
-import { isScopes, ofSentry, partsOf, valuesOf } from "./TracerInternals.ts"
+import { isScopes, partsOf, sentryOwnMembers, valuesOf } from "./TracerInternals.ts"
 
 type Members = ReadonlyArray<readonly [name: unknown, value: unknown]>
 
@@ -53,7 +53,7 @@ const membersOf = (value: unknown, internal?: RegExp): unknown => {
  */
 const ofScopes = (storage: Storage, scopes: object): unknown =>
   dataOf([
-    ...Object.entries(scopes).map(([name, scope]) => [name, membersOf(scope, ofSentry)] as const),
+    ...Object.entries(scopes).map(([name, scope]) => [name, membersOf(scope, sentryOwnMembers)] as const),
     ["identity", Readers.isOfTracer(storage) ? scopes : undefined]
   ])
 

@@ -5,7 +5,7 @@ export const isScopes = (value: unknown): value is object =>
   typeof value === "object" && value !== null && "scope" in value && "isolationScope" in value
 
 /** Matches the members in which a scope of Sentry keeps the trace, the request and its own state. */
-export const ofSentry =
+export const sentryOwnMembers =
   /^_(?:notifyingListeners|scopeListeners|eventProcessors|breadcrumbs|attachments|propagationContext|sdkProcessingMetadata|client|transactionName|session|lastEventId)$/
 
 /** The values in a context of OpenTelemetry, which no method lists. The API's own class has them in a map. */

@@ -100,7 +100,7 @@ export const mastersOf = (env: CallEnvironment): Effect.Effect<ReadonlyArray<Ser
     })
   )
 
-/** Runs `f` on all servers at once. Fails if it fails on all. */
+/** Runs `f` on all masters at once. Fails if it fails on all. */
 export const onAll = Effect.fnUntraced(function* <A>(
   env: CallEnvironment,
   f: (master: Server) => Effect.Effect<A, NoMoreServers>

@@ -3,8 +3,8 @@
  * so the order of arrival says nothing about use. An arriving entry therefore displaces only entries that were used
  * before it, the oldest first.
  *
- * Sorting for each arrival would take too long, so arrivals wait unsorted behind the others, until they are an eighth of
- * the node. At worst, that share is kept in place of entries that were used later.
+ * Sorting for each arrival would take too long, so arrivals wait unsorted behind the others, until they are an eighth
+ * of the node. At worst, that share is kept in place of entries that were used later.
  */
 import type { BlockMemory } from "./BlockMemory.ts"
 import { usedAtOf } from "./EntryHeader.ts"

@@ -189,7 +189,8 @@ const derive = (all: ReadonlyArray<Planned>, load: Load, requests: Requests): De
   for (const { catalog, plan, shape, statement } of all) {
     if (rankOf(plan.refusal) > rankOf(refusal)) refusal = plan.refusal
     time ??= plan.time
-    if (NamedTimes.isAmong(statement.parameters, shape, plan.namedTimes)) time ??= "a parameter such as 'now'"
+    if (NamedTimes.mayHaveTimeParameter(statement.parameters, shape, plan.namedTimes))
+      time ??= "a parameter such as 'now'"
     if (PresentTime.isPresent(statement.parameters, load.beganAt, load.endedAt))
       time ??= "a parameter that is the present time"
     readsSettings ||= plan.readsSettings

@@ -150,7 +150,10 @@ export class KeyLookup {
       source: new WeakRef(this.#source)
     }))
     const lists = equalitiesOf(this.#scans).map((equality) => this.#known.get(equality))
-    return new Packed(shared, JSON.stringify([lists, PlanFunction.needed(this.#settings), this.#maxPagedRows]))
+    return new Packed(
+      shared,
+      JSON.stringify([lists, PlanFunction.settingsForPlanning(this.#settings), this.#maxPagedRows])
+    )
   }
 
   /**

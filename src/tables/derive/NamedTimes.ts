@@ -97,7 +97,11 @@ const hasText = (value: unknown, test: (text: string) => boolean, depth = 0): bo
  * Whether a parameter has a word such as `today`, and its placeholder is not sure to stay a text. `slots` has the range
  * of parameters that each placeholder stands for, since the whole list of an `IN` shares placeholders.
  */
-export const isAmong = (values: ReadonlyArray<unknown>, { slots }: Shape, { areTexts, hasCast }: Parameters): boolean =>
+export const mayHaveTimeParameter = (
+  values: ReadonlyArray<unknown>,
+  { slots }: Shape,
+  { areTexts, hasCast }: Parameters
+): boolean =>
   values.some(
     (value, at) =>
       hasText(value, hasCast ? TimeWords.hasTimeWord : TimeWords.mayBeTime) &&

@@ -80,7 +80,7 @@ export interface Failure {
  * Those of the application's local settings that a plan or a key lookup needs. The others may differ in each request,
  * or cannot be made here.
  */
-export const needed = (settings: Settings): Settings =>
+export const settingsForPlanning = (settings: Settings): Settings =>
   settings.filter(([name]) => !/^(?:\w+_timeout|transaction_\w+|application_name)$/i.test(name))
 
 /** These are applied after the application's settings, so that those cannot undo them. */
@@ -97,7 +97,9 @@ export const call = (
   { run }: Source,
   { deadline, queries, settings, statement }: Call
 ): Effect.Effect<ReadonlyArray<string>, Failure> => {
-  const parameters = [[...needed(settings), ...guards], statement ?? {}, queries].map((value) => JSON.stringify(value))
+  const parameters = [[...settingsForPlanning(settings), ...guards], statement ?? {}, queries].map((value) =>
+    JSON.stringify(value)
+  )
   return Effect.suspend(() =>
     run(`select ${name}($1::text::json, $2::text::json, $3::text::json)::text as answer`, parameters, deadline)
   ).pipe(

@@ -191,7 +191,7 @@ export class Planner {
     const types = typesOf(shape, statement)
     // The transaction's local settings are part of the key, except those that cannot change a generic plan: timeouts
     // and the like, and the application's own (`isCustom`), such as `app.user`.
-    const relevant = PlanFunction.needed(statement.settings).filter(
+    const relevant = PlanFunction.settingsForPlanning(statement.settings).filter(
       ([name]) => !SessionChanges.isCustom(name, statement.source.extensions)
     )
     const key = `${this.#requests.idOf(statement.source)} ${types} ${relevant.length > 0 ? JSON.stringify(relevant) : ""} ${shape.text}`

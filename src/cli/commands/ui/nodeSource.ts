@@ -28,7 +28,7 @@ import { takeSnapshot } from "../../reports/takeSnapshot.ts"
 import * as Greetings from "./greetings.ts"
 import * as OwnReads from "./ownReads.ts"
 import type { Source } from "./PageSource.ts"
-import { planHandler } from "./plan.ts"
+import { ringChangeHandler } from "./plan.ts"
 import { recentGets } from "./recentGets.ts"
 import * as Server from "./server.ts"
 import type { AssumedReplicas, NodesState } from "./wire.ts"
@@ -85,7 +85,7 @@ export const make = Effect.fnUntraced(function* (
     kind: Effect.andThen(greetings.refresh, greetings.kind),
     hasOtherRing: Effect.map(Effect.andThen(greetings.refresh, greetings.otherRing), (text) => text !== undefined),
     // The request `ring` gives the nodes' shares of the ring, and which keys would move if nodes were added or removed.
-    handlers: { memory: () => memories, ring: planHandler(monitor, assumed) },
+    handlers: { memory: () => memories, ring: ringChangeHandler(monitor, assumed) },
     // The server-sent events that bring a page up to date.
     events: Effect.gen(function* () {
       const state = yield* monitor.state
