@@ -103,7 +103,7 @@ const listeningTo = (client: Client) => {
 /**
  * Wraps a client for the pool's `query`, which fails at the client's first `error` event, even during the wait of a
  * committed write for the outbox. So the pool's listener is replaced by one that ignores errors. A statement that is
- * still running fails without it.
+ * still running needs no listener, since pg also gives the error to its callback.
  */
 const forQuery = (client: PoolClient): PoolClient =>
   Facade.make(client, { once: () => client.on("error", ignore), removeListener: () => client.off("error", ignore) })
@@ -150,7 +150,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   const isFull = () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0)
   // Detects that a transaction holds a connection while it waits for a load, which in turn waits for a connection.
   const deadlockDetector = new Standstill(isFull)
-  // The hook does not see `pool.query` return its connection, but a pool stays full only by handing that out again.
+  // The proxy does not see a `pool.query` end. If callers are queued, its connection is acquired again, which shows it.
   pool.prependListener?.("acquire", deadlockDetector.onProgress)
   const activity: PoolActivity = { checkouts: new InFlight(), transactions: new InFlight(), hasQueue, deadlockDetector }
   const lender = new Lender({
@@ -169,8 +169,9 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   /** Tracks each connection's session changes, such as a `SET` or a transaction left open, which stop caching. */
   const sessions = new PgSessions(writer)
   /**
-   * Hooks a client's `query` in place. It gives the function to call at each checkout, and `isOn`, which says whether
-   * the last checkout was through the proxy. Otherwise the client's statements pass untouched.
+   * Hooks a client's `query` in place. It gives the function to call at each **checkout** (a `pool.connect()`), and
+   * `isOn`, which says whether the last checkout was through the proxy. Otherwise the statements pass untouched.
+   * `lease` lends the connection to a layer. `begin` turns the hook on for one checkout, and `end` finishes that.
    */
   const hook = (client: PoolClient) => {
     let discard = ignore
@@ -188,6 +189,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       const releaseBy = (who: "user" | "outbox", parts: ReadonlyArray<unknown>) => {
         releasedBy = who
         endCheckout()
+        // Waits for any loan to end, finishes the hook's checkout, and then calls pg's own `release`.
         return connection.release(() => end(() => Reflect.apply(current, client, parts)))
       }
       connection.hold(checkedOutBy)
