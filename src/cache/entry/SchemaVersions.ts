@@ -75,9 +75,9 @@ const automaticName = /^[\da-z]{4,7}$/
 const rankOf = (entry: Json): number => Number(membersOf(entry).rank ?? 0)
 
 /**
- * The version under a key that may come from a `put`: the oldest that is not flagged as loaded. Older releases of this
- * package flag no loads, so there can be several. But a `put` removes all other versions, so any that were stored later
- * were loaded.
+ * The version under a key that may come from a `put`: the oldest that is not flagged as loaded. A loaded version may
+ * lack that flag, so there can be several. But a `put` removes all other versions, so any that were stored later were
+ * loaded.
  */
 const writtenVersion = (json: Json) =>
   entriesIn(json)

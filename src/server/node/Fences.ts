@@ -48,8 +48,10 @@ export class Fences {
   #run = randomName()
 
   /**
-   * `since` is the time since which the node has lost no tag version. `epoch` was saved by the node's last run. The
-   * node makes names for missing versions from it, and entries of old releases are valid while those stay the same.
+   * `since` is the time since which the node has lost no tag version.
+   *
+   * COMPAT(0.2.0, data): `epoch` was saved by the node's last run. The node makes names for missing versions from it,
+   * and entries of that release are valid while those stay the same.
    */
   constructor(since: number, log?: WriteLog | undefined, epoch?: string | undefined) {
     this.log = log

@@ -16,8 +16,8 @@ export class TagLosses {
   private readonly hash: KeyHash
   private readonly onChange: () => void
   /**
-   * A name for each missing version, which changes with each possible loss. Entries of old releases have recorded such
-   * a name, and are valid while it stays the same.
+   * COMPAT(0.2.0, data): A name for each missing version, which changes with each possible loss. Entries of that
+   * release have recorded such a name, and are valid while it stays the same.
    */
   readonly epochs: Epochs
   /** The node has lost no tag version since this time, except for the individual losses recorded in `#lostInGroup`. */

@@ -74,8 +74,8 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
       isCheckedOut = true
       const patch = client.query
       // No further hook is needed if `query` is one, or is a patch that was made during an earlier checkout and so has
-      // wrapped one. Such a patch was already there at the last release, is not the class's method, and has never had a
-      // hook in front. It stays on top, so that the library which made it still recognizes it.
+      // wrapped one. Such a patch was already there at the last checkout's end, is not the class's method, and has
+      // never had a hook in front. It stays on top, so that the library which made it still recognizes it.
       if (hooks.has(patch) || (patch === queryAtRelease && patch !== ofClass() && !hookOfPatch.has(patch))) return
       wrappedPatch = patch
       const inFront = hookOfPatch.get(patch) ?? hookFor(() => patch)
