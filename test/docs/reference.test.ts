@@ -63,7 +63,7 @@ it.effect("each command of `ghostdb` is in its help, its completions and its pag
     for (const name of [...Object.keys(onKeys), ...definitions.map(({ name }) => name)]) {
       assert.match(help.stdout, new RegExp(`^ +${name}\\b`, "m"))
       assert.match(completions.stdout, new RegExp(`\\b${name}\\b`))
-      assert.include(pageOf("command"), `\`${name}\``)
+      assert.match(pageOf("command"), new RegExp(`^\\| \`${name}\\b`, "m"))
     }
   })
 )
