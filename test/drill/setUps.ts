@@ -6,21 +6,19 @@ import { programWith, root } from "../docs/snippets.ts"
 import { bundling } from "../prebuilt.ts"
 import { buildCommand } from "./command.ts"
 
-const page = "examples/guide/outbox.md"
-
 const onEffectSql = {
-  library: "@effect/sql-pg",
+  file: "examples/recipes/outbox-effect-sql.ts",
   read: "taught.countTodos",
   write: "taught.addTodo",
   query: "(text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"
 }
 
-/** The import that tells each set-up's program from the other, and the expressions that count an organisation's todos, add one, and run a query on its pool. */
+/** The file that has each set-up's program, and the expressions that count an organisation's todos, add one, and run a query on its pool. */
 const programs = {
   "Effect SQL": onEffectSql,
   "local queries": onEffectSql,
   Drizzle: {
-    library: "drizzle-orm",
+    file: "examples/guide/outbox.md",
     read: "(org) => Effect.map(taught.listTodos(org), (list) => list.length)",
     write: '(org) => taught.addTodo(org, 1, "Tea")',
     query: "(text) => Effect.flatMap(taught.Db, (db) => Effect.tryPromise(() => db.execute(text)))"
@@ -55,16 +53,17 @@ const layers = {
   }
 }
 
-/** The page's program, with the layer of this back end, and with the probes around its outbox. */
+/** The taught program, with the layer of this back end, and with the probes around its outbox. */
 const textOf = (setUp: SetUp, backEnd: BackEnd) => {
-  const program = programWith(page, programs[setUp].library)
+  const { file } = programs[setUp]
+  const program = programWith(file, "Outbox.layer")
   if (!layerOfLive.test(program.code)) {
-    throw new Error(`${page} exports no Live on GhostDBLive("gdb.conf") or on Redis.layer({ url })`)
+    throw new Error(`${file} exports no Live on GhostDBLive("gdb.conf") or on Redis.layer({ url })`)
   }
   const { from, layer } = layers[backEnd]
   const probes = `import * as Probes from ${JSON.stringify(join(root, "test/drill/probes.ts"))}`
   const code = program.code.replace(layerOfLive, layer).replace(/Outbox(?=\.(layer|migration)\()/g, "Probes")
-  if (!code.includes(" reads: ")) throw new Error(`${page} has no Outbox.query`)
+  if (!code.includes(" reads: ")) throw new Error(`${file} has no Outbox.query`)
   return [from, probes, setUp === "local queries" ? code.replace(" reads: ", " local: true,$&") : code].join("\n")
 }
 

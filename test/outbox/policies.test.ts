@@ -1,4 +1,4 @@
-/** The guide's example of row-level security runs as pasted, and with the outbox, for a role that is no superuser. */
+/** The recipe of row-level security runs as pasted, and with the outbox, for a role that is no superuser. */
 import { readFileSync } from "node:fs"
 import { inspect } from "node:util"
 import { assert, describe, expect, layer } from "@effect/vitest"
@@ -11,8 +11,6 @@ import * as Postgres from "../support/postgres.ts"
 import { poll } from "../support/until.ts"
 import { database, pgClient, promised } from "../tables/driver/support.ts"
 import { isStarted, serverLayer } from "./support.ts"
-
-const page = "examples/guide/tenants.md"
 
 interface User {
   readonly tenant: string
@@ -40,10 +38,12 @@ const edited = (code: string, edits: ReadonlyArray<Edit>) =>
 
 const recipe = "examples/recipes/row-level-security"
 
-/** The recipe, and the page's function for Drizzle. */
+/** The recipe, and its function for Drizzle. */
 const asPasted = [
   programWith(`${recipe}.ts`, "export const Live").code,
-  /^import \{ sql \}.*/ms.exec(programWith(page, "queryAs").code)![0].replace(/^type User .*/m, "")
+  /^import \{ sql \}.*/ms
+    .exec(programWith(`${recipe}-drizzle.ts`, "queryAs").code)![0]
+    .replace(/^(type User|import \{ Effect) .*/gm, "")
 ].join("\n")
 
 /** The example with the outbox in place of `PgCache`, as the recipe describes it. */
@@ -156,7 +156,7 @@ const serving = (
       () => outside("drop owned by service cascade; drop role app_user, service")
     )
     const env = JSON.stringify({ DATABASE_URL: url.replace("postgres@", "service@") })
-    const [written] = write(`policies-${copies++}`, [{ source: page, code: edited(code, [[/process\.env/, env]]) }])
+    const [written] = write(`policies-${copies++}`, [{ source: recipe, code: edited(code, [[/process\.env/, env]]) }])
     const service: Service = yield* promised(() => import(written!.file))
     yield* service.migrate ?? Effect.void
     const hasOutbox = code.includes("Outbox.layer")

@@ -19,8 +19,8 @@ import { database, pgClient, promised } from "./support.ts"
 
 const page = "examples/guide/outbox.md"
 
-/** The imports that tell the page's two programs apart. */
-const [onDrizzle, onEffectSql] = ["drizzle-orm", "@effect/sql-pg"]
+/** The files that have the two programs. */
+const [onDrizzle, onEffectSql] = [page, "examples/recipes/outbox-effect-sql.ts"]
 
 interface SetUp<Services> {
   readonly Live: Layer.Layer<Services, unknown, GhostDB>
@@ -42,20 +42,20 @@ const eventually = <A, E, R>(attempt: Effect.Effect<A, E, R>) =>
 
 let copies = 0
 
-/** Loads the set-up of a library for a new database. Its `Live` takes the cache's client from the test. */
-const prepare = <Module extends SetUp<never>>(library: string) =>
+/** Loads the set-up in a file for a new database. Its `Live` takes the cache's client from the test. */
+const prepare = <Module extends SetUp<never>>(file: string) =>
   Effect.gen(function* () {
     const url = yield* database
     const admin = yield* pgClient(url)
     const query = (text: string) => promised(() => admin.query(text))
     yield* query(/psql .*? -c '(.*?)'/s.exec(readFileSync(page, "utf8"))![1]!)
     yield* query("alter table todos add viewed_at timestamptz; insert into users values (1, 'Ann')")
-    const code = programWith(page, library)
+    const code = programWith(file, "Outbox.layer")
       .code.replace("process.env", JSON.stringify({ DATABASE_URL: url }))
       .replace(/(?:GhostDBLive|Redis\.layer)\(.*?\)/, "Layer.empty")
       // On a slow machine, the queries of concurrent audits may wait long for the layer's two connections.
       .replace(/connectTimeout: ".*?"/, 'connectTimeout: "1 minute"')
-    const [written] = write(`set-up-${copies++}`, [{ source: page, code }])
+    const [written] = write(`set-up-${copies++}`, [{ source: file, code }])
     const setUp: Module = yield* promised(() => import(written!.file))
     yield* setUp.migrate
 
