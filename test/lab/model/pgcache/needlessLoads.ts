@@ -141,10 +141,11 @@ const judgeOf = (by: Process, history: History) => {
     if (follower === undefined || source.value === undefined) return
     const sinceLoad = { began: source.from, ended: began }
     const sinceFollower = { began: positionOf(follower), ended: began }
-    // An earlier bulk write may use up a confirmation's bytes, and each later note then stands for its whole table.
+    // An earlier bulk write may use up a confirmation's bytes. One record then stands for the whole table, and an entry
+    // must have seen each transaction that this confirmation has, even a probe.
     const mayBeCut =
       commits.some((commit) => commit.isBulk && overlap(commit, sinceFollower)) &&
-      commits.some((commit) => overlap(commit, sinceLoad))
+      [...commits, ...probes].some((transaction) => overlap(transaction, sinceLoad))
     return mayBeCut || (whyChanged(source, sinceLoad) ?? whyDropped(sinceFollower)) !== undefined ? undefined : source
   }
 
