@@ -41,22 +41,21 @@ class Walk {
     if (!ValueKinds.isObject(value)) return this.#copyWhole(value)
     const members = matchingMembers(types, value)
     const shapes = members.map(SchemaNodes.shape)
-    // As in Effect's AST, a `Declared` node is a class, or a container such as an `Option` or a `Map`.
     const declared = shapes.filter((shape) => shape._tag === "Declared")
-    // `isWhole` means that a node says nothing about the parts of its values, as `Unknown` does.
-    if (value instanceof Date || members.length === 0 || members.some(SchemaNodes.isWhole)) {
+    const lacksDescribedParts = value instanceof Date || members.length === 0 || members.some(SchemaNodes.isWhole)
+    if (lacksDescribedParts) {
       // Effect's own values, such as a `Duration`, cannot be changed.
       return declared.length > 0 && Equal.isEqual(value) ? value : this.#copyWhole(value)
     }
-    const structs = members.flatMap((member) => SchemaNodes.struct(member) ?? [])
-    if (declared.length > 0) return this.#declared(declared, structs, value)
+    const structs = members.flatMap((member) => SchemaNodes.structOrFields(member) ?? [])
+    if (declared.length > 0) return this.#classOrContainer(declared, structs, value)
     const lists = shapes.filter((shape) => shape._tag === "List")
     if (lists.length > 0 && (structs.length === 0 || Array.isArray(value))) return this.#list(lists, value)
     // A query may give a list where the schema has one row.
     return Array.isArray(value) ? Array.from(value, (item) => this.copy(members, item)) : this.#struct(structs, value)
   }
 
-  /** Copies a part that the schema says nothing about. */
+  /** Copies a part that the schema says nothing about. A cycle, or an instance of an unknown class, stays shared. */
   #copyWhole(value: unknown): unknown {
     // A function may close over its first caller.
     this.isSeparate &&= typeof value !== "function"
@@ -99,25 +98,29 @@ class Walk {
     return copy
   }
 
-  /** Copies a container, or rebuilds an instance of a class with only its declared fields. */
-  #declared(declared: ReadonlyArray<Declared>, structs: ReadonlyArray<Struct>, value: object): unknown {
+  /** Copies a value for which the schema has a class, or a container such as an `Option` or a `Map`. */
+  #classOrContainer(declared: ReadonlyArray<Declared>, structs: ReadonlyArray<Struct>, value: object): unknown {
     const parameters = declared.flatMap(({ parameters }) => parameters)
-    // `map` copies a container's values, and returns an instance as it is. If several members of a union match, a value
-    // keeps what any of their type parameters declares.
+    // `map` copies a container's values. If several members of a union match, each keeps what any of them declares.
     const mapped = declared[0]?.map(value, (type, part) => this.copy(declared.length > 1 ? parameters : [type], part))
-    // The value is a plain object where the schema expects an instance or a container.
-    if (mapped === undefined) return this.copy(parameters.slice(0, 1), value)
+    // A query may give a plain object in its place.
+    const isOfOtherType = mapped === undefined
+    if (isOfOtherType) return this.copy(parameters.slice(0, 1), value)
     const itsClass: unknown = value.constructor
-    // Only an instance of a `Schema.Class` can be rebuilt from its fields.
-    if (!Schema.isSchema(itsClass) || typeof itsClass !== "function")
-      return mapped === value ? this.#copyWhole(value) : mapped
-    const fields = this.#struct(structs, value)
-    try {
-      // Only the constructor sets private fields.
-      return Reflect.construct(itsClass, [fields, { disableChecks: true }])
-    } catch {
-      return Object.setPrototypeOf(fields, Object.getPrototypeOf(value))
-    }
+    if (Schema.isSchema(itsClass) && typeof itsClass === "function")
+      return instanceWith(this.#struct(structs, value), itsClass, value)
+    const isCopiedContainer = mapped !== value
+    return isCopiedContainer ? mapped : this.#copyWhole(value)
+  }
+}
+
+/** Rebuilds an instance of a `Schema.Class` with these fields. */
+const instanceWith = (fields: object, itsClass: NewableFunction, original: object): unknown => {
+  try {
+    // Only the constructor sets private fields.
+    return Reflect.construct(itsClass, [fields, { disableChecks: true }])
+  } catch {
+    return Object.setPrototypeOf(fields, Object.getPrototypeOf(original))
   }
 }
 
@@ -141,9 +144,9 @@ const far = Number.MAX_VALUE
 /** How badly an object matches a schema node, where 0 is the best match. A list is judged by the first object in it. */
 const distanceTo = (ast: SchemaAST.AST | undefined, value: object): number => {
   if (ast === undefined) return Infinity
-  const [shape, struct] = [SchemaNodes.shape(ast), SchemaNodes.struct(ast)]
+  const [shape, struct] = [SchemaNodes.shape(ast), SchemaNodes.structOrFields(ast)]
   if (shape._tag === "Union") return Math.min(...shape.members.map((member) => distanceTo(member, value)))
-  if (shape._tag === "Declared" && shape.map(value, (_, part) => part) !== undefined) return 0
+  if (shape._tag === "Declared" && SchemaNodes.isOfDeclared(shape, value)) return 0
   if (struct !== undefined) return Array.isArray(value) ? far : SchemaNodes.distance(struct, value)
   if (shape._tag !== "List") return SchemaNodes.parts(ast).length > 0 ? far : Infinity
   if (!Array.isArray(value)) return far

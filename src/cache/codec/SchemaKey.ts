@@ -1,4 +1,7 @@
-/** Hashes of schemas. They are equal for schemas with the same meaning, even if those were made separately. */
+/**
+ * Hashes of schemas. They are equal for schemas with the same meaning, even if those were made separately. Each schema
+ * is hashed up to its `Schema.suspend` **references**, and then the schemas that those refer to, the nearest first.
+ */
 import type * as SchemaAST from "effect/SchemaAST"
 
 /**
@@ -20,7 +23,7 @@ const ofText = (text: string): number => {
 interface Reference {
   /** The schema that it refers to. Effect calls the user's function once. */
   readonly target: () => unknown
-  /** The same object for a reference and for the copies that Effect makes of it. */
+  /** The same object for a reference and for Effect's copies of it, since a copy keeps the original's annotations. */
   readonly origin: unknown
 }
 
@@ -50,21 +53,20 @@ const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unk
     if (memo !== undefined) return memo
     known.set(part, placeholder)
     let hash = ofText(Array.isArray(part) ? "[]" : "{}")
-    const references = new Map<Reference, number>()
+    const positions = new Map<Reference, number>()
     for (const name of Reflect.ownKeys(part)) {
       const member: unknown = Reflect.get(part, name)
       const isThunk = typeof member === "function" && Reflect.get(part, "_tag") === "Suspend"
-      if (isThunk) references.set({ target: () => member(), origin: Reflect.get(part, "annotations") ?? part }, 0)
-      else if (!counts(String(name), member)) continue
+      if (isThunk) {
+        const origin: unknown = Reflect.get(part, "annotations") ?? part
+        positions.set({ target: () => member(), origin }, positions.size)
+      } else if (!counts(String(name), member)) continue
       const inner = isThunk ? placeholder : shapeOf(member)
       hash = mix(mix(hash, ofText(String(name))), inner.hash)
-      for (const reference of inner.references) {
-        if (!references.has(reference)) references.set(reference, references.size)
-        // A reference that is used twice is listed once, so the hash says which one stands in each place.
-        hash = mix(hash, references.get(reference) ?? 0)
-      }
+      // A reference that is used twice is listed once, so the hash says which one stands in each place.
+      for (const reference of inner.references) hash = mix(hash, positions.getOrInsert(reference, positions.size))
     }
-    const shape = { hash, references: [...references.keys()] }
+    const shape = { hash, references: [...positions.keys()] }
     known.set(part, shape)
     return shape
   }
@@ -72,18 +74,38 @@ const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unk
 }
 
 /**
- * How many copies of one reference are followed. Some recursive schemas have no end, because each level is made anew.
- * Effect does that for the type side of a class that contains itself: those references are recognised by their origin,
- * and the original is met before its copies.
+ * Decides which references are followed. An ordinary recursive schema leads back to itself, and needs no limit. But two
+ * kinds have no end, because each of their levels is made anew.
  */
+class Limits {
+  readonly #followed = new Set<Reference>()
+  readonly #copiesByOrigin = new Map<unknown, number>()
+  readonly #schemasByHash = new Map<unknown, number>()
+  #repeats = 0
+
+  /**
+   * For a class that contains itself, such as a `Category` with a `parent`, Effect copies the reference at each level.
+   * The original is met before its copies, so a few suffice.
+   */
+  mayFollow(reference: Reference): boolean {
+    if (!this.#followed.has(reference) && counted(this.#copiesByOrigin, reference.origin) > maxCopies) return false
+    this.#followed.add(reference)
+    return true
+  }
+
+  /**
+   * A user's `const tree = () => Struct({ next: suspend(tree) })` gives new schemas of one shape for ever. Only a limit
+   * tells that from a long chain of similar schemas.
+   */
+  mayDescendInto({ hash, references }: Shape): boolean {
+    const count = references.length === 0 ? 1 : counted(this.#schemasByHash, hash)
+    return count === 1 || (count <= maxRepeats.ofOneShape && ++this.#repeats <= maxRepeats.ofAllShapes)
+  }
+}
+
 const maxCopies = 8
 
-/**
- * A function of the user's may also make each level of a recursive schema anew, and only a limit tells such a schema
- * from a long chain of similar schemas. So the references of a shape that was met before are followed at most this
- * often: `ofOne` times for one shape, and `ofAll` times for all shapes together.
- */
-const maxRepeats = { ofOne: 256, ofAll: 2048 }
+const maxRepeats = { ofOneShape: 256, ofAllShapes: 2048 }
 
 /** Counts a thing, and returns how often it has been counted. */
 const counted = (counts: Map<unknown, number>, thing: unknown): number => {
@@ -93,30 +115,24 @@ const counted = (counts: Map<unknown, number>, thing: unknown): number => {
 }
 
 /**
- * Hashes a schema and up to `maxSchemas` schemas that it refers to, the nearest first. The schemas are numbered as they
- * are met, and each reference adds its target's number to the hash, so that cycles to different targets give different
- * hashes.
+ * Hashes a schema and up to `maxSchemas` schemas that it refers to. The schemas are numbered as they are met, and each
+ * reference adds its target's number to the hash, so that cycles to different targets give different hashes.
  */
 const hashOf = (ast: SchemaAST.AST, shapeOf: (part: unknown) => Shape, maxSchemas: number): number => {
   const root = shapeOf(ast)
   const numbers = new Map<unknown, number>([[ast, 0]])
-  const [copies, alike] = [new Map<unknown, number>(), new Map<unknown, number>()]
+  const limits = new Limits()
   let { hash } = root
-  let repeats = 0
-  const followed = new Set<Reference>()
   // The loop also visits the references that are added while it runs.
   const references = [...root.references]
   for (const reference of references) {
     if (numbers.size > maxSchemas) break
-    if (!followed.has(reference) && counted(copies, reference.origin) > maxCopies) continue
-    followed.add(reference)
+    if (!limits.mayFollow(reference)) continue
     const schema = reference.target()
     const shape = shapeOf(schema)
     if (!numbers.has(schema)) {
       numbers.set(schema, numbers.size)
-      const count = shape.references.length === 0 ? 1 : counted(alike, shape.hash)
-      const isFollowed = count === 1 || (count <= maxRepeats.ofOne && ++repeats <= maxRepeats.ofAll)
-      if (isFollowed) references.push(...shape.references)
+      if (limits.mayDescendInto(shape)) references.push(...shape.references)
     }
     hash = mix(mix(hash, numbers.get(schema) ?? 0), shape.hash)
   }

@@ -3,7 +3,7 @@
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
 import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
-import { guardOf, type List, type Shape, type Struct, shapeOf } from "./SchemaShape.ts"
+import { type Declared, guardOf, type List, type Shape, type Struct, shapeOf } from "./SchemaShape.ts"
 import { isObject } from "./ValueKinds.ts"
 
 export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.AST) => A) => {
@@ -69,6 +69,9 @@ export const accepts = (ast: SchemaAST.AST, value: unknown): boolean => {
   }
 }
 
+/** Whether a value is the class's instance or the container that a node declares, whatever its parts are. */
+export const isOfDeclared = ({ map }: Declared, value: unknown): boolean => map(value, (_, part) => part) !== undefined
+
 /** The members of a union, and of the unions among them. Any other node is its own only member. */
 export const members: (ast: SchemaAST.AST) => ReadonlyArray<SchemaAST.AST> = memoized((ast) => {
   const own = shape(ast)
@@ -96,11 +99,11 @@ export const declaredNames: (ast: SchemaAST.AST) => ReadonlyMap<PropertyKey, num
 })
 
 /** The struct that a node is, or that it has as its only parameter, as a class does. */
-export const struct = (ast: SchemaAST.AST): Struct | undefined => {
+export const structOrFields = (ast: SchemaAST.AST): Struct | undefined => {
   const own = shape(ast)
   if (own._tag === "Struct") return own
   const [only, ...others] = own._tag === "Declared" ? own.parameters : []
-  return only === undefined || others.length > 0 ? undefined : struct(only)
+  return only === undefined || others.length > 0 ? undefined : structOrFields(only)
 }
 
 export const typeOfItem = ({ elements, rest }: List, at: number, length: number): SchemaAST.AST | undefined =>

@@ -26,6 +26,20 @@ export interface Encoded<K> {
   readonly withoutUndefined: () => unknown
 }
 
+/** One try at encoding a key. `lost` is the path of the part that the encoding loses, if any. */
+interface Attempt<K> extends Encoded<K> {
+  copy: K
+  lost: Difference.Path | undefined
+}
+
+const wholeKey: Difference.Path = []
+
+const conclude = <K>(attempt: Attempt<K>, copy: K, lost?: Difference.Path): Attempt<K> => {
+  attempt.copy = copy
+  attempt.lost = lost
+  return attempt
+}
+
 type OnExcess = "ignore" | "error"
 
 /** Turns a bigint into the number that has the same text in a key, so that a schema which takes both is noticed. */
@@ -61,53 +75,59 @@ const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) =>
     return Exit.isSuccess(same) && same.value
   }
 
-  /** Whether a text also stands for another key, which is encoded as that string. */
-  const collidesWithString = (id: K, text: string) => {
+  /**
+   * Whether a number's text also stands for another key, which is encoded as that string: `1n` and `"1"` both have the
+   * text `1`. A key that is itself a number needs no check, since `StoreKeys` quotes a string that could be one.
+   */
+  const collidesWithString = (id: K, { encoded, text }: Encoded<K>) => {
+    const isNumeral = typeof encoded === "bigint" || (typeof encoded === "number" && typeof id !== "number")
+    if (!isNumeral) return false
     const other = decode(text, "ignore")
     return Exit.isSuccess(other) && Difference.find(id, other.value) !== undefined && encodesTo(other.value, text)
   }
 
+  /**
+   * Whether a key that has come back changed is safe all the same. A union may decode the string "order-1" as a date.
+   * That does no harm unless the date encodes to the same text, since only then would two keys share an entry.
+   */
+  const isOnlyMisread = (id: K, { encoded, text }: Encoded<K>, decoded: K) =>
+    Difference.find(id, encoded) === undefined && !encodesTo(decoded, text)
+
+  const unchecked = (id: K, encoded: unknown, onExcess: OnExcess): Attempt<K> => {
+    const isDecodedFrom = (other: unknown) => {
+      const decoded = decode(other, onExcess)
+      return Exit.isSuccess(decoded) && Difference.find(id, decoded.value) === undefined
+    }
+    const withoutUndefined = () => {
+      // A decoded key belongs to nobody else, so its members can be removed, also inside instances and Sets.
+      const own = decode(encoded, onExcess)
+      if (Exit.isFailure(own)) return encoded
+      for (const [owner, name] of KeyContents.of(own.value).undefinedMembers) Reflect.deleteProperty(owner, name)
+      const again = encode(own.value, onExcess)
+      return Exit.isSuccess(again) && isDecodedFrom(again.value) ? again.value : encoded
+    }
+    return { encoded, text: KeyText.of(encoded), copy: id, isDecodedFrom, withoutUndefined, lost: undefined }
+  }
+
+  /** Decodes an encoded key, to make its copy and to find what is lost. */
+  const check = (id: K, attempt: Attempt<K>, onExcess: OnExcess): Attempt<K> => {
+    if (collidesWithString(id, attempt)) return conclude(attempt, id, wholeKey)
+    const decoded = decode(attempt.encoded, onExcess)
+    // A schema that only encodes is the user's own function for keys, and cannot be checked. But a strict attempt only
+    // follows one that has failed or found a loss, so it gets no such trust.
+    if (Exit.isFailure(decoded))
+      return conclude(attempt, KeyCopy.plain(id), onExcess === "error" ? wholeKey : undefined)
+    const lost = Difference.find(id, decoded.value)
+    if (lost === undefined) {
+      // Decoding has put the properties in the schema's order. The copy gets the original's order and classes back.
+      ArgumentOrder.restore(id, decoded.value)
+      KeyCopy.restoreClasses(id, decoded.value)
+    } else if (isOnlyMisread(id, attempt, decoded.value)) return conclude(attempt, KeyCopy.plain(id))
+    return conclude(attempt, decoded.value, lost)
+  }
+
   const roundTrip = (id: K, onExcess: OnExcess) =>
-    Exit.map(encode(id, onExcess), (encoded): Encoded<K> & { readonly lost: Difference.Path | undefined } => {
-      const text = KeyText.of(encoded)
-      const isDecodedFrom = (other: unknown) => {
-        const decoded = decode(other, onExcess)
-        return Exit.isSuccess(decoded) && Difference.find(id, decoded.value) === undefined
-      }
-      const withoutUndefined = () => {
-        // A decoded key belongs to nobody else, so its members can be removed, also inside instances and Sets.
-        const own = decode(encoded, onExcess)
-        if (Exit.isFailure(own)) return encoded
-        for (const [owner, name] of KeyContents.of(own.value).undefinedMembers) Reflect.deleteProperty(owner, name)
-        const again = encode(own.value, onExcess)
-        return Exit.isSuccess(again) && isDecodedFrom(again.value) ? again.value : encoded
-      }
-      // `lost` is the path of the part that the encoding loses. An empty path is the whole key.
-      const result = (copy: K, lost?: Difference.Path) => ({
-        encoded,
-        text,
-        copy,
-        isDecodedFrom,
-        withoutUndefined,
-        lost
-      })
-      const isNumeral = typeof encoded === "bigint" || (typeof encoded === "number" && typeof id !== "number")
-      if (isNumeral && collidesWithString(id, text)) return result(id, [])
-      const decoded = decode(encoded, onExcess)
-      // A schema that only encodes is the user's own function for keys, and cannot be checked.
-      if (Exit.isFailure(decoded)) return result(KeyCopy.plain(id), onExcess === "ignore" ? undefined : [])
-      const lost = Difference.find(id, decoded.value)
-      if (lost === undefined) {
-        // Decoding has put the properties in the schema's order. The copy gets the original's order and classes back.
-        ArgumentOrder.restore(id, decoded.value)
-        KeyCopy.restoreClasses(id, decoded.value)
-      }
-      // A union may decode the string "order-1" as a date, so that the copy differs from the key. That does no harm
-      // unless the date encodes to the same text, since only then would two keys share an entry.
-      const isMisread =
-        lost !== undefined && Difference.find(id, encoded) === undefined && !encodesTo(decoded.value, text)
-      return isMisread ? result(KeyCopy.plain(id)) : result(decoded.value, lost)
-    })
+    Exit.map(encode(id, onExcess), (encoded) => check(id, unchecked(id, encoded, onExcess), onExcess))
 
   return (id) => {
     const lenient = roundTrip(id, "ignore")
@@ -123,7 +143,7 @@ const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) =>
       if (Exit.isSuccess(again) && again.value.lost === undefined) return again.value
     }
     if (Exit.isFailure(lenient)) throw illegal(`a key does not fit its schema: ${Redaction.pretty(lenient.cause)}`)
-    const { lost = [] } = lenient.value
+    const { lost = wholeKey } = lenient.value
     const part = lost.length === 0 ? "a key" : `the part ${shown(lost.join("."))} of a key`
     throw illegal(
       `${part} is not the same after its schema has encoded and decoded it, so different keys would share one entry: ` +
