@@ -20,24 +20,32 @@ const flagIfTenantJoined = (batch: AnyFiber): void => {
   if (Resolvers.isTenantAsking()) batch.setContext(Context.add(batch.context, Watched.ForOtherTenants, true))
 }
 
-/**
- * The last caller that may have filled a batch, with its count of operations (`step`). Effect interrupts the fiber that
- * waits out a full batch's delay, and runs the batch in a new fiber, within the same operation of that caller.
- */
-let lastFiller: { readonly id: number; readonly step: number } | undefined
+/** The fiber that has last resumed a waiting batch, and how many operations it had run by then. */
+let lastResumer: { readonly id: number; readonly opCount: number } | undefined
 
-/** Runs whenever `fiber` becomes current in place of `previous`. As a rule, only a batch's context has a scheduler. */
+/** Whether a fiber is still in the very operation in which it has resumed a waiting batch. */
+const isStillResuming = (fiber: AnyFiber | undefined): boolean =>
+  fiber !== undefined && fiber.id === lastResumer?.id && fiber.currentOpCount === lastResumer.opCount
+
+/**
+ * Runs whenever `fiber` becomes current in place of `previous`. A batch's fiber first waits out a delay, and stops
+ * taking requests in one of two ways:
+ *
+ * - The delay ends, and the fiber resumes. The hook that it gets here then runs before the resolver.
+ * - A caller fills the batch. Within one operation of that caller, Effect resumes the waiting fiber to interrupt it,
+ *   and then starts a new fiber for the batch. The first switch sets `lastResumer`, by which the second is recognized.
+ */
 const onSwitch = (fiber: AnyFiber | undefined, previous: AnyFiber | undefined): void => {
+  // As a rule, only a batch's context has a scheduler.
   if (fiber === undefined || !Watched.hasScheduler(fiber.context)) return
-  if (fiber.currentOpCount === 0) {
-    // A new fiber. If the last filler starts it within that same operation, it runs the full batch.
-    if (previous !== undefined && previous.id === lastFiller?.id && previous.currentOpCount === lastFiller.step)
-      flagIfTenantJoined(fiber)
-  } else if (EffectInternals.afterDelayOfBatch(fiber, flagIfTenantJoined) && previous !== undefined) {
-    // The fiber was waiting out a batch's delay. If the delay ends, the callback runs before the resolver. But
-    // `previous` may instead have filled the batch, and be interrupting the delay.
-    lastFiller = { id: previous.id, step: previous.currentOpCount }
+  const isNew = fiber.currentOpCount === 0
+  if (isNew) {
+    if (isStillResuming(previous)) flagIfTenantJoined(fiber)
+    return
   }
+  // This adds the hook only to a fiber that waits out a batch's delay.
+  const isHooked = EffectInternals.afterDelayOfBatch(fiber, flagIfTenantJoined)
+  if (isHooked && previous !== undefined) lastResumer = { id: previous.id, opCount: previous.currentOpCount }
 }
 
 /** Whether this version of Effect lets batches be flagged. It is undefined until there is a tenant. */

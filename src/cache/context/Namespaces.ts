@@ -48,15 +48,14 @@ export const mayBeLost = (namespace: Namespace, rule?: string): boolean =>
   tenants.exist && rule === undefined && namespace.owner === Owners.nobody && !isOutsideByChoice(namespace)
 
 /**
- * Runs an effect in a caller's namespace, whichever fiber runs it. A resolver's batch that may serve several tenants
- * has the flag `ForOtherTenants`. This effect's tenant is known, so `Watched.run` clears that flag. It also supervises
- * the fiber, so that any new batch which the effect begins gets the flag again.
+ * Runs an effect in a caller's namespace, whichever fiber runs it. That fiber may be a resolver's batch with the flag
+ * `ForOtherTenants`, which does not hold for this effect. The effect is watched, so its own batches get the flag again.
  */
-export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Watched.run(
-    local.locallyWith(effect, () => namespace),
-    Watched.ForOtherTenants
-  )
+export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
+  const inNamespace = local.locallyWith(effect, () => namespace)
+  const flagToClear = Watched.ForOtherTenants
+  return Watched.run(inNamespace, flagToClear)
+}
 
 /** Runs an effect in the namespace of a tenant, or in none for `Owners.nobody`, in place of the caller's own. */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
@@ -66,18 +65,22 @@ export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, 
       // From now on, a tenant's request may join a batch that a caller without a tenant has begun.
       JoinedBatches.watch()
     }
-    const outer = local.of(fiber)
-    // `loads` are the running loads that have chosen this namespace themselves. A load that always enters the tenant
-    // "demo" gives every caller the same value, so `recordTenantRead` leaves it shared. If the owner changes, the
-    // innermost loads around this call (`Frames.innermost`) have chosen it. If the owner stays, no load is added: a
-    // load that names its caller's own tenant has probably got that name from its caller.
-    const loads = (outer?.owner === owner ? outer : Frames.innermost.of(fiber))?.loads ?? []
-    return within({ owner, isChosen: true, loads }, effect)
+    return within({ owner, isChosen: true, loads: loadsThatChoose(owner, fiber) }, effect)
   })
+
+/**
+ * The loads that choose a namespace themselves if this fiber enters it: the innermost ones around the fiber. A load
+ * that always enters the tenant "demo" gives every caller the same value, and so may still be shared.
+ */
+const loadsThatChoose = (owner: Owners.Owner, fiber: Fiber.Fiber<unknown, unknown>): Namespace["loads"] => {
+  const current = local.of(fiber)
+  // A load that names its caller's own tenant has probably got that name from its caller, so it is not added.
+  if (current?.owner === owner) return current.loads
+  return Frames.innermost.of(fiber)?.loads ?? []
+}
 
 /** The members of a load that this module uses. The full type is `Dependencies` in `tags/Dependencies.ts`. */
 interface Load {
-  /** Whose entry the load makes. Here the owner `everybody` means an entry that all tenants share. */
   readonly holder: { readonly owner?: Owners.Owner | undefined }
   isPrivate: boolean
 }
@@ -88,6 +91,7 @@ interface Load {
  */
 export const recordTenantRead = (namespace: Namespace, loads: ReadonlyArray<Load>): void => {
   for (const load of loads) {
-    if (load.holder.owner === Owners.everybody && !namespace.loads.includes(load)) load.isPrivate = true
+    const isForAllTenants = load.holder.owner === Owners.everybody
+    if (isForAllTenants && !namespace.loads.includes(load)) load.isPrivate = true
   }
 }

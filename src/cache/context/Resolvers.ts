@@ -4,9 +4,14 @@
  * request in the batch, the tags that the batch reads belong to both.
  *
  * Without `Resolver.forCallers`, nothing shows which batch a request is in. So each batch counts as serving all
- * **requesters**: the fibers of loads and tenants that wait for any request. `Watched.ts` supervises (**watches**) the
- * fibers of loads and tenants. It lists the requesters, and sets the flags `InBatch` and `ForOtherLoads` in each batch
- * that a watched fiber begins. A fiber's **frame** lists the loads that it runs inside.
+ * **requesters**: the fibers of loads and tenants that wait for any request. `Watched.ts` watches such fibers, and so
+ * can list them. A batch is recognized:
+ *
+ * - by the flag `ForOtherLoads`, if its first caller is watched. A load that starts inside the batch clears that flag,
+ *   but keeps the flag `InBatch`.
+ * - by {@link looksLikeBatch} otherwise.
+ *
+ * A fiber's **frame** lists the loads that it runs inside.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -17,12 +22,14 @@ import type { AnyFiber } from "./Watched.ts"
 import * as Watched from "./Watched.ts"
 
 /**
- * Whether a fiber may run a batch that has no flags, since its first caller is not watched. The only sign then is the
- * `Scheduler` that Effect puts into a batch's context. `entered` is the load's frame or the tenant's namespace that the
- * fiber is in, if any. A watched fiber with one does not count: a batch that began inside it would have the flags.
+ * Whether a fiber may run a batch that has no flags. The only sign of that is the `Scheduler` that Effect puts into a
+ * batch's context. `entered` is the load's frame or the tenant's namespace that the fiber is in, if any.
  */
-export const looksLikeBatch = (fiber: AnyFiber, entered: object | undefined): boolean =>
-  Watched.hasScheduler(fiber.context) && (entered === undefined || !Watched.isWatched(fiber))
+export const looksLikeBatch = (fiber: AnyFiber, entered: object | undefined): boolean => {
+  if (!Watched.hasScheduler(fiber.context)) return false
+  const wouldHaveFlags = entered !== undefined && Watched.isWatched(fiber)
+  return !wouldHaveFlags
+}
 
 const mayServeOtherLoads = (fiber: AnyFiber) =>
   fiber.getRef(Watched.ForOtherLoads) || looksLikeBatch(fiber, Frames.innermost.of(fiber))
@@ -60,15 +67,20 @@ export const frameOf = (fiber: AnyFiber): Frames.Frame | undefined => {
   return own === undefined || frame.joins?.includes(own) === true ? frame : Frames.join([own, frame])
 }
 
+const isInOtherLoad = (fiber: AnyFiber, own: Frames.Frame | undefined): boolean => {
+  const frame = Frames.innermost.of(fiber)
+  return frame !== undefined && frame !== own
+}
+
 /**
  * Whether a fiber must yield before {@link frameOf} knows all its loads. A batch that is full, or has no delay, starts
  * synchronously inside its last caller, which becomes a requester only once it has suspended. So a batch yields if a
- * fiber of another load is still on the call stack (`runsInside`).
+ * fiber of another load is still on the call stack.
  */
 const mustYield = (fiber: AnyFiber): boolean => {
-  if (!Watched.isAnyAwake() || !Watched.hasScheduler(fiber.context)) return false
+  if (!Watched.isAnyRunnable() || !Watched.hasScheduler(fiber.context)) return false
   const own = Frames.innermost.of(fiber)
-  return mayServeOtherLoads(fiber) && Watched.runsInside((other) => (Frames.innermost.of(other) ?? own) !== own)
+  return mayServeOtherLoads(fiber) && Watched.runsInside((other) => isInOtherLoad(other, own))
 }
 
 /** Like `Effect.withFiber`, for a function that asks which loads its fiber works for. */
@@ -93,16 +105,6 @@ export const waitWithLimitInBatch = (wait: Effect.Effect<void>, isRecursive: boo
     const frame = frameOf(fiber)
     // A fiber that works for no load, or only for its own and outside any batch, waits without a limit.
     if (frame === undefined || (frame === Frames.innermost.of(fiber) && !fiber.getRef(Watched.InBatch))) return waited
-    const realClock = Clocks.real()
-    return Effect.raceFirst(
-      waited,
-      Effect.as(
-        Effect.provideService(
-          Effect.sleep(isRecursive ? maxWait.sameStore : maxWait.otherStore),
-          Clock.Clock,
-          realClock
-        ),
-        false
-      )
-    )
+    const limit = Effect.sleep(isRecursive ? maxWait.sameStore : maxWait.otherStore)
+    return Effect.raceFirst(waited, Effect.as(Effect.provideService(limit, Clock.Clock, Clocks.real()), false))
   })

@@ -1,13 +1,14 @@
 /**
- * Keeps a `RequestResolver` from caching data under the wrong tags or tenant. Say that two loads (computations of
- * cached values) each make a request, and both requests end up in one batch. What the batch reads must give its tags to
- * both loads, but Effect runs it with the context of its first caller, and does not tell who else has asked. The same
- * goes for the requests of two tenants.
+ * Keeps a `RequestResolver` from caching data under the wrong tags or tenant. Effect runs a batch with the context of
+ * its first caller, and does not tell who else has asked. So one `Supervisor` **watches** the fibers of loads
+ * (computations of cached values) and of tenants. Say that the loads A and B each make a request:
  *
- * So one `Supervisor` **watches** the fibers of loads and tenants. It sets flags in the context of each batch that such
- * a fiber begins, and lists the watched fibers that wait for a request. `Resolvers.ts` takes a flagged batch to work
- * for all of those. A request is **announced**, and its fiber left off the list, if its batch knows the fiber anyway:
- * as its first caller, or through `Resolver.forCallers`.
+ * 1. A's request starts the batch's fiber. `onStart` sets flags in that fiber's context.
+ * 2. A blocks. Its request is **announced**, which means that the batch knows A anyway, so A is not listed.
+ * 3. B's request joins the batch, and B blocks. `onBlock` moves B from `awake` to `#unexamined`.
+ * 4. The resolver reads the cache, which sees the flags, and asks for the `requesters`. That finds B waiting for a
+ *    request, so what the batch reads gives its tags to B too.
+ * 5. The batch answers, and `onUnblock` moves A and B back to `awake`.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -101,20 +102,21 @@ class Watcher implements Supervisor.Supervisor {
     return this.#requesterList
   }
 
-  /**
-   * Whether a new fiber without a parent runs a batch. Effect does not say so, but a batch starts with a copy of its
-   * first caller's context, plus that caller's scheduler. If a later request fills the batch during its delay, Effect
-   * interrupts the batch's fiber, and at once starts another with the same services.
-   */
+  /** Whether a new fiber without a parent runs a batch. Effect does not say so, but the fiber's context shows it. */
   #beginsBatch(fiber: AnyFiber): boolean {
     const { context } = fiber
     const starter = Fiber.getCurrent()
-    if (starter !== undefined && !EffectInternals.namesSchedulers()) return true
-    if (starter === undefined || starter.context === context || !hasScheduler(context)) return false
+    // A batch is started by a request, and so by a fiber.
+    if (starter === undefined) return false
+    // On a version of Effect that leaves no sign in the context, it is safest to count every such fiber.
+    if (!EffectInternals.namesSchedulers()) return true
+    // A batch gets a copy of its first caller's context, never the same object, plus that caller's scheduler.
+    if (starter.context === context || !hasScheduler(context)) return false
     if (haveSameServices(context, Context.add(starter.context, Scheduler.Scheduler, starter.cache.scheduler))) {
       this.announce(starter)
       return true
     }
+    // If a later request fills a batch, Effect interrupts its fiber, and at once starts another with the same services.
     return this.#interrupted !== undefined && haveSameServices(withBatchFlags(fiber), this.#interrupted)
   }
 
@@ -234,7 +236,7 @@ export const announceRequest = (): void => {
 export const isIdle = (): boolean => watcher.isIdle
 
 /** Whether any watched fiber is running or ready to. */
-export const isAnyAwake = (): boolean => watcher.awake.size > 0
+export const isAnyRunnable = (): boolean => watcher.awake.size > 0
 
 /**
  * Whether a watched fiber that passes the test is on the call stack. A request that fills a batch starts it
