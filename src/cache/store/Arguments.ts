@@ -1,4 +1,7 @@
-/** How the option `args` of a cached function turns the arguments of a call into a key. */
+/**
+ * How the option `args` of a cached function turns the arguments of a call into a key. `Schema.Number` describes one
+ * argument, and `Schema.Tuple([Schema.Number, Schema.String])` a list of two.
+ */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"
@@ -51,19 +54,21 @@ const spread = (args: unknown): Arguments | undefined => {
   return { arity: rest.length > 0 ? Infinity : elements.length, isList: true, ...encoderOf(args) }
 }
 
-/** Whether a node's values are arrays. A declared type, such as that of `Schema.Data`, is asked with a sample. */
+/** Whether a node's values are arrays: it is a list, or a declared type around one, such as that of `Schema.Data`. */
 const hasArrays = (ast: SchemaAST.AST): boolean => {
   const shape = SchemaNodes.shape(ast)
   if (shape._tag !== "Declared" || shape.parameters.length === 0) return shape._tag === "List"
+  // Only a trial tells such a type from an `Option` of an array. One like `Schema.Data` also demands an equality.
   const sample = Object.assign([], { [Equal.symbol]: () => false })
-  return shape.parameters.every(hasArrays) && shape.map(sample, (_, part) => part) !== undefined
+  return shape.parameters.every(hasArrays) && SchemaNodes.isOfDeclared(shape, sample)
 }
 
 /** The arguments of `GhostDB.memoize`, for which any tuple or array is a list. Throws if `args` is invalid. */
 export const ofMemoize = (args: unknown): Arguments => {
   const list = spread(args)
   if (list !== undefined) return list
-  // The compiler takes every array type for a list, and would let several arguments pass.
+  // Say that `args` is a union of two tuples. The types of `memoize` would allow several arguments, as for any array,
+  // but the key would have only the first.
   if (SchemaNodes.members(schemaOf(args).ast).every(hasArrays))
     throw illegal("args wraps an array, and may mean one argument or several: for one, put it into a Schema.Tuple")
   return single(args)
@@ -107,13 +112,14 @@ export const withKeyAndLoad = <A, E, R>(
   { arity, encode, isList, orderOf }: Arguments,
   declared: (...args: never) => unknown = f
 ) => {
-  const visibleCount = FurtherArguments.seenBy(declared)
+  // How many arguments the function can see: its parameters, or `Infinity` if it may see more.
+  const maxSeen = FurtherArguments.seenBy(declared)
   /** A copy of the arguments, with their variant. If they cannot be encoded, the store finds that out, and decides. */
   const snapshot = (args: Args): readonly [Args, Variant] => {
     try {
       if (!args.some(isObject)) return [args, usual]
       const { copy } = encode(args)
-      const order = orderOf(copy.slice(0, visibleCount))
+      const order = orderOf(copy.slice(0, maxSeen))
       return [copy, order === "" ? usual : { ...usual, order }]
     } catch {
       return [args, usual]
@@ -124,7 +130,7 @@ export const withKeyAndLoad = <A, E, R>(
       // The arguments are copied, since the caller may change its objects as soon as this returns, and the function may
       // change those that it gets.
       const [args, variant] = snapshot(passed.slice(0, arity))
-      const hasFurther = passed.length > arity && passed.slice(arity, visibleCount).some((arg) => arg !== undefined)
+      const hasFurther = passed.length > arity && passed.slice(arity, maxSeen).some((arg) => arg !== undefined)
       const result = Effect.suspend(() => {
         const [own] = snapshot(args)
         return misuse.effect(
@@ -144,6 +150,7 @@ export const byVariant = <S>(ofUsual: S, make: (variant: Variant) => S): ((varia
   const made = new Lru<string, S>(maxVariants)
   return (variant) => {
     if (variant === usual) return ofUsual
+    // `further` is the only other variant with an empty `order`, so that suffices as a key.
     const one = made.use(variant.order) ?? make(variant)
     made.set(variant.order, one)
     return one

@@ -126,20 +126,20 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
   readonly bound: Effect.Effect<CachedFunction<never, P, A, E, R, G>, never, Self>
 }
 
+// These three types serve the signature of `GhostDB.memoize`, which infers `K` and `P` from its option `args`. `K` is
+// that schema's type, and `P` is the same if that is an array. Where `Parameters` or `ReturnType` looks at the
+// signature, nothing is inferred, and `K` and `AtCall` are `unknown`.
+
 /**
- * The parameters of a memoized function whose option `args` has the type `K`. `P` is inferred as the same type if that
- * is an array. They are compared inside `Array`, because the compiler decides that also for a generic `P`. `K` is
- * unknown where `Parameters` or `ReturnType` looks at the signature.
+ * The function's parameters: `[number, string]` for a `Schema.Tuple` of those, and `[number]` for `Schema.Number`. `K`
+ * and `P` are compared inside `Array`, because the compiler decides that also for a generic `P`.
  */
 export type MemoizedArguments<K, P extends Args> = Array<K> extends Array<P> ? P : unknown extends K ? P : readonly [K]
 
-/** The key of such a function: the list of its arguments, or the only one. */
+/** The function's key: `[number, string]` in the first case, and `number` in the second. */
 export type MemoizedKey<K, P extends Args> = Array<K> extends Array<P> ? P : unknown extends K ? P : K
 
-/**
- * Infers the type parameters in `T` from an argument, without demanding `T` of it. `AtCall` is `object` in each call,
- * and `unknown` where `Parameters` looks at the signature.
- */
+/** Infers the type parameters in `T` from an argument, without demanding `T` of it. In a call, `AtCall` is `object`. */
 export type Inferring<T, AtCall> = unknown extends AtCall ? T : unknown
 
 /** Throws if untyped code gives a wrong function or prefix. */
@@ -156,10 +156,10 @@ export const make = <Self, A, E, R, G>(
   // The signatures of cached functions have checked the arguments against the function.
   const byKey = Arguments.withKeyAndLoad(f as () => Effect.Effect<A, E, R>, args)
   const storeOf = Internals.byVariant(store)
-  // A call's `variant` is what its key does not show: the order of members within its arguments, and whether it passes
-  // more arguments than the option `args` describes (`hasFurther`). With `hasFurther`, its store bypasses the cache.
+  // Each `Arguments.Variant` has a store of its own. That for calls with further arguments bypasses the cache.
   const call = byKey((key, result, variant) => storeOf(variant).getOrElse(key, result))
-  return Object.assign(Internals.share(call, store, !args.isList), {
+  const isKeyedByArgument = !args.isList
+  return Object.assign(Internals.attachThoseOf(store, call, isKeyedByArgument), {
     invalidating: byKey((key) => store.invalidating(key)),
     delete: byKey((key) => store.delete(key)),
     refresh: byKey((key, result, variant) => {

@@ -1,4 +1,7 @@
-/** Turns the loader that a user passes to `getOrElseMany`, in any of its forms, into the `Source` of a load. */
+/**
+ * Turns the loader that a user passes to `getOrElseMany`, in any of its forms, into a `Source`: the object that a load
+ * asks for the values of its keys.
+ */
 
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -29,16 +32,7 @@ export const sourceOf = <K, A, E, R>(
     largestBatch = Math.max(largestBatch, wanted.length)
     return Effect.map(pairsOf(loader, wanted.map(idOf)), (pairs) => valuesByKey(store, ids, wanted, pairs, keyOf))
   }
-  // Keys that each have a load of their own (`Alone`), as under a lock or in the background, still share one run of the
-  // loader if they start at the same moment. All their loads then depend on what that run reads.
-  const join = SharedBatch.make<Alone, ReadonlyMap<string, A>, E, R>((asked, answer) => {
-    const [keys, all] = [[...asked.keys()], Array.from(asked.values(), ({ item }) => item)]
-    const [flights, loads] = [all.map(({ flight }) => flight), all.map(({ dependencies }) => dependencies)]
-    for (const load of loads) load.isOfBatch = loads.length > 1
-    return Effect.map(EnclosingLoads.within(loads, load(keys), flights), (values) => {
-      for (const key of keys) answer(key, Exit.succeed(values))
-    })
-  }, Exit.succeed(new Map()))
+  const joinBatch = batching(load)
   return {
     method: "getOrElseMany",
     get isOwnFailure() {
@@ -46,8 +40,25 @@ export const sourceOf = <K, A, E, R>(
     },
     idOf,
     load: (missing, alone) =>
-      alone === undefined ? load(missing.map(({ key }) => key)) : join((ask) => ask(alone.key, alone))
+      alone === undefined ? load(missing.map(({ key }) => key)) : joinBatch((add) => add(alone.key, alone))
   }
+}
+
+/**
+ * Lets keys that each have a load of their own (`Alone`), as under a lock or in the background, still share one run of
+ * the loader. It gives a function by which a load adds its key to the current batch, and gets the batch's values.
+ */
+const batching = <A, E, R>(load: (keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyMap<string, A>, E, R>) => {
+  const ifUnanswered = Exit.succeed(new Map<string, A>())
+  return SharedBatch.make<Alone, ReadonlyMap<string, A>, E, R>((batch, answer) => {
+    const [keys, all] = [[...batch.keys()], Array.from(batch.values(), ({ item }) => item)]
+    // The loader runs as part of each key's load, so all depend on what it reads, and all their flights wait for it.
+    const [flights, dependencies] = [all.map((one) => one.flight), all.map((one) => one.dependencies)]
+    for (const one of dependencies) one.isOfBatch = all.length > 1
+    return Effect.map(EnclosingLoads.within(dependencies, load(keys), flights), (values) => {
+      for (const key of keys) answer(key, Exit.succeed(values))
+    })
+  }, ifUnanswered)
 }
 
 /** A key without what databases ignore or add when they compare: case, accents, blanks, dashes and leading zeros. */

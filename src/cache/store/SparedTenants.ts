@@ -1,14 +1,18 @@
 /**
- * Each tenant has its own entry of `user:1`, under the prefix of its namespace. The key without such a prefix is
- * **outside**, and its write usually ends all tenants' entries too, since a job without a tenant may have changed their
- * data. This middleware is for the writes outside that must leave those entries valid: that of a caller in
- * `withoutNamespace`, and that of a tenant, whose write of its own entry also invalidates the key outside.
+ * Middleware that writes a key outside tenants' namespaces, and leaves the tenants' entries of that key valid.
  *
- * A key outside has a **version**: a small entry that other entries record, and without which they are invalid. Each
- * tenant's loaded entry of the same key records it, and so does an entry whose load has read the key. A write usually
- * removes the version, which ends them all. A write through this back end keeps it (`keepsVersions`), and then marks it
- * as **closed**, which ends only the entries that were loaded outside. The next load outside clears that mark. So the
- * mark must come after the write: otherwise a load could clear it in between, and still read the key's old value.
+ * Say that `user:1` is cached for the tenants Acme and Globex, and also without a tenant. The key without a tenant has
+ * a **version**, a small entry on the server. The tenants' loaded entries record it, and so do the entries whose loads
+ * have read the key. Who writes that key decides what becomes of the version:
+ *
+ * | writer                                           | back end  | the version | dependent entries that end    |
+ * | ------------------------------------------------ | --------- | ----------- | ----------------------------- |
+ * | a job that has simply not entered a namespace    | the usual | is removed  | all, also Acme's and Globex's |
+ * | a caller that has chosen `withoutNamespace`      | this one  | is closed   | those loaded without a tenant |
+ * | Acme, whose write of its own entry also ends it  | this one  | is closed   | those loaded without a tenant |
+ *
+ * To **close** a version is to mark it, and the next load without a tenant clears the mark. So the mark must come after
+ * the write: otherwise a load could clear it in between, and still read the key's old value.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

@@ -1,9 +1,11 @@
 /**
- * Puts values in a transaction whose rollback this package would not see. Each entry is flagged as uncommitted, so that
- * reads with a load ignore it, and the flag is taken off after the commit. That rewrite uses a **fence**, a token by
- * which the server refuses it if anybody has written or removed the key since. A server without fences could not ensure
- * that, so its entries keep the flag, and a further key records the commit. Plain JSON has no room for a flag, so only
- * this process remembers it.
+ * Puts values in a transaction whose rollback this package would not see. Each entry's **envelope**, the JSON around
+ * its value, gets a flag, so that reads with a load ignore it. Plain JSON has no envelope, so only this process
+ * remembers its flag.
+ *
+ * After the commit, the entry is rewritten without the flag. That uses a **fence**, a token by which the server refuses
+ * the rewrite if anybody has written or removed the key since. On a server without fences, the entries keep the flag,
+ * and a further key records the commit.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -25,18 +27,21 @@ import type * as Writes from "./Writes.ts"
 /** Makes a put or an add flag its values until the transaction has committed. */
 export const flagged =
   (transactions: Uncommitted.Around, write: typeof Writes.put): typeof Writes.put =>
-  (backend, entries, values, settings, caller) =>
-    Effect.flatMap(Uncommitted.putsOf(transactions, backend, keyScopeOf(backend, caller.fiber), unflag), (puts) => {
+  (backend, entries, values, settings, caller) => {
+    // The transaction's puts share one flag and one list of keys, for which `unflag` runs after the commit.
+    const shared = Uncommitted.putsOf(transactions, backend, keyScopeOf(backend, caller.fiber), unflag)
+    return Effect.flatMap(shared, (puts) => {
       if (puts.isCommitted) return write(backend, entries, values, settings, caller)
       const format = flagging(entries.format, puts.flag)
-      // A forked fiber's write may outlast the commit.
       const recorded = Effect.suspend(() => {
-        for (const { key } of values)
-          if (keyError(key) === undefined) puts.keys.set(key, format.hasEnvelope ? settings.staleFor : undefined)
+        const staleFor = format.hasEnvelope ? settings.staleFor : Uncommitted.plainJson
+        for (const { key } of values) if (keyError(key) === undefined) puts.keys.set(key, staleFor)
+        // A forked fiber's write may outlast the commit.
         return puts.isCommitted ? unflag(puts) : Effect.void
       })
       return Effect.ensuring(write(backend, { ...entries, format }, values, settings, caller), recorded)
     })
+  }
 
 /** The flagged keys, each with the milliseconds for which its store serves stale values. */
 type Keys = ReadonlyMap<string, number>
@@ -48,14 +53,14 @@ const attempts = 3
 const pauses = [250, 1000, 4000, 15_000, 40_000]
 
 const unflag = Effect.fnUntraced(function* ({ backend, keys, flag }: Uncommitted.Puts) {
-  const [plain, exact] = [new Set<string>(), new Map<string, number>()]
+  const [plain, enveloped] = [new Set<string>(), new Map<string, number>()]
   for (const [key, staleFor] of keys) {
-    if (staleFor === undefined) plain.add(key)
-    else exact.set(key, staleFor)
+    if (staleFor === Uncommitted.plainJson) plain.add(key)
+    else enveloped.set(key, staleFor)
   }
   keys.clear()
   UncommittedJson.forgetCommitted(backend.context, plain, flag)
-  let remaining: Remaining = { keys: exact, hasOutage: false }
+  let remaining: Remaining = { keys: enveloped, hasOutage: false }
   for (let attempt = 0; attempt < attempts && remaining.keys.size > 0 && !remaining.hasOutage; attempt++)
     remaining = yield* unflagOnce(backend, remaining.keys, flag)
   // Later attempts run in the background, but only if the client's closing will end them.
@@ -85,6 +90,7 @@ const unflagOnce = (backend: Backend, keys: Keys, flag: string): Effect.Effect<R
 
 /** Reads the entries, and stores them again without the flag. It gives the keys that may still have it. */
 const rewrite = Effect.fnUntraced(function* (backend: Backend, fill: Fill.Fill, keys: Keys, flag: string) {
+  // The read goes past any near cache and leaves nothing in it, and an outage must not pass for a miss.
   const reads = yield* backend.getMany([...keys.keys()], { fresh: true, strict: true, holdFor: 0, withTimeLeft: true })
   const now = yield* Clock.currentTimeMillis
   const rewritten: Array<Entry> = []

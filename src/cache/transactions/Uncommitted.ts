@@ -1,9 +1,11 @@
 /**
- * Values that are put in an **untracked** transaction: nothing tells this package of its rollback, or of its process's
- * death. So each such entry is stored with a **flag**, a random id of its transaction, which only the commit takes off.
- * A read that has a load does not serve a flagged entry, since it may be a row that was rolled back. Nor does it
- * overwrite the entry, and a `get` finds it, since it may be the only copy of a counter. In a store with
- * `transactional: true` it is never the only copy, so there a `get` misses too.
+ * Values that are put in an **untracked** transaction, such as a `withTransaction` without `Transactions.track`.
+ * Nothing tells this package of its rollback, or of its process's death. So each such entry is stored with a **flag**,
+ * a random id of its transaction, which only the commit takes off.
+ *
+ * The value may be a row that was rolled back, so a read that has a load does not serve it. But it may as well be a
+ * count of failed logins that exists nowhere else. So that read does not overwrite it, and a `get` finds it, unless the
+ * store has `transactional: true`.
  *
  * `store/UncommittedPuts.ts` sets the flag and takes it off, and `lookup/UncommittedEntries.ts` heeds it.
  */
@@ -25,14 +27,17 @@ export interface Around {
   readonly driver: DriverTransactions.Open | undefined
 }
 
+/** Marks a key whose entry is the bare value, with no room for a flag or an expiry. */
+export const plainJson = undefined
+
 /** What callers in the same transactions have put through one back end. All of it commits or rolls back together. */
 export interface Puts extends Around {
   readonly backend: Backend
   /** Names the callers for whom equal keys mean the same entry, since a user's own service may rename keys. */
   readonly place: string
   readonly flag: string
-  /** The keys that may have the flag, each with its store's `staleFor` in milliseconds. Plain JSON has none. */
-  readonly keys: Map<string, number | undefined>
+  /** The keys that may have the flag, each with its store's `staleFor` in milliseconds, or else `plainJson`. */
+  readonly keys: Map<string, number | typeof plainJson>
   isCommitted: boolean
 }
 
@@ -40,6 +45,7 @@ const putsOfOwner = perOwner<object, { all: ReadonlyArray<Puts> }>("Uncommitted/
 
 /** The puts of a transaction and its savepoints, which in Effect SQL share only their connection. */
 const putsOnConnection = ({ driver, sql }: Around) =>
+  // Without `sql`, there is a `driver`. `Object` only tells the compiler so.
   putsOfOwner(sql === undefined ? Object(driver) : SqlTransaction.levelOf(sql).connection)
 
 const isOpen = ({ driver, sql }: Around): boolean =>
@@ -52,9 +58,8 @@ const committed = perProcess("Uncommitted/committed", () => new Lru<string, true
 const awaited = perProcess("Uncommitted/awaited", () => new Map<string, ReadonlyArray<DriverTransactions.Open>>())
 
 /**
- * The drivers' transactions that the caller may be in. A transaction has `isOfAll` if its code cannot be told from
- * other code, so that any caller may be inside it. Unless this caller is known to be inside (`hasCaller`), it may just
- * as well be in any other open transaction with `isOfAll`.
+ * The drivers' transactions that the caller may be in. Any caller may be in one of Prisma (`isOfAll`), since nothing
+ * tells its code from other code. If two of those are open, a caller that is not surely in one may be in either.
  */
 const candidatesOf = (driver: Around["driver"]): ReadonlyArray<DriverTransactions.Open> => {
   if (driver === undefined) return []
@@ -63,8 +68,8 @@ const candidatesOf = (driver: Around["driver"]): ReadonlyArray<DriverTransaction
 }
 
 /**
- * The puts of the calling fiber's transactions. `onCommit` runs once they all have committed, since a value may come
- * from any of their databases. Effect SQL runs it at once if its transactions have ended already.
+ * Finds or starts the puts of the caller's transactions. `onCommit` runs once they all have committed, since a value
+ * may come from any of their databases: first those of Effect SQL are awaited, and then those of drivers.
  */
 export const putsOf = (
   around: Around,
@@ -78,7 +83,8 @@ export const putsOf = (
     const isSame = (one: Puts) =>
       one.sql === sql && one.driver === driver && one.backend === backend && one.place === place
     // Puts that wait for several drivers' transactions share no flag, since a later put may have other candidates.
-    const known = drivers.length > 1 ? undefined : onConnection.all.find(isSame)
+    const isShared = drivers.length <= 1
+    const known = isShared ? onConnection.all.find(isSame) : undefined
     if (known !== undefined) return Effect.succeed(known)
     const puts: Puts = { sql, driver, backend, place, flag: random(), keys: new Map(), isCommitted: false }
     const commit = Effect.suspend(() => {
@@ -87,17 +93,22 @@ export const putsOf = (
       return onCommit(puts)
     })
     const transactions = sql === undefined ? [] : SqlTransaction.allIn(fiber.context)
-    const afterSqlCommits = drivers.length === 0 ? commit : afterDrivers(drivers, puts, commit)
-    let open = transactions.length
-    const afterOneCommit = Effect.suspend(() => (--open > 0 ? Effect.void : afterSqlCommits))
-    const waiting =
-      open === 0 ? afterSqlCommits : Effect.forEach(transactions, ({ afterCommit }) => afterCommit(afterOneCommit))
-    return Effect.map(waiting, () => {
-      if (drivers.length < 2)
-        onConnection.all = [...onConnection.all.filter((one) => !one.isCommitted && isOpen(one)), puts]
+    const commitAfterDrivers = drivers.length === 0 ? commit : afterDrivers(drivers, puts, commit)
+    return Effect.map(afterSqlCommits(transactions, commitAfterDrivers), () => {
+      if (isShared) onConnection.all = [...onConnection.all.filter((one) => !one.isCommitted && isOpen(one)), puts]
       return puts
     })
   })
+
+/** Has `next` run after the last commit. Effect SQL runs a callback at once if its transaction has ended already. */
+const afterSqlCommits = (
+  all: ReadonlyArray<SqlTransaction.Open>,
+  next: Effect.Effect<void>
+): Effect.Effect<unknown> => {
+  let open = all.length
+  const afterOneCommit = Effect.suspend(() => (--open > 0 ? Effect.void : next))
+  return open === 0 ? next : Effect.forEach(all, ({ afterCommit }) => afterCommit(afterOneCommit))
+}
 
 /**
  * Runs `commit` in the background if the transactions commit. It becomes a background task of the client only after
