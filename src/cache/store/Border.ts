@@ -11,7 +11,8 @@
  * | `"optional"`       | yes                                     | no                                        |
  *
  * There is no border with `"required"`, which allows no callers outside, or with `"common"`, where all callers share
- * one entry. An entry that no load can bring back, such as a put session, stays. `BorderChecks.ts` reports that.
+ * one entry. A write outside also spares the tenants of an `Outbox.query`, and of a store with `transactional: false`.
+ * An entry that no load can bring back, such as a put session, stays. `BorderChecks.ts` reports that.
  */
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as Namespaces from "../context/Namespaces.ts"
