@@ -29,10 +29,7 @@ const refusingUndefined = (ast: SchemaAST.AST): SchemaAST.AST =>
 export const withUndefined = (ast: SchemaAST.AST): SchemaAST.AST =>
   ast.checks?.[0] === isDefined ? changed<SchemaAST.AST>(ast, { checks: undefined }) : ast
 
-/**
- * Makes the function that converts schema nodes to their JSON form. With `keepsUndefined`, `undefined` stays unencoded
- * everywhere, and not only as an optional member.
- */
+/** With `keepsUndefined`, `undefined` stays unencoded everywhere, and not only as an optional member. */
 const converter = ({ keepsUndefined = false }): ((ast: SchemaAST.AST) => SchemaAST.AST) => {
   // A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
   const known = { required: new WeakMap<object, SchemaAST.AST>(), optional: new WeakMap<object, SchemaAST.AST>() }

@@ -20,8 +20,7 @@ export const seal = (value: unknown, depth = 0): boolean => {
   if (ValueKinds.of(value) === "date") return !Object.isFrozen(value)
   const isData = ValueKinds.isOfJson(value) || Option.isOption(value)
   const parts: Array<unknown> = isData ? (Array.isArray(value) ? value : Object.values(value)) : []
-  // `withParts` copies an object with a function applied to its parts, and here only collects them. It gives undefined
-  // for an instance that it cannot copy, which may have private fields.
+  // `withParts` only collects the parts here. It gives undefined for an instance, which may have private fields.
   if (!isData && ValueKinds.withParts(value, (part) => parts.push(part)) === undefined) return false
   let isAllShared = isData
   for (const part of parts) {

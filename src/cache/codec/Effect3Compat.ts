@@ -104,8 +104,8 @@ const withStep = (ast: SchemaAST.AST, at: number, rewrite: Rewrite | undefined):
   return changed<SchemaAST.AST>(ast, { encoding: [first, ...others] })
 }
 
-// Adds the steps to a node and all nodes in it. `changed`, `mapped` and `withParts` copy only if something differs.
-// It is memoized so that a recursive schema leads back to the same node: Effect compiles a parser for each node.
+// Adds the steps to a node and all nodes in it, and gives the same node if none is needed. It is memoized so that a
+// recursive schema leads back to the same node: Effect compiles a parser for each node.
 const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
   const encoding = ast.encoding && mapped(ast.encoding, (link) => changed(link, { to: convert(link.to) }))
   // `AsJson.withUndefined` removes this package's check by which an `Unknown` or `Any` refuses `undefined`.

@@ -103,9 +103,8 @@ class Walk {
     const parameters = declared.flatMap(({ parameters }) => parameters)
     // `map` copies a container's values. If several members of a union match, each keeps what any of them declares.
     const mapped = declared[0]?.map(value, (type, part) => this.copy(declared.length > 1 ? parameters : [type], part))
-    // A query may give a plain object in its place.
-    const isOfOtherType = mapped === undefined
-    if (isOfOtherType) return this.copy(parameters.slice(0, 1), value)
+    // The value is of another type: a query may give a plain object in its place.
+    if (mapped === undefined) return this.copy(parameters.slice(0, 1), value)
     const itsClass: unknown = value.constructor
     if (Schema.isSchema(itsClass) && typeof itsClass === "function")
       return instanceWith(this.#struct(structs, value), itsClass, value)
@@ -135,10 +134,7 @@ const matchingMembers = (types: Types, value: object): Types => {
   return members.slice(at, at + 1)
 }
 
-/**
- * The result of `distanceTo` if the value and the node are containers of different kinds, such as an array and a
- * struct. Only a node that has no parts at all is farther away.
- */
+/** The distance between containers of different kinds, such as an array and a struct. Only a leaf is farther. */
 const far = Number.MAX_VALUE
 
 /** How badly an object matches a schema node, where 0 is the best match. A list is judged by the first object in it. */

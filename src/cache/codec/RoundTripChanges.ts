@@ -120,12 +120,8 @@ class Comparison {
     const [own, others] = [partsOf(members, value), partsOf(members, copy)]
     for (const [name, { part, types }] of own) {
       if (typeof name === "number" && !others.has(name)) return [name]
-      const change = this.compare(
-        types,
-        part,
-        others.has(name) ? others.get(name)?.part : Reflect.get(copy, name),
-        loss
-      )
+      const inCopy: unknown = others.has(name) ? others.get(name)?.part : Reflect.get(copy, name)
+      const change = this.compare(types, part, inCopy, loss)
       if (change === undefined) continue
       // A hash depends on undeclared properties too, so the copy may have another order.
       const isHashed = HashSet.isHashSet(value) || HashMap.isHashMap(value)

@@ -18,8 +18,7 @@ export const isAmbiguousUnion = SchemaNodes.memoized((ast) => {
   if (SchemaNodes.accepts(ast, undefined) && SchemaNodes.accepts(ast, null)) return true
   const literals = all.map(SchemaNodes.shape).flatMap((shape) => (shape._tag === "Literal" ? [shape.literal] : []))
   const others = all.filter((member) => SchemaNodes.shape(member)._tag !== "Literal")
-  // A bigint is stored as a text, and so may be a type without described parts (`isWhole`), such as a date. Such a text
-  // may equal a literal.
+  // A bigint is stored as a text, as a type without described parts may be, such as a date. That may equal a literal.
   const texts = [literals.some(Predicate.isString), literals.some(Predicate.isBigInt), others.some(SchemaNodes.isWhole)]
   if (texts.filter(Boolean).length > 1) return true
   if (others.length < 2) return false
@@ -62,7 +61,6 @@ const isLossy = (ast: SchemaAST.AST): boolean => {
   return hasOddNames || SchemaNodes.isWhole(ast)
 }
 
-/** Whether a node is lossy or ambiguous itself. */
 export const mayLose = SchemaNodes.memoized((ast) => isLossy(ast) || isAmbiguousUnion(ast))
 
 const containsLossy = SchemaNodes.memoized((ast) => SchemaMessages.nodesOf(ast, SchemaNodes.parts).some(mayLose))

@@ -33,16 +33,10 @@ interface Shape {
   readonly references: ReadonlyArray<Reference>
 }
 
-/**
- * The shape that stands in for a part that is not hashed where it occurs: the target of a reference, or an annotation
- * that contains itself.
- */
+/** Stands in for a part that is not hashed in its place: a reference's target, or an annotation inside itself. */
 const placeholder: Shape = { hash: 1, references: [] }
 
-/**
- * Makes a function that gives the shape of a part, from the members that `counts` accepts. It calls no function of the
- * user's.
- */
+/** Gives the shapes of parts, from the members that `counts` accepts. It calls no function of the user's. */
 const shapes = (counts: (name: string, member: unknown) => boolean): ((part: unknown) => Shape) => {
   const known = new WeakMap<object, Shape>()
   const shapeOf = (part: unknown): Shape => {
@@ -148,10 +142,7 @@ const withFunctions = shapes(() => true)
  */
 export const of = (ast: SchemaAST.AST): number => hashOf(ast, withFunctions, 32)
 
-/**
- * Matches the names of annotations that hold sample or default values. They are not hashed, since those values may
- * differ from process to process.
- */
+/** Annotations with sample or default values are not hashed, since those may differ from process to process. */
 const samples = /\b(examples|default)\b/i
 
 const withoutFunctions = shapes((name, member) => typeof member !== "function" && !samples.test(name))

@@ -18,10 +18,7 @@ export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.A
   }
 }
 
-/**
- * Copies a schema node with some members replaced. If none differs it returns the node itself, so that a schema that
- * already encodes JSON is unchanged.
- */
+/** Copies a schema node with some members replaced. It returns the node itself if none differs. */
 export const changed = <Node extends object>(node: Node, members: Partial<Node>): Node =>
   Object.entries(members).every(([name, member]) => member === Reflect.get(node, name))
     ? node
@@ -132,10 +129,7 @@ export const discriminants = ({ fields }: Struct): ReadonlyMap<PropertyKey, unkn
     })
   )
 
-/**
- * The penalty that `distance` adds for each kind of mismatched field, when it looks for the member of a union that is
- * nearest to a value. A discriminant is a field that allows only literals.
- */
+/** What `distance` adds for each kind of mismatched field. A discriminant is a field that allows only literals. */
 const weights = { discriminant: 1_000_000, missing: 1000, wrong: 1 }
 
 /** How far an object is from a struct, by the fields that are missing or have a wrong primitive value. */

@@ -42,10 +42,7 @@ export type Shape =
   | { readonly _tag: "Literal"; readonly literal: unknown }
   | { readonly _tag: "Leaf" }
 
-/**
- * Makes the `map` function of a declared type, such as `Option`, which applies `f` to each value in the container. The
- * function runs the type's own parser with `f` in place of the parsers of the type parameters.
- */
+/** Makes a `map` that runs the declared type's own parser, with `f` in place of the parsers of its parameters. */
 const mapOf = (ast: SchemaAST.Declaration): Declared["map"] => {
   // Making a parser costs far more than running it, so one parser serves all calls, which may nest.
   const running: Array<Parameters<Declared["map"]>[1]> = []

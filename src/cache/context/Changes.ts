@@ -8,9 +8,7 @@ import * as Effect from "effect/Effect"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
-/**
- * The keys of entries, or those of tags. A tag's key is that of its version, the small entry that records its expiry.
- */
+/** The keys of entries, or those of tags' versions. */
 interface Changed {
   readonly kind: "entries" | "tags"
   readonly keys: ReadonlyArray<string>

@@ -13,10 +13,7 @@ export interface Frame {
   readonly outer: Frame | undefined
   /** The frames that this one only combines, as when a fiber is given a context from another frame. */
   readonly joins?: ReadonlyArray<Frame>
-  /**
-   * For each waiting caller inside this frame, the flights (shared lookups or loads) that it waits for. The frame
-   * therefore waits for those flights too.
-   */
+  /** For each waiting caller inside this frame, the flights that it waits for, and so the frame does too. */
   waiters: Set<ReadonlyArray<Framed>> | undefined
 }
 
@@ -58,8 +55,8 @@ export function* outwards(first: Frame | undefined): Iterable<Frame> {
 }
 
 /**
- * Whether a flight (a shared load) waits for the fiber whose frame is `own`, directly or through other flights. Joining
- * that flight would deadlock, so the fiber loads separately.
+ * Whether a flight waits for the fiber whose frame is `own`, directly or through other flights. Joining that flight
+ * would deadlock, so the fiber loads separately.
  */
 export const waitsFor = (flight: Framed, own: Frame | undefined): boolean => {
   if (own === undefined) return false

@@ -1,9 +1,9 @@
 /**
- * Each tenant's entries are in a namespace, which comes from the fiber's context. But Effect runs a `RequestResolver`'s
- * batch with the context of its first caller. If that caller has no namespace and a tenant joins the batch, the
- * resolver would cache the tenant's data for everybody. So such a batch gets the flag `ForOtherTenants`, by which the
- * cache knows that the tenant is unknown. Effect has no hook for such a batch, so this module looks at each fiber that
- * resumes, once the process has a tenant.
+ * A tenant's namespace comes from the fiber's context, but Effect runs a `RequestResolver`'s batch with the context of
+ * its first caller. If that caller has no namespace and a tenant joins the batch, the resolver would cache the tenant's
+ * data for everybody. So such a batch gets the flag `ForOtherTenants`, by which the cache knows that the tenant is
+ * unknown. Effect has no hook for such a batch, so this module looks at each fiber that resumes, once the process has a
+ * tenant.
  *
  * The flag is decided once, when the batch takes no more requests, and not for each call of the cache. Otherwise a
  * resolver's read of a counter could miss because a tenant is waiting. Once that tenant has its answer, the resolver's

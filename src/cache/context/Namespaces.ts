@@ -33,28 +33,25 @@ export const ambiguousWrite = (what: string): Error =>
     `${what} by a caller that may work for several namespaces, as a resolver does: wrap the resolver in Resolver.forCallers, or call GhostDB.withNamespace or withoutNamespace there`
   )
 
-/** Whether a caller outside any namespace has left its namespace on purpose. */
 export const isOutsideByChoice = ({ isChosen }: Namespace): boolean => isChosen === true
 
 /** Whether any copy of the package has entered a tenant's namespace in this process. Only tests set it back. */
 export const tenants = perProcess("Namespaces/tenants", () => ({ exist: false }))
 
 /**
- * Whether a caller may have lost its namespace, as the body of a streamed response and a `runPromise` do. That is so if
- * the process has tenants, and the caller is in no namespace without having chosen that. Its loads may give any
- * tenant's data. `rule` is the store's option `namespace`, which settles what such callers mean.
+ * Whether a caller may have lost its namespace, as the body of a streamed response and a `runPromise` do. Its loads may
+ * give any tenant's data. `rule` is the store's option `namespace`, which settles what such callers mean.
  */
 export const mayBeLost = (namespace: Namespace, rule?: string): boolean =>
   tenants.exist && rule === undefined && namespace.owner === Owners.nobody && !isOutsideByChoice(namespace)
 
 /**
  * Runs an effect in a caller's namespace, whichever fiber runs it. That fiber may be a resolver's batch with the flag
- * `ForOtherTenants`, which does not hold for this effect. The effect is watched, so its own batches get the flag again.
+ * `ForOtherTenants`, which is cleared for this effect. The effect is watched, so its own batches get the flag again.
  */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
   const inNamespace = local.locallyWith(effect, () => namespace)
-  const flagToClear = Watched.ForOtherTenants
-  return Watched.run(inNamespace, flagToClear)
+  return Watched.run(inNamespace, Watched.ForOtherTenants)
 }
 
 /** Runs an effect in the namespace of a tenant, or in none for `Owners.nobody`, in place of the caller's own. */

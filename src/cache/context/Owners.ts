@@ -17,10 +17,7 @@ export type Owner = string
 
 export const nobody: Owner = ""
 
-/**
- * The owner that stands for all tenants. An entry with this owner is common to all of them, and a caller with this
- * owner may be working for any tenant.
- */
+/** An entry with this owner is common to all tenants, and a caller with it may be working for any tenant. */
 export const everybody: Owner = "*"
 
 /**
@@ -40,10 +37,7 @@ export const isTenant = (owner: Owner): boolean => owner !== nobody && owner !==
 export const keyOf = (owner: Owner, key: string): string =>
   isTenant(owner) && typeof key === "string" ? ReservedKeys.inNamespace(owner, key) : key
 
-/**
- * Expands the user's tags to those that an entry of `owner` records: each tag itself and, unless the owner is `nobody`,
- * the same tag in the owner's namespace.
- */
+/** Expands the user's tags to those that an entry of `owner` records, as the table above says. */
 export const recorded = (owner: Owner, tags: ReadonlyArray<string>): ReadonlyArray<string> =>
   owner === nobody || tags.length === 0 ? tags : tags.concat(tags.map((tag) => ReservedKeys.inNamespace(owner, tag)))
 

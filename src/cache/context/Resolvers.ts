@@ -88,16 +88,16 @@ export const withFiber = <A, E, R>(f: (fiber: AnyFiber) => Effect.Effect<A, E, R
   Effect.withFiber((fiber) => (mustYield(fiber) ? Effect.flatMap(Effect.yieldNow, () => f(fiber)) : f(fiber)))
 
 /**
- * How long a resolver waits for a running load before it gives up, in milliseconds of real time. A load of the same
- * store as the resolver's caller is probably itself waiting for this resolver, which is a deadlock. A load of another
- * store is probably just slow.
+ * How long a resolver waits for a running load, in milliseconds of real time. A load of the same store as the
+ * resolver's caller is probably itself waiting for this resolver, which is a deadlock. A load of another store is
+ * probably just slow.
  */
 const maxWait = { sameStore: 100, otherStore: 2000 }
 
 /**
  * Runs `wait`, which waits for running loads, and returns true. A resolver that was called from a load gives up after a
  * while and returns false, since those loads may be waiting for its own batch. `isRecursive` says that one of them is
- * of the same store as the resolver's caller, which shortens the wait.
+ * of the same store as the resolver's caller.
  */
 export const waitWithLimitInBatch = (wait: Effect.Effect<void>, isRecursive: boolean): Effect.Effect<boolean> =>
   Effect.withFiber((fiber) => {

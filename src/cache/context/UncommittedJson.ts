@@ -4,8 +4,7 @@
  * commit. A read that can load does not serve a flagged value, which may have been rolled back.
  *
  * Most entries store their flag (`transactions/Uncommitted.ts`). An entry in **plain JSON** is the bare value, with no
- * room for one. So the client keeps that flag here, by key and checksum of the value, where other clients cannot see
- * it.
+ * room for one. So the client keeps the flag here, by key and checksum of the value, where other clients cannot see it.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -77,10 +76,7 @@ export const forgetCommitted = (context: ClientContext, keys: Iterable<string>, 
   }
 }
 
-/**
- * Runs `write`, the user's put or add of `entries`, and records its values. `flag` is given in an untracked
- * transaction.
- */
+/** Runs the user's put or add of `entries`, and records its values. `flag` is given in an untracked transaction. */
 export const writing = (
   context: ClientContext,
   entries: ReadonlyArray<Entry>,

@@ -54,7 +54,7 @@ const haveSameServices = (first: Context.Context<never>, second: Context.Context
 
 /**
  * Whether a context may be a batch's: Effect adds a `Scheduler` to that, and other contexts seldom have one. On a
- * version of Effect that does not add it (`namesSchedulers` is false), any context may be.
+ * version of Effect that does not add it, any context may be.
  */
 export const hasScheduler = (context: Context.Context<never>): boolean =>
   Context.getOrUndefined(context, Scheduler.Scheduler) !== undefined || !EffectInternals.namesSchedulers()
@@ -106,7 +106,6 @@ class Watcher implements Supervisor.Supervisor {
   #beginsBatch(fiber: AnyFiber): boolean {
     const { context } = fiber
     const starter = Fiber.getCurrent()
-    // A batch is started by a request, and so by a fiber.
     if (starter === undefined) return false
     // On a version of Effect that leaves no sign in the context, it is safest to count every such fiber.
     if (!EffectInternals.namesSchedulers()) return true
@@ -183,10 +182,7 @@ export const without = <R>(context: Context.Context<R>, flag: Flag): Context.Con
   // A reference is no requirement of an effect, so the context keeps its type.
   Context.get(context, flag) ? (Context.omit(flag)(context) as typeof context) : context
 
-/**
- * Runs an effect with its fiber and its forks watched, in a context that lacks the flag `cleared` and has been passed
- * through `change`.
- */
+/** Runs an effect with its fiber and its forks watched, in a context that lacks the flag `cleared`. */
 export const run = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   cleared: Flag,
@@ -235,7 +231,6 @@ export const announceRequest = (): void => {
 /** Whether there can be no {@link requesters}. This is cheap enough for each hit. */
 export const isIdle = (): boolean => watcher.isIdle
 
-/** Whether any watched fiber is running or ready to. */
 export const isAnyRunnable = (): boolean => watcher.awake.size > 0
 
 /**

@@ -1,7 +1,4 @@
-/**
- * Gives the timestamps by which a written value and a retried removal are put in order, so that the retry spares a
- * later value.
- */
+/** The timestamps that order a written value and a retried removal, so that the retry spares a later value. */
 import type * as Clock from "effect/Clock"
 import { perOwner } from "../../core/model/perProcess.ts"
 

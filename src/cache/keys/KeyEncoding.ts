@@ -16,7 +16,6 @@ import * as OptionalElements from "./OptionalElements.ts"
 
 export interface Encoded<K> {
   readonly encoded: unknown
-  /** The text of `encoded`. */
   readonly text: string
   /** A copy of the key that shares no mutable part with the original. */
   readonly copy: K
@@ -50,8 +49,7 @@ const asInText = (part: unknown): unknown =>
 export const make = <K, I>(keySchema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) => {
   let encode: ((id: K) => Encoded<K>) | undefined
   return (id) => {
-    // This is lazy, since a suspended schema may not be declared yet when a store is made. `orUndefined` lets a tuple's
-    // optional elements accept `undefined`, as a function's optional parameters do.
+    // This is lazy, since a suspended schema may not be declared yet when a store is made.
     encode ??= encoderOf(OptionalElements.orUndefined(AsJson.ofKey(keySchema)))
     return encode(id)
   }

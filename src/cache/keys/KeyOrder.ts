@@ -37,10 +37,7 @@ const fill = (list: List, items: List): void => {
   for (const [at, item] of items.entries()) list[at] = item
 }
 
-/**
- * Gives the encoded key with its Sets and Maps sorted. `sizes` are the sizes of the key's Sets and Maps, and
- * `isSameKey` tells whether an encoded form decodes to the key.
- */
+/** `sizes` are those of the key's Sets and Maps, and `isSameKey` tells whether an encoded form decodes to the key. */
 export const sorted = (
   original: unknown,
   sizes: ReadonlySet<number>,

@@ -3,14 +3,10 @@
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 
-/** Whether the schema is a tuple whose element at this index is optional. */
 export const isOptional = (ast: SchemaAST.AST, at: number): boolean =>
   SchemaAST.isArrays(ast) && ast.elements[at]?.context?.isOptional === true
 
-/**
- * Changes a tuple schema so that its optional elements also accept `undefined`, as the optional parameters of a
- * function do. Any other schema is returned unchanged.
- */
+/** Lets a tuple's optional elements also accept `undefined`, as the optional parameters of a function do. */
 export const orUndefined = <K, I>(schema: Schema.Codec<K, I>): Schema.Codec<K, I> => {
   const { ast } = schema
   if (!SchemaAST.isArrays(ast)) return schema

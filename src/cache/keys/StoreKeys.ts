@@ -14,7 +14,7 @@ import * as KeyOrder from "./KeyOrder.ts"
 import * as KeyText from "./KeyText.ts"
 import * as OptionalElements from "./OptionalElements.ts"
 
-/** A snapshot of a user's key, taken when a call begins: its text on the server, and a copy of the key. */
+/** A snapshot of a user's key, taken when a call begins. */
 export interface EncodedKey<K> {
   /** The key's text in the cluster. */
   readonly key: string
@@ -22,10 +22,7 @@ export interface EncodedKey<K> {
   readonly id: K
 }
 
-/**
- * Makes keys that are the user's strings behind the prefix. A key that is not a string is left unchanged, so that the
- * client rejects it.
- */
+/** Puts the prefix before a string. Any other key is left unchanged, so that the client rejects it. */
 export const asGiven =
   <K>(prefix: string) =>
   (id: K): EncodedKey<K> => ({
@@ -33,10 +30,7 @@ export const asGiven =
     id
   })
 
-/**
- * The character that marks a quoted key. A string that a server would refuse is written as JSON after this character,
- * and so is a string that itself begins with it.
- */
+/** A string that a server would refuse is written as JSON after this character, and so is one that begins with it. */
 const quoted = "\u0002"
 
 /** Makes keys as {@link asGiven} does, but quotes the strings that a server would refuse. */
@@ -101,8 +95,7 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
     const { hasSecret, sizes, undefinedMembers } = KeyContents.of(id)
     // A member that is `undefined` must equal an absent one, but a schema may have encoded it as `null`.
     const defined = undefinedMembers.length > 0 && encodedText.includes('":null') ? withoutUndefined() : encoded
-    // The order of a Set or a Map must not matter, but they are encoded as arrays. Their `sizes` show which arrays may
-    // be sorted, and `isDecodedFrom` checks that the sorted form still decodes to this key.
+    // The order of a Set or a Map must not matter, but they are encoded as arrays.
     const normal = trimmed(id, KeyOrder.sorted(defined, sizes, isDecodedFrom))
     // In a union with numbers, the bigint 5n is encoded as "5", and must not get the entry of 5.
     const text = isNumberText(normal) ? KeyText.json(normal) : normal === encoded ? encodedText : KeyText.of(normal)

@@ -33,7 +33,7 @@ export interface AuditOptions<A> {
 export interface AuditSettings<A> {
   readonly share: number
   readonly equivalence: Equivalence.Equivalence<A> | undefined
-  /** The option `grace`, in milliseconds. */
+  /** In milliseconds. */
   readonly grace: number
   /** True with `audit: false`: the store may lag behind its source until its TTL ends, so not even a test audits it. */
   readonly mayLag: boolean
@@ -41,10 +41,7 @@ export interface AuditSettings<A> {
   readonly skipsTables: boolean
 }
 
-/**
- * The default of `grace`, in milliseconds. An invalidation that succeeds takes at most a client's deadline, which is
- * five seconds by default.
- */
+/** In milliseconds. An invalidation that succeeds takes at most a client's deadline, five seconds by default. */
 const defaultGrace = 6000
 
 /** Throws on an invalid option. */

@@ -12,10 +12,7 @@ interface Settings<A> {
 
 export interface KeyTags {
   readonly tags: ReadonlyArray<string>
-  /**
-   * True if the tags function identifies the row only through the value, so that none of the `tags` is known to be
-   * specific to the row.
-   */
+  /** True if the function identifies the row only through the value, so no tag is known to be specific to the row. */
   readonly needsValue: boolean
 }
 

@@ -63,8 +63,8 @@ const record = <A>(results: Array<Outcome>, pending: Pending<A>, outcomes: Reado
 }
 
 /**
- * Whether `add` may replace a key's entry, by the `verdict` of its lookup. The entry must be a miss, but not one that
- * may still be valid for others: as when it does not decode here, or was put under another version of the schema.
+ * Whether `add` may replace an entry. It must be a miss, but not one that may still be valid for others: as when it
+ * does not decode here, or was put under another version of the schema.
  */
 const isFree = <A, E>(verdict: Verdict<A, E> | undefined): boolean => {
   if (verdict?._tag !== "Miss" || verdict.reason === "undecodable" || verdict.keepsEntry === true) return false

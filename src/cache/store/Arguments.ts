@@ -24,7 +24,7 @@ export interface Arguments {
   /** Whether the key is the list of the arguments. Otherwise it is the only one. */
   readonly isList: boolean
   readonly encode: (args: Args) => KeyEncoding.Encoded<Args>
-  /** Names the order of the properties and items within the arguments, which the key ignores but the function sees. */
+  /** Gives the {@link Variant.order} of arguments. */
   readonly orderOf: (args: Args) => string
 }
 
@@ -112,7 +112,6 @@ export const withKeyAndLoad = <A, E, R>(
   { arity, encode, isList, orderOf }: Arguments,
   declared: (...args: never) => unknown = f
 ) => {
-  // How many arguments the function can see: its parameters, or `Infinity` if it may see more.
   const maxSeen = FurtherArguments.seenBy(declared)
   /** A copy of the arguments, with their variant. If they cannot be encoded, the store finds that out, and decides. */
   const snapshot = (args: Args): readonly [Args, Variant] => {

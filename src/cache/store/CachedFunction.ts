@@ -158,8 +158,7 @@ export const make = <Self, A, E, R, G>(
   const storeOf = Internals.byVariant(store)
   // Each `Arguments.Variant` has a store of its own. That for calls with further arguments bypasses the cache.
   const call = byKey((key, result, variant) => storeOf(variant).getOrElse(key, result))
-  const isKeyedByArgument = !args.isList
-  return Object.assign(Internals.attachThoseOf(store, call, isKeyedByArgument), {
+  return Object.assign(Internals.attachThoseOf(store, call, !args.isList), {
     invalidating: byKey((key) => store.invalidating(key)),
     delete: byKey((key) => store.delete(key)),
     refresh: byKey((key, result, variant) => {

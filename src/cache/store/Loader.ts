@@ -1,7 +1,4 @@
-/**
- * Turns the loader that a user passes to `getOrElseMany`, in any of its forms, into a `Source`: the object that a load
- * asks for the values of its keys.
- */
+/** Turns the loader of `getOrElseMany`, in any of its forms, into the `Source` that a load asks for its values. */
 
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -17,7 +14,7 @@ import type { Alone, Source } from "../load/LoadSource.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
 import type { Loader } from "./StoreOf.ts"
 
-/** Makes the source for a loader. `ids` has the keys in the user's form, by their texts in the cluster. */
+/** `ids` has the keys in the user's form, by their texts in the cluster. */
 export const sourceOf = <K, A, E, R>(
   store: string,
   ids: ReadonlyMap<string, K>,
@@ -100,10 +97,7 @@ const valuesByKey = <K, A>(
 
 const expected = "getOrElseMany takes a function that returns an effect"
 
-/**
- * Calls a loader of any form, and gives its pairs of key and value. If untyped code gives a wrong loader or result, the
- * defect says what was expected.
- */
+/** Calls a loader of any form. If untyped code gives a wrong loader or result, the defect says what was expected. */
 const pairsOf = <K, A, E, R>(
   loader: Loader<K, A, E, R>,
   ids: ReadonlyArray<K>

@@ -3,8 +3,7 @@
  * is, in no tenant's namespace. The tenant's write leaves that entry alone, since it may have no other source. But it
  * may also be the session that was `put` before its tenant was known, and that a logout is meant to end.
  *
- * So a tenant's removal of such a key is refused with a defect. It only gets a warning if, for example, tenants have
- * put entries of their own into the store, since the removal then probably means those.
+ * `BorderChecks.ts` decides whether such a write is refused with a defect, or only gets a warning.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -39,8 +38,7 @@ const writtenOutside = Effect.fnUntraced(function* <A, R>(
   keys: ReadonlyArray<string>
 ) {
   const outside = keys.map((key) => ReservedKeys.outOfNamespace(String(key)).text)
-  // An envelope is the JSON around a stored value, which says whether it was put or loaded. For an entry without one,
-  // `PlainCopies` tells whether this client has loaded it, in which case the tenant's write removes it anyway.
+  // Plain JSON does not show whether it was put. If this client has loaded it, the tenant's write removes it anyway.
   const isFromLoad =
     removesLoaded && !entries.format.hasEnvelope ? PlainCopies.beforeRead(client.context, outside) : undefined
   // `strict` makes an outage an error instead of a miss. The other options bypass a near cache: if it kept these
@@ -61,7 +59,6 @@ const warn = <A, R>({ client: { context }, entries: { name } }: Outside<A, R>): 
   return Warnings.tenantWriteLeftOutsideEntry(context, name.text)
 }
 
-/** Warns if one of these keys of a tenant has a written entry outside any namespace too. */
 export const warnIfAny = <A, R>(outside: Outside<A, R>, keys: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.flatMap(writtenOutside(outside, keys), (found) => (found.length === 0 ? Effect.void : warn(outside)))
 

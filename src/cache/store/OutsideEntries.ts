@@ -21,7 +21,6 @@ import * as BorderRetries from "../removals/BorderRetries.ts"
 import { type Reloadable, removers } from "./ReloadableEntries.ts"
 import * as SparedTenants from "./SparedTenants.ts"
 
-/** The outages that have kept keys from being removed, by key. */
 type Outages = ReadonlyMap<string, NoMoreServers>
 
 const noOutages: Outages = new Map()

@@ -158,12 +158,10 @@ export class ReadAccess<A, R, K> implements Access<A, R> {
   }
 }
 
-/** Runs the read `f` with its caller's access. */
 export const reading = <Self, A, E, R, K, B, F, S>(
   parts: Parts<Self, A, E, R, K>,
   f: (access: ReadAccess<A, R, K>) => Effect.Effect<B, F, S>
 ): Effect.Effect<B, F, S | Self> =>
-  withCaller(parts, (service, caller) => {
-    const access = new ReadAccess(service, caller, parts.views, parts.options.transactional)
-    return access.run(f)
-  })
+  withCaller(parts, (service, caller) =>
+    new ReadAccess(service, caller, parts.views, parts.options.transactional).run(f)
+  )

@@ -73,7 +73,6 @@ const hasValue = () => true
 
 const checked = <A, E, R>(effect: Effect.Effect<A, E, R>) => misuse.effect("refresh takes an effect", effect)
 
-/** The refresh of an isolated caller. */
 const loadAndRemove = <A, E, R, K>(
   { backend, entries, operations }: WriteAccess<A, R, K>,
   isolation: Caller.Isolation,

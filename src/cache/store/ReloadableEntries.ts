@@ -21,10 +21,7 @@ type Remove = (backend: Backend, keys: ReadonlyArray<string>) => Effect.Effect<R
 /** The `add` of this entry stores nothing. If the key has no entry, it makes the server refuse its running loads. */
 const emptyEntry = (key: string) => ({ key, value: nothing, ttl: 0 })
 
-/**
- * Removes what was loaded under each key, and leaves what was put. `envelopesOf` tells the two apart. Most keys
- * have no entry, and need only one `add`.
- */
+/** `envelopesOf` tells what was loaded from what was put. Most keys have no entry, and need only one `add`. */
 const removeLoaded = Effect.fnUntraced(function* (
   backend: Backend,
   keys: ReadonlyArray<string>,

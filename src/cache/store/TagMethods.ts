@@ -26,7 +26,7 @@ export type Enter<Self> = <B, F, S>(
   f: (service: GhostDBService, caller: Caller) => Effect.Effect<B, F, S>
 ) => Effect.Effect<B, F, S | Self>
 
-/** Gives the keys of the tag versions that a call expires. They depend on the owner that the caller works for. */
+/** Gives the keys of the tag versions that a call expires for an owner. */
 type KeysOf = (owner: Owners.Owner) => ReadonlyArray<string>
 
 const versionsOf = (iterable: Iterable<string>): KeysOf => {
@@ -35,9 +35,8 @@ const versionsOf = (iterable: Iterable<string>): KeysOf => {
 }
 
 /**
- * Makes the methods. They need no namespace, since a caller outside any namespace reaches all tenants. `usual` are the
- * write operations outside a transaction. `operationsFor` swaps them for a caller inside one, so that an expiry waits
- * for the transaction's end, or is repeated after its commit.
+ * The methods need no namespace, since a caller outside any namespace reaches all tenants. `usual` are the write
+ * operations outside a transaction.
  */
 export const make = <Self>(
   withCaller: Enter<Self>,

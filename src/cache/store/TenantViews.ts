@@ -53,10 +53,7 @@ export class Views<A, R, K> {
     this.root = this.#make(options.rule === "common" ? Owners.everybody : Owners.nobody)
   }
 
-  /**
-   * Whether a caller without a namespace may have forgotten it: tenants have used the store, and its option `namespace`
-   * is not set.
-   */
+  /** Whether a caller without a namespace may have forgotten it, since tenants have used the store. */
   expectsNamespace(context: ClientContext): boolean {
     const { lacksNamespaceRule, name } = this.entries
     if (lacksNamespaceRule !== true) return false

@@ -24,7 +24,6 @@ import { keyScopeOf } from "../removals/Invalidation.ts"
 import * as Uncommitted from "../transactions/Uncommitted.ts"
 import type * as Writes from "./Writes.ts"
 
-/** Makes a put or an add flag its values until the transaction has committed. */
 export const flagged =
   (transactions: Uncommitted.Around, write: typeof Writes.put): typeof Writes.put =>
   (backend, entries, values, settings, caller) => {

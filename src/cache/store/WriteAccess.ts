@@ -49,7 +49,6 @@ const collecting = <A, R, K>(access: WriteAccess<A, R, K>, keys: Array<string>):
   }
 })
 
-/** Runs a write with its caller's access. */
 export const writing = <Self, A, E, R, K, B, F, S>(
   parts: Parts<Self, A, E, R, K>,
   write: (access: WriteAccess<A, R, K>) => Effect.Effect<B, F, S>,

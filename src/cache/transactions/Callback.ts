@@ -40,7 +40,7 @@ export const run = <Tx, A, E, R>(
         }
         const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownError>> => {
           // Most libraries hide the connection, so a flag in the async context tells a driver that is wrapped in
-          // `Outbox.driver` that the transaction which is about to begin is tracked. `isOfHelper` marks such a flag.
+          // `Outbox.driver` that the transaction which is about to begin is tracked.
           const isOfHelper = true
           const flag = new Flag(isOfHelper)
           try {

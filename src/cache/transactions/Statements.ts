@@ -31,7 +31,7 @@ interface Client {
 export const isClient = (client: unknown): client is Client =>
   Predicate.isFunction(client) && Predicate.hasProperty(client, "unsafe") && "withoutTransforms" in client
 
-/** The clients that have a hook, each with its proxy. The map has each pair under both the client and the proxy. */
+/** The clients that have a hook, each with its proxy. Each pair is listed under both of its members. */
 const pairs = perProcess("Transaction/proxies", () => new WeakMap<object, readonly [client: object, proxy: object]>())
 
 /** A client and its proxy, if it has one. Other code may hold either of the two. */

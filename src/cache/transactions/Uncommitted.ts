@@ -133,17 +133,13 @@ const afterDrivers = (
     return Effect.asVoid(Effect.forkDetach(ended))
   })
 
-/** Records that the transaction with this flag has committed. */
 export const recordCommit = (flag: string): void => void committed.set(flag, true)
 
 /** Whether this process knows that the transaction with this flag has committed. */
 export const isCommitted = (flag: string): boolean =>
   committed.use(flag) === true || awaited.get(flag)?.every(({ isCommitted }) => isCommitted) === true
 
-/**
- * Whether a flag is surely of the caller's own transaction, and of no savepoint that may have rolled back. With a
- * driver, that is unsure if any caller may be inside (`isOfAll`), or if writes may have been undone (`mayLoseWrites`).
- */
+/** Whether a flag is surely of the caller's own transaction, and of no savepoint that may have rolled back. */
 export const isOwn = (around: Around, flag: string): boolean => {
   const { driver, sql } = around
   if ((sql ?? driver) === undefined || !isOpen(around) || driver?.isOfAll || driver?.mayLoseWrites) return false

@@ -1,8 +1,7 @@
 /**
  * A transaction of an SQL client without `Transactions.track`. Nothing tells this package of its rollback, so removals
  * cannot wait for its end. They are sent at once, and repeated after the commit, before which anybody may have cached
- * the old rows again. The repeat removes only values that are known to come from a load, and spares those
- * that were put.
+ * the old rows again. The repeat removes only values that are known to come from a load.
  */
 import * as Effect from "effect/Effect"
 import { perOwner, perProcess } from "../../core/model/perProcess.ts"
