@@ -179,8 +179,7 @@ class Audit<A, E, R> {
       const candidates = isLast ? yield* Round.afterOutboxes(subject, this.candidates) : this.candidates
       const differing = yield* Round.run(subject, candidates, {
         findings: undefined,
-        // The last round also reloads the cached entries that the load reads, if they may be newer than the audited
-        // one.
+        // The last round also reloads the cached entries that the load reads, if they may be newer than these.
         reloadsNewer: isLast,
         visited,
         onFailure: (key, cause) => this.#stopAfterFailure(key, cause)

@@ -1,9 +1,10 @@
 /**
  * Checks the entries that a test leaves behind on a client of `GhostDB.audited`, by comparing them with fresh loads.
- * Most tests of a write do not read again, so no hit would show that its invalidation is missing. A **declared table**
- * is one whose writes the outbox invalidates by itself.
+ * Most tests of a write do not read again, so no hit would show that its invalidation is missing.
+ *
+ * A `Subject` is a store's call with its load, and a `Candidate` a fresh entry to compare with that load. The writes of
+ * a **declared table** are invalidated by the outbox, which follows the database's commits.
  */
-
 import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
@@ -36,8 +37,8 @@ const limits = { lookup: 2000, loads: 10_000 }
 
 /**
  * Remembers a call's load under its keys, so that the end of a test can run it again. It will run with the call's
- * services, tenant and asynchronous context. `subject` describes the call and its store. The remembered `check` reports
- * the outdated entries after a test, and `confirm` gives the keys that are still right before the next.
+ * services, tenant and asynchronous context. The remembered `check` reports the outdated entries after a test, and
+ * `confirm` gives the keys that are still right before the next.
  */
 export const remember = <A, E, R>(
   client: Audited.Audited,
@@ -80,7 +81,9 @@ const isInvalidatedByTables = <A, E, R>(
   { entries, settings }: Round.Subject<A, E, R>,
   { found }: Candidate
 ): boolean => {
+  // The cached keys that its load has read are listed with the tags, but their own entries are checked separately.
   const tagKeys = found.compared?.entry?.tagKeys.filter((key) => !KeyVersion.is(key)) ?? []
+  // These are the tags as the user wrote them, without tenants' names.
   const tags = Owners.userTagsOf(tagKeys.map((key) => ReservedKeys.tagOf(key) ?? key))
   return (
     tags.length > 0 &&
@@ -94,6 +97,7 @@ const isInvalidatedByTables = <A, E, R>(
 const within = <B, R>(millis: number, effect: Effect.Effect<B, never, R>): Effect.Effect<B | undefined, never, R> =>
   Effect.raceFirst(Later.endInBackground(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
 
+/** Loads up to three times, and gives a finding for each entry that still differs. */
 const outdated = Effect.fnUntraced(function* <A, E, R>(
   subject: Round.Subject<A, E, R>,
   keys: ReadonlyArray<string>,
@@ -104,6 +108,7 @@ const outdated = Effect.fnUntraced(function* <A, E, R>(
   // A load that fails about the data counts as a difference from the entry. Any other failure is only reported.
   const onFailure = (_: string, cause: Cause.Cause<unknown>) =>
     isAboutData(cause) ? Effect.succeed(true) : Effect.as(Alarm.failed(subject, cause), false)
+  // A recursive load must not audit these keys again (`visited`), and no caller has got the entries (`isServed`).
   const check = InTests.check(subject, entries, { findings, visited: new Set(keys), onFailure, isServed: false })
   if ((yield* within(limits.loads, Effect.as(check, true))) === undefined) yield* Alarm.failed(subject, undefined)
   return findings
@@ -120,6 +125,7 @@ const isAboutData = (cause: Cause.Cause<unknown>): boolean =>
     return !(error instanceof Error) || Predicate.hasProperty(error, "_tag")
   })
 
+/** Loads once, and gives the keys whose entries equal the result. It reports nothing. */
 const confirmed = Effect.fnUntraced(function* <A, E, R>(
   subject: Round.Subject<A, E, R>,
   entries: ReadonlyArray<Candidate>

@@ -29,7 +29,7 @@ const checksOf = perOwner("Auditing/shared values", () => new Lru<object, Check>
 
 const findingsOf = (owner: Audited.Test | Audited.Audited) => [...checksOf(owner)].flatMap(([, check]) => check())
 
-/** For each call, and by key, the functions that wait for an audit to run its load again. */
+/** For each call (its `asked`) and key, the function that waits for an audit to run the call's load again. */
 const awaitingReload = new WeakMap<Asked, Map<string, (fresh: unknown) => void>>()
 
 /** The function that a call must tell of each value it delivers, if the client shares values and is audited. */
@@ -57,25 +57,31 @@ const watch: OnValue = (call, delivery) => {
   const original = syncResultOf(() => entries.decode(JsonValue.copy(json as Json)))
   if (original === undefined) return
 
-  let changes = changesOf(entries, value, original)
-  if (isLoadersObject === true) {
-    // This is the very object that the load returned, which its source may keep and change. So it is not frozen, and a
-    // change counts only if a fresh load lacks it.
-    const compare = changes
-    let confirmed: ReadonlyArray<string> = []
-    const confirm = (fresh: unknown) => {
-      // The load is that of this call, so its value has the store's type.
-      confirmed = compare(fresh as typeof value)
-    }
-    awaitingReload.set(asked, (awaitingReload.get(asked) ?? new Map()).set(key, confirm))
-    changes = () => confirmed
-  } else JsonValue.freeze(value, isOfJson)
-
-  const check: Check = () => {
+  const compare = changesOf(entries, value, original)
+  if (isLoadersObject !== true) JsonValue.freeze(value, isOfJson)
+  const changes = isLoadersObject === true ? confirmedByReload(asked, key, compare) : compare
+  register(client, Audited.concerned(client, caller.auditing), value, () => {
     const paths = changes()
     return paths.length === 0 ? [] : [new Error(describe(entries, key, paths))]
+  })
+}
+
+/**
+ * For the very object that a load has returned, which its source may keep and change. So it is not frozen, and a change
+ * counts only if a fresh load lacks it. Until an audit has run that load, there are no changes.
+ */
+const confirmedByReload = <A>(asked: Asked, key: string, compare: (fresh: A) => ReadonlyArray<string>) => {
+  let confirmed: ReadonlyArray<string> = []
+  const confirm = (fresh: unknown) => {
+    // The load is that of this call, so its value has the store's type.
+    confirmed = compare(fresh as A)
   }
-  const tests = Audited.concerned(client, caller.auditing)
+  awaitingReload.set(asked, (awaitingReload.get(asked) ?? new Map()).set(key, confirm))
+  return () => confirmed
+}
+
+/** Has a value checked once, when the `tests` that may have read it end, or else when the client closes. */
+const register = (client: Audited.Audited, tests: ReadonlyArray<Audited.Test>, value: object, check: Check): void => {
   for (const test of tests) if (checksOf(test).size === 0) test.verdicts.push(() => findingsOf(test))
   for (const checks of (tests.length > 0 ? tests : [client]).map((owner) => checksOf(owner)))
     if (checks.use(value) === undefined) checks.set(value, check)
@@ -103,10 +109,10 @@ const syncResultOf = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefi
 }
 
 /**
- * Takes a snapshot of a value, and gives the function that finds the paths at which it has changed since.
+ * Records a value, and gives the function that finds the paths at which it has changed since. It records two forms: a
  * `ValueSnapshot` shows the members that the schema lacks, and the encoded form shows the data of instances. A part
- * counts only if `original`, which no caller has, and the `others` agree with the snapshot. That leaves out a part that
- * is encrypted anew each time.
+ * counts only if it was the same in `original`, a copy that no caller has, and in the `others`, which are fresh loads.
+ * That leaves out a part that is encrypted anew each time.
  */
 const changesOf = <A, R>(entries: Entries<A, R>, value: A, original: A) => {
   const encoded = (one: A): Json => JsonValue.copy(syncResultOf(() => entries.encode("", one)) ?? null)
