@@ -24,9 +24,9 @@ export type Kind = "lookup" | "load" | "refresh" | "expiry"
 
 /**
  * A `"takeover"` is a background load in the place of one that was interrupted or hangs. It is `"abandoned"` once the
- * caller that started it has been interrupted. Any other flight is a `"first"` one.
+ * caller that started it has been interrupted. Any other flight is `"ordinary"`.
  */
-export type Role = "first" | "takeover" | "abandoned"
+export type Role = "ordinary" | "takeover" | "abandoned"
 
 type WakeReason = "hung" | "value"
 
@@ -113,7 +113,7 @@ export class OwnedFlight implements Flight {
   startedAt = 0
   lateCallers: Set<Asker> | undefined = undefined
   isJoined = false
-  role: Role = "first"
+  role: Role = "ordinary"
   wokenBy: WakeReason | undefined = undefined
   /** When the load counts as slow and as hung, by the leader's monotonic clock. See {@link setPatience}. */
   slowAt = Infinity
@@ -159,12 +159,12 @@ export interface WaitList {
   ended: Deferred.Deferred<void>
   /** The timer fiber that wakes the waiting callers when the load counts as hung. */
   alarm: { fiber: Fiber.Fiber<void> | undefined } | undefined
-  /** The number of waiting callers that had joined before the work began. */
-  early: number
+  /** The number of waiting callers other than those who joined during the work. */
+  earlyWaiters: number
   readonly waiters: Set<Waiter>
-  /** The fiber of a background flight. It is interrupted when the last caller leaves, unless `isKept` is true. */
+  /** The fiber of a background flight. It is interrupted when the last caller leaves, unless it `outlivesWaiters`. */
   fiber: Fiber.Fiber<unknown> | undefined
-  isKept: boolean
+  outlivesWaiters: boolean
 }
 
 /** One waiting caller, represented by the flights that it waits for. */
@@ -174,11 +174,13 @@ export type Waiter = ReadonlyArray<Flight>
 export interface Joined {
   readonly flight: Flight
   /**
-   * When the caller came to the flight:
+   * When the caller came to the flight, which decides whether it may know of a write that the flight has missed.
    *
    * - `start`: it has started the flight, in the background.
-   * - `earlier`: it began before the flight did.
-   * - `before`, `during` or `after` the flight's work.
+   * - `earlier`: its call began before the flight did, whenever it has joined.
+   * - `before`: it joined a load whose effect had not begun.
+   * - `during`: it joined a running lookup or effect. In a load, it is a late caller.
+   * - `after`: it joined while the loaded value was being stored.
    * - `unsure`: it cannot tell whether the flight is about its own entry, so it ignores the result, and reads again.
    */
   readonly since: "start" | "earlier" | "before" | "during" | "after" | "unsure"
@@ -194,10 +196,10 @@ export const waitListOf = (flight: Flight): WaitList => {
   own.waitList ??= {
     ended: Deferred.makeUnsafe(),
     alarm: undefined,
-    early: 0,
+    earlyWaiters: 0,
     waiters: new Set(),
     fiber: undefined,
-    isKept: false
+    outlivesWaiters: false
   }
   return own.waitList
 }

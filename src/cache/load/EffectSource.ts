@@ -10,6 +10,7 @@ import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as ValueCodec from "../codec/ValueCodec.ts"
 import * as Entries from "../entry/Entries.ts"
 import type { Settings } from "../options/Settings.ts"
+import type { Dependencies } from "../tags/Dependencies.ts"
 import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
 import type { Source, Wanted } from "./LoadSource.ts"
 
@@ -19,7 +20,6 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
   /** The key's text on the server. `id` is the key as the user has given it. */
   private readonly key: string
   private readonly id: unknown
-  /** Decodes the store's entries. */
   private readonly entries: Entries.Entries<A, R>
   private readonly settings: Settings<A>
   private readonly effect: Argument<A, E, R>
@@ -52,11 +52,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     return Effect.map(value, (value) => new Map([[key, value]]))
   }
 
-  /**
-   * Runs the user's function of the previous value. If that appends to a cached list, say, the new list must still be
-   * invalidated by whatever the old items came from. So a value that is made of the old one inherits the old entry's
-   * dependencies: its tags, and the other cached keys that its load has read.
-   */
+  /** Runs the user's function of the previous value. If it reads that value, the new one may be made of it. */
   #fromPrevious(one: Wanted | undefined): Effect.Effect<A, E, R> {
     const { effect, entries, id } = this
     if (one?.previous === undefined) return Effect.suspend(() => callWithPrevious(effect, id, Option.none()))
@@ -73,21 +69,32 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
         if (!isRead || Option.isNone(previous)) return value
         // The tags of the call's options are not inherited, since the options give the new value its own.
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
-        // The old entry's dependencies. `shared` has those that were stored once for its whole batch.
-        const { shared, tagKeys = [] } = one.compared?.entry ?? {}
-        const oldTagKeys = tagKeys.filter((key) => !ofOptions.has(key)).concat(shared?.tagKeys ?? [])
-        // `loads` are the running loads that this fiber works for, and `isOfStore` leaves out those of SQL queries.
-        // `gained` has a load's dependencies so far, and `parts` splits them into tags and cached keys (which
-        // `KeyVersion.is` recognizes). If the new value contains part of the old one, it inherits both kinds. Otherwise
-        // the load's own tags, if it has any, replace the old tags, and likewise its cached keys replace the old ones.
-        for (const { gained, parts } of loads.filter(EnclosingLoads.isOfStore)) {
-          const [hasTags, hasKeys] = [parts.tagKeys.length > 0, parts.innerKeys.length > 0]
-          const hasPart = gained.size > 0 && hasPartOf(previous.value, value)
-          for (const key of oldTagKeys) if (hasPart || !(KeyVersion.is(key) ? hasKeys : hasTags)) gained.add(key)
-        }
+        const old = dependenciesOf(one, ofOptions)
+        for (const load of loads.filter(EnclosingLoads.isOfStore)) inherit(load, old, previous.value, value)
         return value
       })
     })
+  }
+}
+
+/** The tags and cached keys that a key's old entry depends on, with those that are stored once for its whole batch. */
+const dependenciesOf = ({ compared }: Wanted, except: ReadonlySet<string>): ReadonlyArray<string> => {
+  const { shared: ofBatch, tagKeys: own = [] } = compared?.entry ?? {}
+  return own.filter((key) => !except.has(key)).concat(ofBatch?.tagKeys ?? [])
+}
+
+/**
+ * Gives a load the `old` entry's dependencies. If the new value contains part of the previous one, as when it appends
+ * to a list, it must still be invalidated by whatever the old items came from. Otherwise the load's own tags, if it has
+ * any, replace the old tags, and likewise the cached keys that it has read replace the old ones.
+ */
+const inherit = <A>({ gained, parts }: Dependencies, old: ReadonlyArray<string>, previous: A, value: A): void => {
+  const [hasOwnTags, hasOwnKeys] = [parts.tagKeys.length > 0, parts.innerKeys.length > 0]
+  // A load without dependencies of its own inherits all anyway, so its value need not be searched.
+  const containsPrevious = gained.size > 0 && hasPartOf(previous, value)
+  for (const key of old) {
+    const isReplaced = KeyVersion.is(key) ? hasOwnKeys : hasOwnTags
+    if (containsPrevious || !isReplaced) gained.add(key)
   }
 }
 

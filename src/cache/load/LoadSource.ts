@@ -75,11 +75,10 @@ export interface Loading extends Missing {
 export type LookupError = KeyError | NoMoreServers | Schema.SchemaError | LoadTimeout
 
 /**
- * What a failure is due to. A failure is shared only with callers whose types allow it. The failures of an `effect` and
- * of a `loader` have different types, and the failure of a `batch` may be due to any of the loader's keys. A failure
- * that comes from the `settings` of the caller who started the load, such as `onOutage: "fail"`, is not shared.
+ * What a failure is due to: an `effect`, a `loader` of one key, any key of a `batch`, or the `settings` of the caller
+ * who started the load, such as `onOutage: "fail"`. This decides which callers share it, in `read/AfterWait.ts`.
  */
-export type Culprit = "effect" | "loader" | "batch" | "settings"
+type Culprit = "effect" | "loader" | "batch" | "settings"
 
 /** What a load has given for one key. Each caller that shares it applies its own schema and settings to it. */
 export type Outcome<A, E> = Loaded<A> | Failed<E> | Absent
@@ -141,7 +140,7 @@ export const replacesStale = <A, E, R>(call: Call<A, E, R>, failure: Failure): b
   call.settings.replacesStale && isNamedFailure(call, failure)
 
 /** Whether the old value is no longer to be served after a reload that has ended in this way. */
-export const endsStale = <A, E, R>(call: LoadCall<A, E, R>, exit: Exit.Exit<unknown, E>): boolean =>
+export const endsOldValue = <A, E, R>(call: LoadCall<A, E, R>, exit: Exit.Exit<unknown, E>): boolean =>
   Exit.isSuccess(exit) || replacesStale(call, { cause: exit.cause, of: culpritOf(call.source) })
 
 /** Why a load that has ended with this cause stores nothing. */

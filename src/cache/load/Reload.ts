@@ -31,7 +31,6 @@ export const joinOrStart = <A, E, R>(
     const { backend, caller, settings } = call
     const servedFor = old.previous.expiresAt + settings.staleFor - caller.clock.currentTimeMillisUnsafe()
     const [joinableFor, limit] = [Math.max(servedFor, minJoinableFor), Load.backgroundLimit]
-    // The permit lapses after this time, since a reload that hangs would never release it.
     const permit = ReloadLimit.acquire(call, old, Math.min(joinableFor, limit))
     if (permit === undefined) return Effect.succeed(undefined)
     return Load.fork(call, { ...old, isReload: true }, { kind: "refresh", limit, joinableFor }, (one) =>
@@ -55,7 +54,7 @@ const unlessLocked = <A, E, R>(
   if (settings.lock === undefined) return compute
   // Judges a second lookup of the key, made under the lock. An entry in the result makes the load needless.
   const replacementIn = (verdict: Verdict<A, E>): Option.Option<LoadResult<A, E>> => {
-    // With `keepsEntry`, the stored entry must not be overwritten, so a loaded value would not be stored anyway.
+    // If the stored entry must not be overwritten, a loaded value would not be stored anyway.
     if (verdict._tag === "Miss" && verdict.keepsEntry === true) return Option.fromUndefinedOr(verdict.found)
     if (verdict._tag !== "Hit" && verdict._tag !== "Failure") return Option.none()
     const { entry } = verdict.found

@@ -55,7 +55,6 @@ class Batch {
 interface Reloads {
   /** The running reloads, by the call of the store (such as one `getOrElse`) that has started each. */
   readonly running: Map<object, Batch>
-  /** Remembers which keys were refused a permit, so that keys which have had their turn give way to them. */
   readonly turns: ReloadTurns
 }
 

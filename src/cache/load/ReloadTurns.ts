@@ -7,10 +7,16 @@
  * turn, and only for a limited number of reads.** There is no queue, because a refused key may never be read again, and
  * a permit that was kept for it would be lost.
  *
- * For example, a store has one permit, and a page reads A and then B, which are stale at each visit. Twice, A reloads
- * and B is refused. B was already waiting at A's second turn, so on the third visit A skips its reload and B gets the
- * permit. Had B not been read in time, A would skip four reads the next time, and while its own reloads fail, 16, 64
- * and so on. At most one read a second counts, and the skipping ends as soon as B is reloaded.
+ * For example, a store has one permit, and a page reads A and then B, which are stale at each visit. Events are ordered
+ * by the store's count of refusals so far:
+ *
+ *     visit 1    A reloads (lastTurn 0)              B is refused (since 1, refusedAt 1)
+ *     visit 2    A reloads (askedAt 1, lastTurn 1)   B is refused (since 1, refusedAt 2)
+ *     visit 3    A skips its reload                  B gets the permit
+ *
+ * A skips because B was waiting at A's last turn, and has been refused since A last asked. Had B not been read in time,
+ * A would skip four reads the next time, and while its own reloads fail, 16, 64 and so on. At most one read a second
+ * counts, and the skipping ends as soon as B is reloaded.
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 
@@ -96,12 +102,15 @@ export class ReloadTurns {
     }
   }
 
-  /** Of the keys that were waiting at a key's last turn, and were refused since it last asked, the longest waiting. */
+  /** The longest waiting of the keys that a key should give way to. */
   #firstAheadOf(contender: Contender): Wait | undefined {
     let first: Wait | undefined
     for (const [, other] of this.#refused) {
-      const isAhead = other.since <= contender.lastTurn && other.refusedAt > contender.askedAt
-      if (isAhead && other.since < ((first ?? contender.wait)?.since ?? Infinity)) first = other
+      const wasPassedOver = other.since <= contender.lastTurn
+      const isStillRead = other.refusedAt > contender.askedAt
+      // A key that waits itself gives way only to one that has waited longer.
+      const hasWaitedLongest = other.since < ((first ?? contender.wait)?.since ?? Infinity)
+      if (wasPassedOver && isStillRead && hasWaitedLongest) first = other
     }
     return first
   }
@@ -113,7 +122,10 @@ export class ReloadTurns {
   }
 }
 
-/** Sets how many reads a key skips for a waiting key: one at first, and more if it has had another turn meanwhile. */
+/**
+ * Sets how many reads a key skips for a waiting key: one at first, and more if it has had another turn meanwhile. They
+ * start anew only after a further refusal of that key, so they run out if that key is no longer read.
+ */
 const giveWay = ({ givesWayTo, hasFailed, lastTurn }: Contender, other: Wait, now: number): void => {
   const before = givesWayTo.get(other) ?? { total: 1, lastTurn }
   const grown = before.lastTurn === lastTurn ? before.total : before.total * growth

@@ -1,12 +1,15 @@
 /** A verdict is what the lookup of a key means to one call: an entry that answers it, or a miss with its reason. */
+import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import type { CommandError, Located } from "../../core/backend/Backend.ts"
 import type { Fence } from "../../core/model/Fence.ts"
 import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
-import type { Missed } from "../entry/Entries.ts"
-import type { Found, StoredEntry } from "../entry/EntryFormat.ts"
+import type * as Eager from "../../core/runtime/Eager.ts"
+import { type Found, isNothing, type Missed, nothing, type StoredEntry } from "../entry/EntryFormat.ts"
 import type { MissReason } from "../stats/Reasons.ts"
 import type { Compared } from "../tags/SeenVersions.ts"
+import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
+import * as TagState from "../tags/TagState.ts"
 
 /** What a server has said about a key. Callers may share it, and each comes to its own verdict. */
 export type Reply = Found | Missed | { readonly _tag: "Error"; readonly error: CommandError }
@@ -15,6 +18,9 @@ export type Reply = Found | Missed | { readonly _tag: "Error"; readonly error: C
 export const errorReply = (error: CommandError): Reply => ({ _tag: "Error", error })
 
 export type Verdict<A, E> = Answer<A, E> | Miss<A>
+
+/** A verdict, or an effect of one if it has to wait. */
+export type Judged<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
 
 /**
  * A verdict in which the entry answers the call: with a value, a cached error (`Failure`), or the cached fact that a
@@ -34,11 +40,7 @@ export interface Miss<A> extends Missing {
   readonly _tag: "Miss"
   /** The call fails with this error instead of loading, because of its key or its options. */
   readonly error?: CommandError | Schema.SchemaError | undefined
-  /**
-   * A value that was invalidated with `keepStale: true`, and so may be served while it is reloaded. For a read inside
-   * another key's load it is a miss, since that load would store it as part of a fresh value. The call falls back on it
-   * if the reload fails.
-   */
+  /** A value that was invalidated with `keepStale`, on which the call falls back if the reload fails. */
   readonly kept?: Kept<A> | undefined
 }
 
@@ -79,6 +81,24 @@ export const reasonOfOld = ({ entry, isInvalidated, staleSince }: Found): MissRe
   isInvalidated || Number.isFinite(staleSince) || (entry._tag === "Success" && entry.success.isKept === true)
     ? "invalidated"
     : "expired"
+
+/** Why an entry that has expired or was invalidated is a miss. */
+export const reasonOfEnded = (found: Found): MissReason => {
+  const { compared, entry } = found
+  // The placeholder `nothing` is a failure that has long expired. A repeated removal leaves it, and it also stands for
+  // a key that has only other schema versions.
+  if (Result.isSuccess(entry) && entry.success._tag === "Failure" && entry.success.expiresAt === nothing.expiresAt)
+    return isNothing(found.json) ? "absent" : "version"
+  const isUnreachable = (key: string) => {
+    const state = compared?.states.get(key)
+    return state?._tag === "Unknown" && state.error?._tag === "NoMoreServers"
+  }
+  // While a table's invalidation is still outstanding, lookups give its tags the state `unknown`, with no error.
+  const isUnapplied = (key: string) => compared?.states.get(key) === TagState.unknown && TableTagPrefix.isKey(key)
+  const tagKeys = found.isInvalidated ? (compared?.entry?.tagKeys ?? []) : []
+  if (tagKeys.some(isUnreachable)) return "outage"
+  return tagKeys.some(isUnapplied) ? "unapplied" : reasonOfOld(found)
+}
 
 export const keyOf = <A, E>(verdict: Verdict<A, E>): string =>
   verdict._tag === "Miss" ? verdict.key : verdict.found.key

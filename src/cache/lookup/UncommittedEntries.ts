@@ -1,7 +1,9 @@
 /**
  * How a read treats an entry that was put in a transaction which may have rolled back. A put in an **untracked**
  * transaction, whose end this package may not see, is sent at once. Until the commit, its entry has a **flag**, the
- * transaction's id.
+ * transaction's id. After the commit, the writer stores the entry again without it. There are two exceptions: on a
+ * server without conditional writes, the flag stays and a separate key records the commit, and for plain JSON, which
+ * has no room for a flag, only the writer's client knows it.
  *
  * A `get` serves a flagged entry, since it may be the only copy of a counter, unless the user has said that the store
  * holds copies of rows (`areCopies`). A read that can load the value neither serves nor replaces the entry, unless it
@@ -17,13 +19,12 @@ import * as Freshness from "../entry/Freshness.ts"
 import * as Uncommitted from "../transactions/Uncommitted.ts"
 import type { Call } from "./Call.ts"
 import * as Classify from "./Classify.ts"
-import { type Reply, unusable, type Verdict } from "./LookupVerdict.ts"
+import { type Reply, reasonOfEnded, unusable, type Verdict } from "./LookupVerdict.ts"
 
 /** The flag of an entry whose transaction is not known to have committed. */
 export const flagOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {
   // Only an entry that was put can have a flag, and not one that a load has stored.
   if (entry._tag === "Failure" || entry.success.isLoaded) return undefined
-  // An entry of plain JSON has no room for a flag, so the client that has put it keeps the flag in memory.
   const flag = entry.success.uncommitted ?? UncommittedJson.flagOf(context, key, json)
   return flag === undefined || Uncommitted.isCommitted(flag) ? undefined : flag
 }
@@ -38,8 +39,8 @@ export const verdictOf = <A, E, R>(
 ): Effect.Effect<Verdict<A, E>, never, R> | undefined => {
   const { asked, backend, caller, entries } = call
   const servesFlagged = asked.method === "get" && entries.areCopies !== true
-  // `caller.loads` are the loads that the caller runs inside. A `get` within one still has to look for the commit,
-  // because a loaded value that is made of an uncommitted entry may not be cached.
+  // A `get` inside a load is served too, but still looks for the commit. `Lookup.inheritedFrom` then asks `flagOf`
+  // again, and keeps that load's value from being cached if the entry may yet roll back.
   if (reply._tag !== "Found" || (servesFlagged && caller.loads.length === 0)) return undefined
   const flag = entries.isOnlyCopy === true ? undefined : flagOf(backend, reply)
   if (flag === undefined) return undefined
@@ -49,11 +50,7 @@ export const verdictOf = <A, E, R>(
   return ofFlagged(call, reply, flag, servesFlagged)
 }
 
-/**
- * The verdict for another transaction's entry. If that has committed meanwhile, `Classify.of` judges the entry like any
- * other. The server is asked for the commit only if the store wraps its values in an envelope of metadata. Otherwise
- * the flag is in this client's memory, and not on the server.
- */
+/** The verdict for another transaction's entry. If that has committed meanwhile, it is judged like any other. */
 const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, servesFlagged: boolean) =>
   Effect.flatMap(call.entries.format.hasEnvelope ? readCommit(call.backend, flag) : Effect.void, () =>
     Eager.toEffect(
@@ -61,7 +58,7 @@ const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, ser
     )
   )
 
-/** On a server without conditional writes, an entry keeps its flag, and a separate key records the commit. */
+/** Looks for the separate key that records a commit. If it is there, `Uncommitted.isCommitted` says so from now on. */
 const readCommit = (backend: Backend, flag: string): Effect.Effect<void> =>
   Effect.match(backend.get(ReservedKeys.commit(flag), { fresh: true }), {
     onFailure: () => undefined,
@@ -75,4 +72,4 @@ const readCommit = (backend: Backend, flag: string): Effect.Effect<void> =>
 const withheld = <A, E, R>({ caller }: Call<A, E, R>, found: Found): Verdict<A, E> =>
   Freshness.of(found, caller.clock.currentTimeMillisUnsafe(), Freshness.withoutReloads)._tag === "Fresh"
     ? { ...unusable(found, "transaction"), keepsEntry: true }
-    : unusable(found, Classify.reasonOfEnded(found))
+    : unusable(found, reasonOfEnded(found))

@@ -1,8 +1,5 @@
-/**
- * `get` and `getMany` of a store. They load nothing, so only a fresh value is a hit. `Lookup` does the work in steps:
- * `fetch` reads a key, `examine` parses the entry and checks its tags, which gives a **reply**, and `answer` turns the
- * reply into a **verdict**, such as a hit with its decoded value.
- */
+/** `get` and `getMany` of a store. They load nothing, so only a fresh value is a hit. */
+
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -14,6 +11,7 @@ import type { Call } from "../lookup/Call.ts"
 import * as Lookup from "../lookup/Lookup.ts"
 import { errorReply, type Reply, type Verdict } from "../lookup/LookupVerdict.ts"
 import * as NearLookup from "../lookup/NearLookup.ts"
+import * as Replies from "../lookup/Replies.ts"
 
 type GetError = CommandError | Schema.SchemaError
 
@@ -21,15 +19,15 @@ type GetEffect<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
 
 export const one = <A, E, R>(call: Call<A, E, R>, key: string): GetEffect<A, R> => {
   // A call that bypasses the cache gets a miss, or an error if its key is invalid.
-  if (call.bypass !== undefined) return fromReply(call, key, Lookup.withoutAsking(key))
+  if (call.bypass !== undefined) return fromReply(call, key, Replies.withoutAsking(key))
   // The near cache is asked first. If it has no reply, `options` are those for the read from the servers.
   return NearLookup.consult(call, call.caller.fiber, [key], ([nearReply], options) => {
     if (nearReply !== undefined) return fromReply(call, key, nearReply)
     // The tags that the entry probably has are read together with it, which saves a second round trip.
     const expectedTags = ExpectedTags.of(call, key)
-    return Effect.matchEffect(Lookup.fetch(call, key, expectedTags, options), {
+    return Effect.matchEffect(Replies.fetch(call, key, expectedTags, options), {
       onFailure: (error) => fromReply(call, key, errorReply(error)),
-      onSuccess: (read) => fromReply(call, key, Lookup.examine(call, key, expectedTags, read))
+      onSuccess: (read) => fromReply(call, key, Replies.examine(call, key, expectedTags, read))
     })
   })
 }

@@ -23,8 +23,6 @@ export const find = Effect.fnUntraced(function* <A, E, R>(call: LoadCall<A, E, R
   const verdicts = yield* Lookup.many(call, keys)
   // Once an audit is known to be inconclusive, the rest of its load is useless, so the load is interrupted.
   if (call.caller.auditing?.load?.isInconclusive === true) return yield* Effect.interrupt
-  // A verdict is a value, a cached failure, a cached absence, or a miss. A miss has an `error` if the call's key or
-  // options forbid a load.
   for (const verdict of verdicts) {
     if ("value" in verdict) values.set(verdict.found.key, verdict.value)
     else if (verdict._tag === "Failure") return yield* Effect.fail<E | LookupError>(verdict.error)
@@ -51,8 +49,6 @@ const load = <A, E, R>(
   // If this call runs inside other loads, `pending` stands for them, and `unstored` gives them the effect's tags.
   const counted = Effect.onExit(pending?.unstored(effect) ?? effect, (exit) =>
     Effect.sync(() => {
-      // The store's statistics count the load (`loaded`), and why it has left no entry (`notStored`). The call itself
-      // keeps that reason too, and that no cache was involved in its answer.
       const reason = Exit.isSuccess(exit) ? "bypassed" : reasonOfEnd(exit.cause)
       if (reason !== "interrupted")
         call.loaded(missing.length, Fibers.now(caller.clock) - startedAt, Exit.isFailure(exit))
