@@ -46,7 +46,6 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>, client: ClientContext
 const unauditedWarning =
   "GhostDB auditAll: hits outside the test's own fibers were not audited, such as those of a server that tests share; wrap the cache's layer in GhostDB.audited"
 
-/** The message of a test's defect lists at most this many findings. */
 const maxFindingsShown = 10
 
 const joined = (first: Error, findings: ReadonlyArray<Error>): Error => {

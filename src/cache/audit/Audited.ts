@@ -114,10 +114,7 @@ export const clientsOf = (test: Test): ReadonlyArray<Audited> => {
 export const using = (client: Audited): ReadonlyArray<Test> =>
   innermost().filter((test) => clientsOf(test).includes(client))
 
-/**
- * The tests that a finding fails: the fiber's own test, or else the tests that use the client, or else all running
- * tests.
- */
+/** The tests that a finding fails. */
 export const concerned = (client: Audited, auditing: Auditing | undefined): ReadonlyArray<Test> => {
   const own = testOf(auditing)
   if (own !== undefined) return [own]

@@ -74,24 +74,17 @@ export const start = <A, E, R>(
   visited: Set<string>
 ): Effect.Effect<void, never, R> =>
   Effect.suspend(() => {
-    const {
-      backend: { context },
-      clock
-    } = subject
-    const audits = auditsOf(context)
+    const audits = auditsOf(subject.backend.context)
     if (audits.reloading >= limits.reloading || audits.count >= limits.audits || areLoadsFailing(subject))
       return Effect.void
-    const now = Fibers.now(clock)
+    const now = Fibers.now(subject.clock)
     const candidates = hits.filter(
       (hit) => !audits.entryIds.has(entryIdOf(hit)) && now >= (audits.keysStoppedUntil.get(hit.key) ?? now)
     )
     return candidates.length === 0 ? Effect.void : new Audit(subject, audits, candidates, visited).start()
   }).pipe(Effect.uninterruptible)
 
-/**
- * One audit of some hits, in up to three rounds that each load the keys again. The client's `awaitIdle` waits for the
- * rounds, but not for the pauses between them.
- */
+/** One audit of some hits. The client's `awaitIdle` waits for its rounds, but not for the pauses between them. */
 class Audit<A, E, R> {
   private readonly subject: Round.Subject<A, E, R>
   private readonly audits: Audits
@@ -131,10 +124,7 @@ class Audit<A, E, R> {
     })
   }
 
-  /**
-   * Waits for `task`, which runs the current rounds, then sleeps until the next round is due and starts it. This
-   * repeats for as long as some entries still differ from their loads.
-   */
+  /** Waits for the current rounds, and starts the next when it is due, for as long as some entries differ. */
   #continueAfter(task: Fiber.Fiber<void>): Effect.Effect<void, never, R> {
     return Effect.flatMap(Fiber.await(task), (exit) => {
       const due = this.#due?.[0]
@@ -144,10 +134,7 @@ class Audit<A, E, R> {
     })
   }
 
-  /**
-   * Forks a fiber that runs the next round, and any further rounds that are due. An audit that fails or takes too long
-   * ends without a verdict.
-   */
+  /** Runs the rounds that are due in a new fiber. An audit that fails or takes too long ends without a verdict. */
   #forkRounds(): Effect.Effect<Fiber.Fiber<void>, never, R> {
     const { audits, subject } = this
     const rounds = Effect.gen({ self: this }, function* () {
@@ -187,9 +174,8 @@ class Audit<A, E, R> {
       const { grace } = subject.settings.audit
       this.#due ??= [Math.min(pauses.beforeSecondRound, grace), grace].map((pause) => Fibers.now(subject.clock) + pause)
       if (!isLast) return differing
-      // `isServed` makes the reports say that callers have got these entries as hits.
-      const [isServed, showsKeys] = [true, subject.backend.context.keysInLogs === true]
-      for (const report of yield* Alarm.removeAndDescribe(subject, differing, isServed, showsKeys))
+      const showsKeys = subject.backend.context.keysInLogs === true
+      for (const report of yield* Alarm.removeAndDescribe(subject, differing, /* isServed */ true, showsKeys))
         yield* Redaction.withoutSpanEvent(Effect.logWarning(report))
       return []
     })
@@ -200,14 +186,12 @@ class Audit<A, E, R> {
    * shows that the source is in trouble, and does not count as a difference from the entry.
    */
   #stopAfterFailure(key: string, cause: Cause.Cause<unknown>): Effect.Effect<false> {
-    const {
-      audits,
-      subject: { backend, clock, entries }
-    } = this
+    const { audits, subject } = this
+    const { backend, clock, entries } = subject
     const now = Fibers.now(clock)
     audits.storesStoppedUntil.set(StoreStats.of(backend.context, entries.name), now + pauses.afterFailedAudit)
     audits.keysStoppedUntil.set(key, now + pauses.ofFailedKey)
-    return Effect.as(Alarm.failed(this.subject, cause), false)
+    return Effect.as(Alarm.failed(subject, cause), false)
   }
 
   /** Keeps only the candidates in `differing`. The next hits on the other entries may then start new audits. */
@@ -218,10 +202,7 @@ class Audit<A, E, R> {
   }
 }
 
-/**
- * Whether the client knows of a dead server. While a server is away, invalidations may wait for it, or reach another
- * node than this client reads.
- */
+/** While a server is away, invalidations may wait for it, or reach another node than this client reads. */
 const hasDeadServer = <A, E, R>({ backend }: Round.Subject<A, E, R>): Effect.Effect<boolean> =>
   Effect.map(
     Effect.exit(Stream.runHead(backend.admin.topology)),

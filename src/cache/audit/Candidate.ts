@@ -20,7 +20,6 @@ export interface Content {
   readonly json: unknown
 }
 
-/** What the comparison needs of a candidate. */
 export interface Compared {
   readonly key: string
   readonly entry: Content
@@ -85,7 +84,6 @@ const contentOf = <A, E, R>(
 
 const wholeValue: ReadonlyArray<Compare.Path> = [[]]
 
-/** The parts in which the entry differs from all loads so far. */
 const pathsOf = <A, E, R>(
   store: Store<A, E, R>,
   candidate: Compared

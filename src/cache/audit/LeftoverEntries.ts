@@ -93,7 +93,6 @@ const isInvalidatedByTables = <A, E, R>(
   )
 }
 
-/** Gives undefined if the effect takes too long. */
 const within = <B, R>(millis: number, effect: Effect.Effect<B, never, R>): Effect.Effect<B | undefined, never, R> =>
   Effect.raceFirst(Later.endInBackground(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
 
@@ -105,7 +104,6 @@ const outdated = Effect.fnUntraced(function* <A, E, R>(
 ) {
   const findings: Array<Error> = []
   if (entries.length === 0) return findings
-  // A load that fails about the data counts as a difference from the entry. Any other failure is only reported.
   const onFailure = (_: string, cause: Cause.Cause<unknown>) =>
     isAboutData(cause) ? Effect.succeed(true) : Effect.as(Alarm.failed(subject, cause), false)
   // A recursive load must not audit these keys again (`visited`), and no caller has got the entries (`isServed`).
@@ -134,7 +132,6 @@ const confirmed = Effect.fnUntraced(function* <A, E, R>(
   return entries.filter((entry) => !differing.includes(entry)).map(({ key }) => key)
 })
 
-/** Groups the keys by the call that read them, and runs `f` once for each group. */
 const byCall = <B>(
   reads: ReadonlyArray<readonly [key: string, Audited.Read]>,
   f: (read: Audited.Read, keys: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<B>>

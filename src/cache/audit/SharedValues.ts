@@ -21,7 +21,6 @@ import * as Audited from "./Audited.ts"
 import * as Compare from "./Compare.ts"
 import * as ValueSnapshot from "./ValueSnapshot.ts"
 
-/** Gives the report of one value, if it has changed. */
 type Check = () => ReadonlyArray<Error>
 
 /** The checks of the latest values that each test has read. Those read while no test ran are under their client. */

@@ -79,7 +79,7 @@ export const versionKeysOf = <A, R>(
 
 const untagged = { loadedAt: -Infinity, seen: [] }
 
-/** Writes an entry in its store's format. `writtenAt` is given for a value that is put. */
+/** `writtenAt` is given for a value that is put. */
 export const entryOf = <A, R>(
   { format, isTransparent }: Entries<A, R>,
   { _tag, copy, isLoaded, isOfLoader, json, key, lifetime, staleFor, took }: Content,

@@ -29,8 +29,6 @@ export type Ids = Readonly<Record<string, string>>
 /** The databases of a client's running outboxes. */
 export const of: (context: ClientContext) => Set<Database> = perOwner("Databases", () => new Set())
 
-const withTable = (all: ReadonlySet<Database>, table: string) => [...all].filter(({ tables }) => tables.has(table))
-
 /**
  * The ids that an entry with these tags stores. Tags inherited from cached entries that its load has read get this
  * client's ids too, since {@link isForeign} has accepted those entries.
@@ -64,7 +62,7 @@ export const isForeign = (context: ClientContext, byTable: Ids, isInvalidated: b
   for (const table in byTable) {
     const text = byTable[table] ?? ""
     if (isOwn(all, table, text)) continue
-    const [ids, own] = [text.split(" "), withTable(all, table)]
+    const [ids, own] = [text.split(" "), [...all].filter(({ tables }) => tables.has(table))]
     if (own.length === 0 || own.some((database) => ids.some((id) => database.mayBe(id)))) continue
     if (!isInvalidated) for (const database of own) database.onForeign(table, ids)
     return true

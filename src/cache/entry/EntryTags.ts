@@ -13,7 +13,6 @@ import * as SeenVersions from "../tags/SeenVersions.ts"
 import type * as TagVersions from "../tags/TagVersions.ts"
 import type { Found, Missed } from "./EntryFormat.ts"
 
-/** A store, which gives the keys of the versions of an entry's tags. */
 interface Store {
   readonly tagKeys: (tags: ReadonlyArray<string>) => ReadonlyArray<string>
 }

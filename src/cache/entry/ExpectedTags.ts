@@ -24,7 +24,6 @@ import type { Expected } from "../tags/Prefetched.ts"
 import { TagPatterns } from "../tags/TagPatterns.ts"
 import { type Entries, loadsFollowOutside } from "./Entries.ts"
 
-/** A store as one call uses it. */
 interface StoreCall<A, R> {
   readonly backend: Backend
   readonly entries: Entries<A, R>
@@ -40,10 +39,7 @@ const nothing: Expected = { named: none, guessed: none }
 /** A key is remembered with at most this many tags. For an entry with more tags, a second round trip matters little. */
 const maxTags = 200
 
-/**
- * What a client has learned about tags, in order to guess them. It keeps the tag patterns of at most 500 stores, and
- * the tags of at most 10,000 keys, in at most 2 million characters.
- */
+/** What a client has learned about tags: the patterns by store, and the tags by key, weighed in characters. */
 class Learned {
   readonly patterns = new Lru<string, TagPatterns>(500)
   /**
@@ -115,7 +111,6 @@ const guess = <A, R>(call: StoreCall<A, R>, key: string): ReadonlyArray<string> 
   return learnedBy(call.backend.context).byKey.use(key) ?? ofStore.guess(subjectOf(call, key))
 }
 
-/** Merges the expected tags of a batch's keys. A tag that is named for any key does not count as guessed. */
 export const union = (all: ReadonlyArray<Expected>): Expected => {
   const [named, guessed] = [new Set<string>(), new Set<string>()]
   for (const one of all) for (const key of one.named) named.add(key)
@@ -123,10 +118,7 @@ export const union = (all: ReadonlyArray<Expected>): Expected => {
   return { named: [...named], guessed: [...guessed] }
 }
 
-/**
- * Whether tags are guessed for this store. Behind a user's own service around the client, versions are never read with
- * their entries, so a guess would be of no use.
- */
+/** Behind a user's own service around the client, versions are never read with their entries, so a guess is useless. */
 const mayGuess = <A, R>({ backend, entries }: StoreCall<A, R>) =>
   backend.wrapper === undefined && entries.format.hasEnvelope
 

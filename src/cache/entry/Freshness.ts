@@ -10,7 +10,6 @@ export type Freshness =
   | { readonly _tag: "Fresh"; readonly entry: StoredEntry; readonly isDue: boolean }
   /** The value has expired, but may be served for `staleFor` more milliseconds while it is reloaded. */
   | { readonly _tag: "Stale"; readonly entry: StoredEntry }
-  /** A load's cached failure that is still valid. */
   | { readonly _tag: "Failure"; readonly entry: StoredEntry }
   /** A valid record that the source has no value for the key. */
   | { readonly _tag: "Absence"; readonly entry: StoredEntry }
@@ -23,8 +22,6 @@ export type Freshness =
 export const withoutReloads = { refreshAhead: 0, staleFor: 0 } as const
 
 /**
- * The freshness of the entry that a read has `found`, where `found.isInvalidated` says that a tag has ended it.
- *
  * Refreshing ahead follows XFetch: a value is due when `now - took * refreshAhead * ln(random)` is past its expiry.
  * `took` is the duration of its load, and `random` is from 0 to 1, where 1 is never due. (Vattani, Chierichetti,
  * Lowenstein: Optimal Probabilistic Cache Stampede Prevention, 2015.)

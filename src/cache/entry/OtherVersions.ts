@@ -16,10 +16,7 @@ import * as Warnings from "../Warnings.ts"
 import { expiryOf, type Format, type Found, holdsWritten, membersOf, nothing, versionsIn } from "./EntryFormat.ts"
 import { entriesIn, rankOf, writtenVersion } from "./SchemaVersions.ts"
 
-/**
- * At most this many other schema versions are kept beside a newly written one. Without a limit, a value that never
- * expires would gain a version with each deploy.
- */
+/** Without a limit on the other versions under a key, a value that never expires would gain one with each deploy. */
 const maxOthers = 2
 
 /** The other schema versions in a stored entry that expire later than `after`, the latest first. */

@@ -82,7 +82,6 @@ const writtenIn = (json: Json): StoredEntry | undefined => {
   return entry && { ...entry, isOfOtherVersion: true }
 }
 
-/** The format of a store whose user has named its version. */
 export const fixed = (name: string): Format => formatOf(() => name)
 
 /** The format of a store with `version: "auto"`. If it `onlyLoads`, nobody puts, so it never reads other versions. */

@@ -58,7 +58,6 @@ export interface Asker {
   readonly hasGivenUp: boolean
 }
 
-/** A lookup or a load of one key, while it is in flight. */
 export interface Flight extends Framed {
   readonly key: string
   readonly kind: Kind
@@ -69,7 +68,6 @@ export interface Flight extends Framed {
   readonly startedAt: number
   /** The waiting callers who joined after the load began. They may know of a write that it has missed. */
   readonly lateCallers: ReadonlySet<Asker> | undefined
-  /** Whether any other caller has joined the flight. */
   readonly isJoined: boolean
   readonly role: Role
   /**
@@ -104,10 +102,7 @@ export class OwnedFlight implements Flight {
   readonly asker: Asker | undefined
   readonly origin: string | undefined
   state: FlightState.FlightState
-  /**
-   * The callers that wait for this flight. The first waiter creates the list, since most flights have no waiter, and
-   * the list costs as much as the rest of the flight.
-   */
+  /** The first waiter creates this, since most flights have none, and it costs as much as the rest of the flight. */
   waitList: WaitList | undefined = undefined
   reason: MissReason = "absent"
   startedAt = 0
@@ -130,7 +125,7 @@ export class OwnedFlight implements Flight {
   doubt: Doubt | undefined = undefined
   /** The runs of the user's loading effect that do this flight's work. They show whether a wait would deadlock. */
   readonly frames: Array<Frame> = []
-  /** The next older flight of the same key. The flights of one key form a linked list. */
+  /** The next older flight of the same key. */
   next: OwnedFlight | undefined = undefined
   /** A client numbers its flights in the order of their starts. */
   number = 0
@@ -150,10 +145,8 @@ export class OwnedFlight implements Flight {
   }
 }
 
-/** Tag versions, by their keys. */
-export type Versions = Iterable<readonly [string, unknown]>
+export type Versions = Iterable<readonly [key: string, version: unknown]>
 
-/** The callers that wait for a flight. */
 export interface WaitList {
   /** The callers wait on this `Deferred`. If they are woken before the flight ends, a new one replaces it. */
   ended: Deferred.Deferred<void>
@@ -170,7 +163,6 @@ export interface WaitList {
 /** One waiting caller, represented by the flights that it waits for. */
 export type Waiter = ReadonlyArray<Flight>
 
-/** A flight that a caller can wait for. */
 export interface Joined {
   readonly flight: Flight
   /**

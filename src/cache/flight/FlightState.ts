@@ -51,13 +51,11 @@ export const isStoring = (self: FlightState): boolean =>
 /** Records that the user's effect begins. What it reads is new enough for every caller that has joined so far. */
 export const begin = (self: FlightState): FlightState => (self._tag === "loading" ? { ...self, hasBegun: true } : self)
 
-/** Moves a load to `storing`, once the user's effect has ended. */
 export const store = (self: FlightState): FlightState => (self._tag === "loading" ? storing : self)
 
 /** A storing load's key was written during the load, one of its tags was expired, or no server could rule that out. */
 export const refuse = (self: FlightState): FlightState => (self._tag === "storing" ? refused : self)
 
-/** Detaches a flight, because this process writes its key or another flight replaces it. */
 export const detach = (self: FlightState): FlightState => {
   if (self._tag === "storing") return detachedLate
   return self._tag === "looking" || self._tag === "loading" ? detached : self
@@ -66,7 +64,6 @@ export const detach = (self: FlightState): FlightState => {
 /** Closes a load to later callers, who start their own. Unless one of them does, this load's value is still stored. */
 export const retire = (self: FlightState): FlightState => (self._tag === "loading" ? alone : self)
 
-/** The flight ends, with or without a result. Only the first end counts. */
 export const end = (self: FlightState, result: unknown): FlightState =>
   self._tag === "ended"
     ? self

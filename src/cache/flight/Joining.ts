@@ -52,7 +52,6 @@ export const join = (
   return lookup && enter(lookup, asker, doubt, "during")
 }
 
-/** Records that a caller has joined a flight, `stage` being how far the flight's work has come. */
 const enter = (flight: OwnedFlight, asker: Asker, doubt: Doubt | undefined, stage: Joined["since"]): Joined => {
   flight.isJoined = true
   if (doubt !== undefined) return { flight, since: "unsure" }

@@ -51,7 +51,7 @@ export interface LockSettings {
 
 const defaultPoll = Schedule.spaced("50 millis").pipe(Schedule.jittered)
 
-/** Applies the defaults. Throws on an invalid option. */
+/** Throws on an invalid option. */
 export const resolve = ({
   lease = "10 seconds",
   poll = defaultPoll,
@@ -120,17 +120,13 @@ const make = (backend: Backend, key: string, { lease }: LockSettings): Lock => {
   }
 }
 
-/** The work that is done under the lock of a key. */
 export interface Locked<A, E, R, E2, R2, E3> {
   readonly backend: Backend
   readonly key: string
   readonly options: LockSettings
   /** Reads the answer that another process may have stored. It must read from the server, not from a near cache. */
   readonly lookup: Effect.Effect<Option.Option<A>, E | NoMoreServers, R>
-  /**
-   * Computes the value. `reachable` is false if the lock's nodes did not answer, in which case it should not wait for
-   * another write to them.
-   */
+  /** `reachable` is false if the lock's nodes did not answer, so that it should not wait for another write to them. */
   readonly compute: (reachable: boolean) => Effect.Effect<A, E2, R2>
   /** Runs if the lock or the lookup fails in an outage. If it succeeds, the value is computed anyway. */
   readonly onOutage: (error: NoMoreServers) => Effect.Effect<void, E3>

@@ -31,7 +31,7 @@ export const watch = (joined: ReadonlyArray<Joined>): (() => boolean) | undefine
   const endWait = () => {
     for (const { flight } of joined.filter(({ flight }) => FlightState.isRunning(flight.state))) {
       // The load goes on, but counts as hung, and its waiters are woken. Since it may still store its value, new
-      // callers ask the cache before they join a later load of the key. `owned` only exposes the mutable members.
+      // callers ask the cache before they join a later load of the key.
       owned(flight).isHung = true
       wake(owned(flight), "hung")
     }

@@ -57,8 +57,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
     const { effect, entries, id } = this
     if (one?.previous === undefined) return Effect.suspend(() => callWithPrevious(effect, id, Option.none()))
     const { isOfOtherVersion, json } = one.previous
-    // `isOfOtherVersion` says that another schema has stored the value. Strict decoding then refuses members that this
-    // schema would drop. A value that does not decode counts as none.
+    // Another schema's value is decoded strictly, which refuses members that this schema would drop.
     const decoded = isOfOtherVersion === true ? entries.decodeStrictly(json) : entries.decode(json)
     return Effect.flatMap(ValueCodec.orNone(decoded), (previous) => {
       let isRead = false

@@ -193,7 +193,7 @@ const learnTags = <A, E, R>(
   if (recorded !== undefined) ExpectedTags.learn(call, key, expected, recorded)
 }
 
-/** Whether a reload has failed, has met an outage, or was made from a stale value, and so is stale again. */
+/** A value that was made from a stale one (`staleSince`) is stale again. */
 const isUselessReload = <A, E>(outcome: Outcome<A, E>, { staleSince }: Dependencies): boolean =>
   outcome._tag === "Failed" ||
   Number.isFinite(staleSince) ||

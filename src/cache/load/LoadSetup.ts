@@ -38,7 +38,6 @@ export const run = <A, E, R>(
       : runInFill(call, led, options)
   )
 
-/** Whether the load of these keys begins with a round trip to take a lease for one of them. */
 export const waitsForLease = <A, E, R>(call: LoadCall<A, E, R>, led: ReadonlyArray<Loading>): boolean =>
   call.backend.takesLeases?.() === true &&
   led.some((one) => one.fence === undefined && LoadRun.whyNotStorable(call, one) === undefined)
@@ -116,7 +115,6 @@ const unfencedOf = <A, E, R>(
   return keys.flatMap(({ key }) => (fill.isFenced(key) ? [] : key))
 }
 
-/** Loads the one key of a query with `local: true`, whose value stays in this process. */
 const runLocally = <A, E, R>(call: LoadCall<A, E, R>, local: LocalPath, one: Loading) => {
   const { backend, caller, entries, settings } = call
   const now = caller.clock.currentTimeMillisUnsafe()

@@ -46,7 +46,7 @@ export interface Auditor extends Hits {
  */
 export type Wanted = Pick<Missing, "key" | "previous" | "compared">
 
-/** A source is the user's effect, loader or resolver. Its keys have the store's prefix. */
+/** A source's keys have the store's prefix. */
 export interface Source<A, E, R> extends Asked {
   /** True if the source was asked for one key at a time, so that a failure certainly belongs to that key. */
   readonly isOwnFailure: boolean
@@ -119,7 +119,6 @@ export interface Absent extends Ended {
 /** The result of a shared load. One that has waited for a lock may have found another process's entry instead. */
 export type LoadResult<A, E> = Outcome<A, E> | Found
 
-/** The cause for which a run of the source has failed for a key, if it has. */
 export const causeOf = <A, E, R>(
   source: Source<A, E, R>,
   exit: Exit.Exit<unknown, E>,
@@ -143,6 +142,5 @@ export const replacesStale = <A, E, R>(call: Call<A, E, R>, failure: Failure): b
 export const endsOldValue = <A, E, R>(call: LoadCall<A, E, R>, exit: Exit.Exit<unknown, E>): boolean =>
   Exit.isSuccess(exit) || replacesStale(call, { cause: exit.cause, of: culpritOf(call.source) })
 
-/** Why a load that has ended with this cause stores nothing. */
 export const reasonOfEnd = (cause: Cause.Cause<unknown>): NotStoredReason =>
   Cause.hasInterruptsOnly(cause) ? "interrupted" : "failed"

@@ -52,7 +52,7 @@ const unlessLocked = <A, E, R>(
 ): Effect.Effect<LoadResult<A, E> | undefined, never, R> => {
   const { backend, settings } = call
   if (settings.lock === undefined) return compute
-  // Judges a second lookup of the key, made under the lock. An entry in the result makes the load needless.
+  // An entry that a second lookup finds under the lock makes the load needless.
   const replacementIn = (verdict: Verdict<A, E>): Option.Option<LoadResult<A, E>> => {
     // If the stored entry must not be overwritten, a loaded value would not be stored anyway.
     if (verdict._tag === "Miss" && verdict.keepsEntry === true) return Option.fromUndefinedOr(verdict.found)
@@ -77,7 +77,7 @@ const report = <A, E, R>(call: LoadCall<A, E, R>, key: string, result: LoadResul
   if (replacesStale(call, result)) return Effect.void
   const { context } = call.backend
   // Warnings go by the store's name in the statistics. Those names are limited in number, so a program with a store
-  // prefix for each user does not flood the log. `isNamedFailure` says whether the error fits the option `failure`.
+  // prefix for each user does not flood the log.
   const { store } = StoreStats.of(context, call.entries.name)
   return Warnings.failedRefresh(context, store, result.cause, isNamedFailure(call, result))
 }

@@ -15,7 +15,6 @@ import type { Missing } from "../lookup/LookupVerdict.ts"
 import * as ReloadPauses from "./ReloadPauses.ts"
 import { ReloadTurns } from "./ReloadTurns.ts"
 
-/** The right to reload one key. */
 export interface Permit {
   /**
    * Waits until all keys of the call are ready to load. Their locks and write tokens arrive at different times, and a

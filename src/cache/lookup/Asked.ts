@@ -20,7 +20,6 @@ export interface Asked {
   idOf(key: string): unknown
 }
 
-/** The key of a `get`. */
 export class OneKey implements Asked {
   private readonly id: unknown
   readonly method = "get"
@@ -34,7 +33,7 @@ export class OneKey implements Asked {
   }
 }
 
-/** The keys of a `getMany`. Only a store with tags asks for their ids. */
+/** The map is lazy, because only a store with tags asks for ids. */
 export class ManyKeys implements Asked {
   private readonly keys: ReadonlyArray<EncodedKey<unknown>>
   readonly method = "get"

@@ -34,8 +34,8 @@ export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, rand
 }
 
 /**
- * The verdict for a lookup that has failed. In an outage, a `get` reports a miss instead of the error only in a
- * `GhostDB.store` (`isTransparent`), since the caller of another may take a miss to mean that no value exists.
+ * In an outage, a `get` reports a miss instead of the error only in a `GhostDB.store` (`isTransparent`), since the
+ * caller of another may take a miss to mean that no value exists.
  */
 export const ofError = <A, E, R>(
   { asked, entries, settings }: Call<A, E, R>,
@@ -60,7 +60,6 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number, has
   const now = call.caller.clock.currentTimeMillisUnsafe()
   const epoch = doubtfulEpochOf(call, found, now)
   if (epoch !== undefined) {
-    // The call waits for news of faults once, and then checks whether one concerns this entry.
     const news = hasWaited ? undefined : Trust.catchUp(call, [found], now)
     if (news !== undefined)
       return Effect.flatMap(news, () => Eager.toEffect(ofEntry(call, found, random, /* hasWaited */ true)))

@@ -35,7 +35,7 @@ export const ofFailure = <A, E, R>(call: Call<A, E, R>, found: Found, { json }: 
   )
 }
 
-/** Decodes a value. One that was put under another schema counts only if this one drops nothing of it. */
+/** A value that was put under another schema counts only if this one drops nothing of it. */
 export const ofValue = <A, E, R>(
   call: Call<A, E, R>,
   found: Found,
@@ -65,8 +65,8 @@ export const ofValue = <A, E, R>(
 }
 
 /**
- * Serves a value. `previous` is its entry if that needs a reload. If the value was invalidated with `keepStale` and the
- * call runs inside another load, that load would store it as part of a fresh value. So there it is a miss, and is only
+ * `previous` is the value's entry if that needs a reload. If the value was invalidated with `keepStale` and the call
+ * runs inside another load, that load would store it as part of a fresh value. So there it is a miss, and is only
  * `kept` as a fallback for a reload that fails.
  */
 const served = <A, E, R>(
@@ -80,7 +80,7 @@ const served = <A, E, R>(
     ? { _tag, found, value, previous }
     : { ...unusable(found, "invalidated", previous), kept: { found, value, since: previous.expiresAt } }
 
-/** Decodes a value. If a near cache shares decoded values, it also saves the result in that cache's slot `decoded`. */
+/** If a near cache shares decoded values, this also saves the result in that cache's slot `decoded`. */
 const decode = <A, R>(
   entries: Entries<A, R>,
   { decoded }: Found,

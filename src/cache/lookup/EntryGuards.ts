@@ -14,7 +14,6 @@ import type { Call, OwnWrites } from "./Call.ts"
 import * as Caller from "./Caller.ts"
 import { type Miss, reasonOfEnded, unusable } from "./LookupVerdict.ts"
 
-/** The miss for an entry that this caller must not use. It is undefined if the caller may. */
 export const missOf = <A, E, R>(call: Call<A, E, R>, found: Found): Miss<never> | undefined => {
   // The caller is surely in a transaction, or its tenant is in doubt.
   if (call.isolation !== undefined && isSurelyLoaded(call, found)) return unusable(found, call.isolation)
@@ -42,7 +41,6 @@ const isSurelyLoaded = <A, E, R>({ backend, caller, entries }: Call<A, E, R>, { 
   return entries.origins.declared === true || PlainCopies.beforeRead(backend.context, [key])(key, json)
 }
 
-/** Whether an entry may be older than a write of the caller's transaction. */
 const mayHideWrite = <A, E, R>(call: Call<A, E, R>, found: Found): boolean => {
   const entry = found.compared?.entry
   const tagKeys = () => [...(entry?.tagKeys ?? []), ...(entry?.shared?.tagKeys ?? [])]

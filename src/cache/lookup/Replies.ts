@@ -17,7 +17,7 @@ import type { Call } from "./Call.ts"
 import { errorReply, type Reply } from "./LookupVerdict.ts"
 import * as NearLookup from "./NearLookup.ts"
 
-/** Reads one key, together with the tags that are expected for it. {@link examine} must follow. */
+/** {@link examine} must follow. */
 export const fetch = <A, E, R>(call: Call<A, E, R>, key: string, expected: Expected, options: ReadOptions) =>
   NearLookup.onServers(call, expected, options, (options) =>
     Entries.fetch(call.backend, call.entries, key, expected, options)
@@ -43,7 +43,6 @@ const learnTags = <A, E, R>(call: Call<A, E, R>, expected: Expected | undefined,
   return reply
 }
 
-/** Asks the servers for one key. */
 export const ask = <A, E, R>(call: Call<A, E, R>, key: string, options: ReadOptions): Effect.Effect<Reply> => {
   const expected = ExpectedTags.of(call, key)
   return Effect.matchEffect(fetch(call, key, expected, options), {

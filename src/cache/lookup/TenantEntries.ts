@@ -17,7 +17,6 @@ import * as TenantMarkers from "../tags/TenantMarkers.ts"
 import type { Call } from "./Call.ts"
 import { type Judged, unusable } from "./LookupVerdict.ts"
 
-/** Passes the lookup's verdict on, or turns it into a miss. */
 export const check = <A, E, R>(call: Call<A, E, R>, verdict: Judged<A, E, R>): Judged<A, E, R> => {
   if (!Eager.isValue(verdict)) return Effect.flatMap(verdict, (verdict) => Eager.toEffect(check(call, verdict)))
   if (verdict._tag === "Miss" || verdict.found.entry._tag === "Failure") return verdict

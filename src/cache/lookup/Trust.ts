@@ -22,7 +22,7 @@ const epochsOf = <A, R>(
   { backend, entries }: Reader<A, R>,
   keys: ReadonlyArray<Located>
 ): ReadonlyArray<FaultEpochs> => {
-  // An entry that is stored as plain JSON, without an envelope of metadata, has no room for an epoch.
+  // An entry of plain JSON has no room for an epoch.
   if (!entries.format.hasEnvelope) return []
   const all = [backend.context]
   for (const { origin } of keys)

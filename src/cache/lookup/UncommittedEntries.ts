@@ -23,16 +23,12 @@ import { type Reply, reasonOfEnded, unusable, type Verdict } from "./LookupVerdi
 
 /** The flag of an entry whose transaction is not known to have committed. */
 export const flagOf = ({ context }: Backend, { entry, json, key }: Found): string | undefined => {
-  // Only an entry that was put can have a flag, and not one that a load has stored.
   if (entry._tag === "Failure" || entry.success.isLoaded) return undefined
   const flag = entry.success.uncommitted ?? UncommittedJson.flagOf(context, key, json)
   return flag === undefined || Uncommitted.isCommitted(flag) ? undefined : flag
 }
 
-/**
- * Decides whether another transaction's flagged entry is a hit or a miss for this call. It gives undefined if the reply
- * needs no special treatment.
- */
+/** The verdict for another transaction's flagged entry, or undefined if the reply needs no special treatment. */
 export const verdictOf = <A, E, R>(
   call: Call<A, E, R>,
   reply: Reply
@@ -50,7 +46,7 @@ export const verdictOf = <A, E, R>(
   return ofFlagged(call, reply, flag, servesFlagged)
 }
 
-/** The verdict for another transaction's entry. If that has committed meanwhile, it is judged like any other. */
+/** If the entry's transaction has committed meanwhile, it is judged like any other. */
 const ofFlagged = <A, E, R>(call: Call<A, E, R>, found: Found, flag: string, servesFlagged: boolean) =>
   Effect.flatMap(call.entries.format.hasEnvelope ? readCommit(call.backend, flag) : Effect.void, () =>
     Eager.toEffect(
@@ -65,10 +61,7 @@ const readCommit = (backend: Backend, flag: string): Effect.Effect<void> =>
     onSuccess: (read) => (read._tag === "Hit" ? Uncommitted.recordCommit(flag) : undefined)
   })
 
-/**
- * Turns a flagged entry into a miss (`unusable`, with the reason for the statistics), whose load does not get it as the
- * previous value. Until the entry expires, the loaded value is not stored over it (`keepsEntry`).
- */
+/** The load after this miss does not get the entry as its previous value, nor replace it until it has expired. */
 const withheld = <A, E, R>({ caller }: Call<A, E, R>, found: Found): Verdict<A, E> =>
   Freshness.of(found, caller.clock.currentTimeMillisUnsafe(), Freshness.withoutReloads)._tag === "Fresh"
     ? { ...unusable(found, "transaction"), keepsEntry: true }

@@ -72,7 +72,6 @@ const afterReload = <A, E, R>(
   return ReadSteps.withValue(reader, one.flight.key, result, /* isOwn */ false)
 }
 
-/** Whether the result of a reload takes the place of this caller's stale value. */
 const isReplacement = <A, E, R>(
   reader: Reader<A, E, R>,
   result: LoadResult<A, E> | undefined
@@ -130,7 +129,6 @@ const isPrivate = <A, E, R>({ caller, entries }: Reader<A, E, R>, { since }: Joi
 const hasFailedAbandoned = <A, E>({ flight }: Joined, result: LoadResult<A, E>): boolean =>
   flight.role === "abandoned" && result._tag === "Failed"
 
-/** Whether this caller cannot use a flight's result, and has to ask again. */
 const isUnusable = <A, E, R>(reader: Reader<A, E, R>, one: Joined, result: LoadResult<A, E>): boolean => {
   if (one.since === "start") return false
   if (one.since === "after" || one.since === "unsure") return true

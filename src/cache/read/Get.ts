@@ -18,7 +18,6 @@ type GetError = CommandError | Schema.SchemaError
 type GetEffect<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
 
 export const one = <A, E, R>(call: Call<A, E, R>, key: string): GetEffect<A, R> => {
-  // A call that bypasses the cache gets a miss, or an error if its key is invalid.
   if (call.bypass !== undefined) return fromReply(call, key, Replies.withoutAsking(key))
   // The near cache is asked first. If it has no reply, `options` are those for the read from the servers.
   return NearLookup.consult(call, call.caller.fiber, [key], ([nearReply], options) => {
@@ -44,7 +43,7 @@ const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): GetEffe
   return Effect.mapEager(Lookup.reportOutages(call, [verdict]), () => Option.none())
 }
 
-/** Reads many keys. The results are in the order of the keys. */
+/** The results are in the order of the keys. */
 export const many = <A, E, R>(
   call: Call<A, E, R>,
   keys: ReadonlyArray<string>

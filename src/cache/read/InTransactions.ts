@@ -14,14 +14,10 @@ import * as TransactionWarnings from "../transactions/TransactionWarnings.ts"
 const nearlyAll = 0.95
 
 /**
- * The thresholds for the warning, in transactions that begin with a key that an earlier transaction began with. It
- * takes `surely` of them within the first `period` milliseconds, and `later` of them after that. Fewer may come from a
- * job at the program's start.
+ * How many {@link Repeats} cause a warning: `surely` within the first `period` milliseconds, and `later` after that.
+ * Fewer may come from a job at the program's start.
  */
 const repeats = { later: 100, period: 60_000, surely: 1000 }
-
-/** A store remembers at most this many keys. Each is the first key that a transaction has read. */
-const maxKeys = 1000
 
 /**
  * Counts the repeats among the transactions that have read a store. A transaction is a repeat if an earlier transaction
@@ -29,7 +25,8 @@ const maxKeys = 1000
  */
 class Repeats {
   readonly #transactions = new WeakSet<object>()
-  readonly #keys = new Lru<string, true>(maxKeys)
+  /** The first key that each transaction has read. */
+  readonly #keys = new Lru<string, true>(1000)
   #count = 0
   #since: number | undefined = undefined
 

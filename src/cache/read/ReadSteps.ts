@@ -39,7 +39,6 @@ export type Step<A, E> =
  */
 export type Next<A, E, R> = Effect.Effect<Step<A, E>, never, R>
 
-/** A flight that a caller waits for. */
 export interface Awaited<A> extends Joined {
   /** The caller stops waiting at this time of the monotonic clock. */
   readonly until: number
@@ -64,7 +63,6 @@ export const afterVerdict = <A, E, R>(reader: Reader<A, E, R>, key: string, verd
   if (verdict._tag === "Absence") return noValue
   if (verdict._tag === "Failure") return answer(Exit.fail(verdict.error))
   if (verdict._tag === "Miss") {
-    // With `error`, the call's key or options make it fail instead of loading.
     if (verdict.error !== undefined) return failure(reader, key, Cause.fail(verdict.error))
     if (verdict.kept === undefined) return Effect.succeed({ _tag: "Load", missing: verdict })
     // Reloads pause after one has failed, to spare a source that is in trouble.
@@ -91,7 +89,6 @@ export const afterVerdict = <A, E, R>(reader: Reader<A, E, R>, key: string, verd
   })
 }
 
-/** Answers with a failure, unless the caller has a kept value. */
 export const failure = <A, E, R>(
   reader: Reader<A, E, R>,
   key: string,
@@ -109,7 +106,7 @@ const fallBack = <A, E, R>({ backend, caller }: Reader<A, E, R>, { found, since,
 
 // After a load
 
-/** The step after a load. `isOwn` is true for the caller whose effect has run, and false for those who share it. */
+/** `isOwn` is true for the caller whose effect has run, and false for those who share it. */
 export const afterLoad = <A, E, R>(
   reader: Reader<A, E, R>,
   key: string,
@@ -177,10 +174,7 @@ export const freezeIfJoined = ({ isJoined }: Flight, reply: Reply): void => {
   if (isJoined && reply._tag === "Found") JsonValue.freeze(reply.json)
 }
 
-/**
- * Makes the step that judges a reply, which has come `via` another caller's lookup, or a second read under the key's
- * lock. It freezes the reply's JSON, because other callers may share it.
- */
+/** The reply has come `via` another caller's lookup or a second read under the lock, so others may share its JSON. */
 export const judgeStep = (key: string, reply: Reply, via: Lookup.Replied["via"]): Next<never, never, never> => {
   if (reply._tag === "Found") JsonValue.freeze(reply.json)
   return Effect.succeed({ _tag: "Judge", replied: { key, reply, via } })

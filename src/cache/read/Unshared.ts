@@ -32,13 +32,11 @@ export const find = Effect.fnUntraced(function* <A, E, R>(call: LoadCall<A, E, R
   }
   if (missing[0] === undefined) return values
   yield* Lookup.reportOutages(call, missing)
-  // This warns if a rollback would go unnoticed, or if nearly all of the store's reads are in transactions.
   yield* InTransactions.warn(call, missing[0].key)
   const loaded = yield* withHardTimeout(call, missing[0].key, load(call, missing))
   return new Map([...loaded, ...values])
 })
 
-/** Runs the call's effect or loader in the caller's own fiber. */
 const load = <A, E, R>(
   call: LoadCall<A, E, R>,
   missing: ReadonlyArray<Missing>
@@ -66,7 +64,6 @@ const load = <A, E, R>(
   })
 }
 
-/** Interrupts a load at the call's `timeout.hard`. */
 const withHardTimeout = <A, E, R, B>(
   { settings: { hard } }: LoadCall<A, E, R>,
   key: string,
