@@ -1,17 +1,16 @@
 /**
- * A tagged entry is valid while its tags' **versions**, small entries on the server, are unchanged. This file gives a
- * version a new **generation**: a field that invalidates the loaded entries, and spares those that were put, which may
- * have no other source. The rest of the version is written back as it was read, which would undo an `expireTags` that
- * came in between. So the write needs a **fence**, a token by which the server refuses it after another write. All of
- * this fails in an outage, even with `failOpen` (`strict`).
+ * Ends the entries that were loaded with a tag, and spares those that were put, which may have no other source. For
+ * that, it changes only one field of the tag's version on the server, a **generation**, which loaded entries record:
  *
- * There are two generations. A new `loads` ends all loaded entries. `outside` concerns only those that were loaded
- * outside any tenant's namespace, such as a page with all tenants' users. A tenant's write must end these too, so it
- * **closes** the version: it sets `outside` to a value under which none is valid. The next load without a tenant
- * **opens** the version again, with a random generation.
+ * | function   | `{ id: "7f" }` gets | effect                                                                      |
+ * | ---------- | ------------------- | --------------------------------------------------------------------------- |
+ * | `endLoads` | `loads: <random>`   | all loaded entries are invalid                                              |
+ * | `close`    | `outside: "closed"` | those that were loaded without a tenant are invalid, after a tenant's write |
+ * | `open`     | `outside: <random>` | a load without a tenant can store a valid entry again                       |
  *
- * A **fallback node** serves a key while its usual node is down.
- * Tables and cached keys have versions too: a key's is recorded by the entries that were computed from that key.
+ * The rest of the version is written back as it was read, which would undo an `expireTags` that came in between. So the
+ * write has a **fence**, a token by which the server refuses it after another write. An outage fails it, even with
+ * `failOpen`. Cached keys have versions too (`KeyVersion`), for the entries that were computed from them.
  */
 
 import * as Clock from "effect/Clock"
@@ -27,7 +26,7 @@ import * as Fill from "../flight/Fill.ts"
 import * as DeadOwners from "../partitions/DeadOwners.ts"
 import * as Generations from "./Generations.ts"
 import * as TableTagPrefix from "./TableTagPrefix.ts"
-import { random } from "./TagIds.ts"
+import * as TagIds from "./TagIds.ts"
 import * as TagState from "./TagState.ts"
 import * as TagVersions from "./TagVersions.ts"
 import * as Unfenced from "./Unfenced.ts"
@@ -48,92 +47,105 @@ const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<
 })
 
 /**
- * How the write of a version is labelled for the server. A fallback node would report a "replace" to the tag's usual
- * node when that returns, which would end the entries that were put too. So there it is sent as a "load".
+ * How the write of a version is labelled for the server. A "replace" counts as a user's write, so a node that stands in
+ * for the tag's usual node would have that node remove its version, which ends the put entries too. A "load" does not.
  */
-const kindOf = (state: State): FillKind => (TagState.isOnFallback(state) ? "load" : "replace")
+const kindOf = ({ id }: State): FillKind => (TagIds.isOnFallback(id) ? "load" : "replace")
+
+/** One change of some versions. `latest` has the last state that was read or written under each key. */
+interface Job {
+  readonly backend: Backend
+  readonly first: States
+  readonly change: Change
+  readonly latest: Map<string, State>
+}
+
+const generationsFor = ({ change, first }: Job, key: string, state: State) => change(state, first.get(key) ?? state)
+
+/** Reads versions again, and writes them back through `fill`. It gives the keys whose writes were refused. */
+const rewrite = Effect.fnUntraced(function* (job: Job, keys: ReadonlyArray<string>, fill: Fill.Fill) {
+  const { backend, latest } = job
+  const states = yield* read(backend, keys)
+  const now = yield* Clock.currentTimeMillis
+  const changed = new Map<string, TagState.Version>()
+  const removed: Array<string> = []
+  for (const [key, state] of states) {
+    latest.set(key, state)
+    const generations = generationsFor(job, key, state)
+    // A running load may not have met the tag yet, so a missing version needs the generation too.
+    const version = state._tag === "Version" ? state : TagState.firstVersion(state, now + TagState.shortestLife)
+    if (generations === undefined) continue
+    // Without a fence, writing a key's version could undo its removal. Removing it instead only costs loads.
+    if (KeyVersion.is(key) && !fill.isFenced(key)) removed.push(key)
+    // `isHeld` would say that this state comes from a near cache's memory.
+    else changed.set(key, { ...version, ...generations, isHeld: undefined })
+  }
+  if (removed.length > 0) yield* Effect.fromResult(Result.all(yield* backend.delete(removed, { strict: true })))
+  for (const key of removed) latest.set(key, TagState.missing())
+  const entries = Array.from(changed, ([key, version]) => ({
+    ...TagVersions.entryOf(key, version, now),
+    ttl: ttlForServer(Math.max(version.until - now, TagState.shortestLife))
+  }))
+  const refused: Array<string> = []
+  for (const [key, answer] of yield* fill.store(entries, { strict: true })) {
+    const [version, written] = [changed.get(key), yield* Effect.fromResult(answer)]
+    if (version !== undefined && written === "STORED") latest.set(key, version)
+    else refused.push(key)
+  }
+  return refused
+})
+
+const rewriteWithoutFences = (job: Job, keys: ReadonlyArray<string>, kind: FillKind) => {
+  const targets = keys.map((key) => ({ key }))
+  return Fill.resume(job.backend, targets, kind, (fill) => rewrite(job, keys, fill))
+}
 
 /**
- * Sets generations, and gives the resulting states. Each attempt takes fences (`Fill.run`), reads the versions again,
- * and writes them under those fences. It fails like an outage if every attempt is refused.
+ * Whether a Redis currently runs the scripts that make its fences. It is undefined for other servers. If a user has
+ * wrapped a client as `{ ...client, get }`, `spreads` is that client.
  */
-const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
-  const all = new Map(first)
-  const generationsFor = (key: string, state: State) => change(state, first.get(key) ?? state)
-  /** Reads and rewrites these versions, and gives the keys whose writes the server has refused. */
-  const write = Effect.fnUntraced(function* (keys: ReadonlyArray<string>, fill: Fill.Fill) {
-    const states = yield* read(backend, keys)
-    const now = yield* Clock.currentTimeMillis
-    const changed = new Map<string, TagState.Version>()
-    const removed: Array<string> = []
-    for (const [key, state] of states) {
-      all.set(key, state)
-      const generations = generationsFor(key, state)
-      // A running load may not have met the tag yet, so a missing version needs the generation too.
-      const version = state._tag === "Version" ? state : TagState.firstVersion(state, now + TagVersions.shortestLife)
-      if (generations === undefined) continue
-      // Without a fence, writing a key's version could undo its removal. Removing it instead only costs loads.
-      if (KeyVersion.is(key) && !fill.isFenced(key)) removed.push(key)
-      // `isHeld` would say that this state comes from a near cache's memory.
-      else changed.set(key, { ...version, ...generations, isHeld: undefined })
-    }
-    if (removed.length > 0) yield* Effect.fromResult(Result.all(yield* backend.delete(removed, { strict: true })))
-    for (const key of removed) all.set(key, TagState.missing())
-    const entries = Array.from(changed, ([key, version]) => ({
-      ...TagVersions.entryOf(key, version, now),
-      ttl: ttlForServer(Math.max(version.until - now, TagVersions.shortestLife))
-    }))
-    const refused: Array<string> = []
-    for (const [key, answer] of yield* fill.store(entries, { strict: true })) {
-      const [version, written] = [changed.get(key), yield* Effect.fromResult(answer)]
-      if (version !== undefined && written === "STORED") all.set(key, version)
-      else refused.push(key)
-    }
-    return refused
-  })
-  const failed: Array<string> = []
-  // If a user has wrapped a client as `{ ...client, get }`, `spreads` is that client. Only Redis has `takesLeases`,
-  // which says whether the server currently runs the scripts that make its fences.
-  const server = backend.wrapper?.spreads ?? backend
-  for (const kind of ["replace", "load"] as const) {
-    let remaining = [...first].flatMap(([key, old]) => (kindOf(old) === kind && generationsFor(key, old) ? key : []))
-    const unfenced: Array<string> = []
-    const wereFenced = new Set<string>()
-    for (let attempt = 0; attempt < TagVersions.attempts && remaining.length > 0; attempt++) {
-      const [keys, targets] = [remaining, remaining.map((key) => ({ key }))]
-      // `isExact` is only for entries that carry their own expiry, where a server may keep an old one during a load.
-      remaining = yield* Fill.run(backend, targets, { kind, isExact: false }, (fill) => {
-        // "without": the key's server has no fences at all. "broken": taking the fence has failed, so try again.
-        const groups = Object.groupBy(keys, (key) =>
-          fill.isFenced(key) ? "fenced" : fill.lacksFences(key) ? "without" : "broken"
-        )
-        const { broken = [], fenced = [], without = [] } = groups
-        unfenced.push(...without)
-        for (const key of fenced) wereFenced.add(key)
-        return Effect.map(write(fenced, fill), (refused) => [...refused, ...broken])
-      })
-    }
-    // A full Redis has no room for a fence, but takes a version. So write without fences (`Fill.resume` takes none),
-    // since without the new generation, the old values would stay.
-    if (server.takesLeases?.() === true && remaining.length > 0 && !remaining.some((key) => wereFenced.has(key))) {
-      const [keys, targets] = [remaining, remaining.map((key) => ({ key }))]
-      remaining = yield* Fill.resume(backend, targets, kind, (fill) => write(keys, fill))
-    }
-    // On a server without fences, a lock and a flag make a concurrent `expireTags` repeat its expiry after this write.
-    const writeUnderLock = (key: string) =>
-      Unfenced.withoutUndoing(
-        backend,
-        key,
-        Fill.resume(backend, [{ key }], kind, (fill) => write([key], fill))
+const runsScripts = (backend: Backend): boolean | undefined => (backend.wrapper?.spreads ?? backend).takesLeases?.()
+
+/** Rewrites versions in the safest way that their servers allow, and gives the keys for which that has failed. */
+const rewriteSafely = Effect.fnUntraced(function* (job: Job, keys: ReadonlyArray<string>, kind: FillKind) {
+  const { backend } = job
+  const unfenced: Array<string> = []
+  const wereFenced = new Set<string>()
+  let remaining = keys
+  for (let attempt = 0; attempt < TagVersions.attempts && remaining.length > 0; attempt++) {
+    remaining = yield* TagVersions.withFences(backend, remaining, kind, (asked, fill) => {
+      // "without": the key's server has no fences at all. "broken": taking the fence has failed, so try again.
+      const groups = Object.groupBy(asked, (key) =>
+        fill.isFenced(key) ? "fenced" : fill.lacksFences(key) ? "without" : "broken"
       )
-    failed.push(...remaining, ...(yield* Effect.forEach(unfenced, writeUnderLock, { concurrency: "unbounded" })).flat())
+      const { broken = [], fenced = [], without = [] } = groups
+      unfenced.push(...without)
+      for (const key of fenced) wereFenced.add(key)
+      return Effect.map(rewrite(job, fenced, fill), (refused) => [...refused, ...broken])
+    })
   }
-  // A Redis that forbids scripts has no loaded entries to end.
-  if (failed.length === 0 || server.takesLeases?.() === false) return all
+  // A full Redis has no room for a fence, but takes a version. Without the new generation, the old values would stay.
+  if (runsScripts(backend) === true && remaining.length > 0 && !remaining.some((key) => wereFenced.has(key)))
+    remaining = yield* rewriteWithoutFences(job, remaining, kind)
+  // On a server without fences, `withoutUndoing` makes a concurrent `expireTags` repeat its expiry after this write.
+  const underLock = (key: string) => Unfenced.withoutUndoing(backend, key, rewriteWithoutFences(job, [key], kind))
+  return [...remaining, ...(yield* Effect.forEach(unfenced, underLock, { concurrency: "unbounded" })).flat()]
+})
+
+/** Sets generations, and gives the resulting states. It fails like an outage if every attempt is refused. */
+const setGenerations = Effect.fnUntraced(function* (backend: Backend, first: States, change: Change) {
+  const job: Job = { backend, first, change, latest: new Map(first) }
+  const failed: Array<string> = []
+  for (const kind of ["replace", "load"] as const) {
+    const due = [...first].flatMap(([key, old]) => (kindOf(old) === kind && generationsFor(job, key, old) ? key : []))
+    if (due.length > 0) failed.push(...(yield* rewriteSafely(job, due, kind)))
+  }
+  // No loaded entry is stored on a Redis that forbids scripts, so there is none to end.
+  if (failed.length === 0 || runsScripts(backend) === false) return job.latest
   // The writes that have overtaken this one may have done its work. It fails only if a version still needs the change.
   const lacksGeneration = ([key, state]: readonly [string, State]) =>
-    state._tag === "Version" && generationsFor(key, state)
-  return [...(yield* read(backend, failed))].some(lacksGeneration) ? yield* keepsRefusing : all
+    state._tag === "Version" && generationsFor(job, key, state)
+  return [...(yield* read(backend, failed))].some(lacksGeneration) ? yield* keepsRefusing : job.latest
 })
 
 const keepsRefusing = Effect.suspend(() =>
@@ -146,13 +158,11 @@ const keepsRefusing = Effect.suspend(() =>
   )
 )
 
-/**
- * Whether somebody else has done the caller's work since `first`, by an expiry or by changing this generation.
- * `isSameBase` means that the version was not replaced, except by `keepStale` expiries, whose entries stay in use.
- */
+/** Whether somebody else has done the caller's work since `first`, by an expiry or by changing this generation. */
 const isDoneByOther = (state: State, first: State, name: keyof Generations.Generations): boolean => {
   if (state._tag !== "Version") return false
-  if (first._tag === "Version" && TagState.isSameBase(state, first)) return state[name] !== first[name]
+  // An expiry with `keepStale` keeps the base, and does not count, since its entries stay in use.
+  if (first._tag === "Version" && TagIds.isSameBase(state, first)) return state[name] !== first[name]
   return TagState.isExpiry(state) || state[name] !== undefined
 }
 
@@ -161,7 +171,7 @@ export const endLoads = Effect.fnUntraced(function* (backend: Backend, keys: Rea
   const first = yield* read(backend, keys)
   TagVersions.outdateLoads(backend, first)
   yield* setGenerations(backend, first, (state, first) =>
-    isDoneByOther(state, first, "loads") ? undefined : { loads: random() }
+    isDoneByOther(state, first, "loads") ? undefined : { loads: TagIds.random() }
   )
 })
 
@@ -195,7 +205,7 @@ export const close = (backend: Backend, outside: ReadonlyArray<string>): Effect.
   const closing: Change = (state, first) =>
     TagState.isClosed(state) || isDoneByOther(state, first, "outside") ? undefined : { outside: Generations.closed }
   // A load gets the version of a table or a key before it reads the table or key, so no load depends on a missing
-  // version. Creating a table's version here would also end all tenants' local values of that table.
+  // version. Creating a table's version here would also end all tenants' `local: true` queries of it.
   const isUsed = ([key, state]: readonly [string, State]) =>
     state._tag === "Version" || !(TableTagPrefix.isKey(key) || KeyVersion.is(key))
   return Effect.asVoid(
@@ -208,6 +218,6 @@ export const close = (backend: Backend, outside: ReadonlyArray<string>): Effect.
 /** Opens closed versions for a load outside any namespace. After an outage, they stay as they are. */
 export const open = (backend: Backend, closed: States): Effect.Effect<States> =>
   Effect.orElseSucceed(
-    setGenerations(backend, closed, (state) => (TagState.isClosed(state) ? { outside: random() } : undefined)),
+    setGenerations(backend, closed, (state) => (TagState.isClosed(state) ? { outside: TagIds.random() } : undefined)),
     () => closed
   )

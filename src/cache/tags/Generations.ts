@@ -4,13 +4,10 @@
  * which may have no other source. The version keeps its id, so a reader that knows no generations notices nothing. A
  * loaded entry records the generations from before its load. `GenerationWrites.ts` writes them.
  *
- * For example, a page outside any namespace and Acme's session both record the version `7f` of the tag `users`. Globex
- * expires `users`, which sets the generation `outside` to `closed`. The page, which may show any tenant's users, is
- * invalid, and Acme's session stays. The page's next load replaces `closed` with a random generation, and records that.
- * Until it does, further tenants' expiries write nothing.
- *
- * A key has a version too, which the values that were made from its entry record. When a tenant writes a key, the
- * version of the same key outside namespaces is closed in the same way.
+ * For example, a tenant's expiry of `users` sets the generation `outside` to `closed`. That ends a page which was
+ * loaded without a tenant, and may show any tenant's users, but not other tenants' entries. Until the page's next load
+ * opens the version (`OutsideVersions.ts`), further tenants' expiries write nothing. A tenant's write of a cached key
+ * closes that key's version outside namespaces in the same way.
  */
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"

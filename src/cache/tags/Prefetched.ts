@@ -1,7 +1,12 @@
 /**
- * What a load knows of its tags before it begins: which ones its entries are expected to have, and their **versions**
- * as far as the lookup has read them already, which saves a round trip. A version is a small entry on the server that
- * `expireTags` replaces. An entry is valid while its tags have the versions from before its load.
+ * Hands the tags' **versions** that a lookup has read on to the load that follows, which saves a round trip. A version
+ * is a small entry on the server that `expireTags` replaces, and an entry is valid while those that it records stay.
+ *
+ * 1. The lookup reads the entry, and the versions of the tags that it expects.
+ * 2. On a miss, the load makes the versions that were missing, by a write that is conditional on their misses.
+ * 3. It reads its data, and the new entry records the versions. So any expiry during the load invalidates the entry.
+ *
+ * The version of a tag that nobody expected is read after the data, and may cost a second load (`LateVersions.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -33,8 +38,8 @@ export interface Target {
 export const noStates: States = new Map()
 
 /**
- * Whether a load may use a state. A **held** state comes from a near cache's memory. If the server has evicted a held
- * version, other clients would reject the new entry. A held miss is too old for the conditional write of a new version.
+ * Whether a load may use a state, which may be **held** in a near cache's memory. If the server has evicted a held
+ * version, other clients would reject the new entry. A held miss is too old to be the condition of step 2.
  */
 const isUsable = (state: TagState): boolean => {
   if (state instanceof HeldVersion) return !state.isEvicted
@@ -67,20 +72,21 @@ export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<st
   return expected.guessed.filter((key) => compared?.states.get(key)?._tag === "Missing" && !isCertain(key))
 }
 
+interface Making {
+  /** The guesses that have often been wrong, whose versions are not made. */
+  readonly skipped: ReadonlySet<string>
+  /** The versions must outlive an entry of this many milliseconds. They are shortened if no entry needs them. */
+  readonly entryLifetime: number
+}
+
 /**
- * Creates the missing tag versions while `load` begins. On Redis, a load first takes a lease on its keys, and the new
- * versions share that round trip. `load` gets an effect that waits for the new states. `skipped` are guesses that have
- * often been wrong. The versions are made to outlive an entry of `entryLifetime` milliseconds, and `mayShorten` lets
- * `lifetimes` cut a version's TTL if no entry needs it when the load ends.
- *
- * This also keeps an outdated value out. A guessed tag gets its version before the load reads its data, so any expiry
- * during the load invalidates the entry. A version that is first read after the load can only be judged by its
- * timestamp, and an expiry by a process whose clock is behind would seem to have come before the load.
+ * Runs step 2 beside the start of `load`, which gets an effect that waits for the new states. On Redis, a load begins
+ * with a request for a lease on its keys, so the two share a round trip.
  */
 export const makingMissing = <A, E, R>(
   lifetimes: Lifetimes,
   states: States,
-  { skipped, entryLifetime }: { readonly skipped: ReadonlySet<string>; readonly entryLifetime: number },
+  { skipped, entryLifetime }: Making,
   load: (made: Effect.Effect<States>) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
   const missing = new Map<string, TagState>()

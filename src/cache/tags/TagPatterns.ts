@@ -2,7 +2,8 @@
  * Learns how the tags of a store's entries follow from their keys, so that a lookup can read an entry and its tags'
  * **versions** (the small entries that show whether a tag was expired) in one request. A **pattern** is the key of a
  * version with gaps for parts of the entry's key, as `user:7` becomes `user:${id}`. Entries that have the pattern's tag
- * raise its score.
+ * raise its score. An entry also records a version for each cached key that its load has read (`KeyVersion`), and those
+ * are learned like tags.
  */
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import * as KeyParts from "./KeyParts.ts"
@@ -67,41 +68,53 @@ export class TagPatterns {
 
   /** Learns from an entry that records the versions with these keys. */
   learn(subject: KeyParts.Subject, tagKeys: ReadonlyArray<string>): void {
-    const byKey = new Map<string, Pattern>()
-    const others: Array<Pattern> = []
     const recorded = new Set(tagKeys)
     const guessed = this.guess(subject).length
+    const unmatched: Array<Pattern> = []
+    const matched = this.#rescore(subject, recorded, unmatched)
+    const isAsExpected = matched.size === recorded.size && matched.size >= guessed
+    this.isIrregular ||= !this.#isNew && !isAsExpected
+
+    let room = limits.patterns - matched.size - unmatched.length
+    let keyParts: ReadonlyArray<KeyParts.Found> | undefined
+    const fitting: Array<Pattern> = []
+    for (const key of recorded) {
+      const known = matched.get(key)
+      if (known !== undefined) fitting.push(known)
+      else if (key.length <= limits.tagLength && room-- > 0) {
+        keyParts ??= KeyParts.of(subject, tagKeys.some(hasHash))
+        fitting.push({ parts: partsOf(key, keyParts), score: this.#firstScoreOf(key) })
+      }
+    }
+    // If there is no room for the new patterns, the old patterns that did not fit this entry are dropped.
+    this.#patterns = room < 0 ? fitting : fitting.concat(unmatched)
+    this.#hasTags ||= !tagKeys.every(KeyVersion.is)
+    this.#isNew = false
+  }
+
+  /**
+   * Raises the patterns that give a recorded key, and returns them by that key. It lowers the others, and adds those
+   * that still have a score to `unmatched`.
+   */
+  #rescore(subject: KeyParts.Subject, recorded: ReadonlySet<string>, unmatched: Array<Pattern>): Map<string, Pattern> {
+    const matched = new Map<string, Pattern>()
     for (const pattern of this.#patterns) {
       const key = tagKeyOf(pattern, subject)
-      if (key !== undefined && recorded.has(key) && !byKey.has(key)) byKey.set(key, raise(pattern))
+      if (key !== undefined && recorded.has(key) && !matched.has(key)) matched.set(key, raise(pattern))
       else {
         // A trusted pattern that this key cannot fill keeps its score, since it may be for keys of another form, or for
         // the entries of tenants.
         pattern.score -= key === undefined && pattern.score >= scores.trusted ? 0 : scores.penalty
-        if (pattern.score > 0) others.push(pattern)
+        if (pattern.score > 0) unmatched.push(pattern)
       }
     }
-    // A store's first entry is all that is known of the store, so that entry's patterns are used at once. So are those
-    // of the first entry with real tags, as opposed to the versions of cached keys that its load has read
-    // (`KeyVersion`).
-    const [isNew, hadTags] = [this.#isNew, this.#hasTags]
-    const scoreOf = (key: string) => (isNew || !(hadTags || KeyVersion.is(key)) ? scores.trusted : 1)
-    this.#hasTags ||= !tagKeys.every(KeyVersion.is)
-    this.isIrregular ||= !this.#isNew && byKey.size !== Math.max(recorded.size, guessed)
-    this.#isNew = false
-    let room = limits.patterns - byKey.size - others.length
-    let keyParts: ReadonlyArray<KeyParts.Found> | undefined
-    const fitting: Array<Pattern> = []
-    for (const key of recorded) {
-      const known = byKey.get(key)
-      if (known !== undefined) fitting.push(known)
-      else if (key.length <= limits.tagLength && room-- > 0) {
-        keyParts ??= KeyParts.of(subject, tagKeys.some(hasHash))
-        fitting.push({ parts: partsOf(key, keyParts), score: scoreOf(key) })
-      }
-    }
-    // If there is no room for the new patterns, the old patterns that did not fit this entry are dropped.
-    this.#patterns = room < 0 ? fitting : fitting.concat(others)
+    return matched
+  }
+
+  /** A store's first entry is all that is known of it, so its patterns are trusted at once. So are its first tags. */
+  #firstScoreOf(key: string): number {
+    const isFirstTag = !this.#hasTags && !KeyVersion.is(key)
+    return this.#isNew || isFirstTag ? scores.trusted : 1
   }
 }
 
@@ -120,6 +133,7 @@ const tagKeyOf = ({ parts }: Pattern, subject: KeyParts.Subject): string | undef
   return key.length <= limits.tagLength ? key : undefined
 }
 
+/** Whether a tag may hold a part of the key as a SHA-256 hash, as the tags of a table's secret column do. */
 const hasHash = (tagKey: string): boolean => /[\da-f]{64}/.test(tagKey)
 
 /** Whether a position is between two digits or two letters. The key 7 is no part of `user:17`. */

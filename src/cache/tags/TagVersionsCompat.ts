@@ -12,15 +12,15 @@ import { perOwner } from "../../core/model/perProcess.ts"
 import { isAbsence } from "./TagIds.ts"
 
 /**
- * The version id that an entry has recorded for a tag, given the fields of its record. Later releases write a single
- * field, which is that id, or a form with a random token, which `TagState.ts` compares itself. The result is undefined
- * if the id cannot be compared with `currentId`. The caller then judges the entry by the time of its load.
+ * The id to compare with `currentId`, given the fields of a record, which spaces separate:
+ *
+ * - `7f` or `?e1` gives that id.
+ * - `?e1 7f` is from an entry that was stored while the tag's usual node, which had `7f`, was away. Either id is valid.
+ * - `?` is a missing version on a server without epochs, and cannot be compared with another `?…`. The result is then
+ *   undefined, and the entry is valid if its load is later than the version's time.
  */
-export const recordedId = ([id = "", ownerId]: ReadonlyArray<string>, currentId: string): string | undefined => {
-  // An entry that was stored while its tag's usual node was away also has the id that the tag had there.
-  if (id === currentId || ownerId === currentId) return currentId
-  // An absence is an id of the form `?<epoch>`, which stands for a missing version. A server without epochs gives a
-  // bare `?`, which cannot be compared with another absence.
+export const recordedId = ([id = "", usualId]: ReadonlyArray<string>, currentId: string): string | undefined => {
+  if (id === currentId || usualId === currentId) return currentId
   return isAbsence(id) && isAbsence(currentId) && (id === "?" || currentId === "?") ? undefined : id
 }
 
@@ -28,7 +28,7 @@ const latest = perOwner("TagVersions/unversioned", () => ({ expiresAt: -Infinity
 
 /**
  * Remembers the latest expiry time among the entries that the client has read and that record no version for a tag.
- * `record` is what the entry has stored for that tag.
+ * Their `record` of the tag is `?…`, or undefined if they have stored none for it.
  */
 export const recordEntry = (
   context: ClientContext,

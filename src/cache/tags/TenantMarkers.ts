@@ -29,7 +29,7 @@ export interface Written {
 }
 
 /** A marker's lifetime. It is finite even for a value without a TTL, or the marker would outlive that for good. */
-const lifeOf = ({ lifetime }: Written): number => (Number.isFinite(lifetime) ? lifetime : TagVersions.longestLife)
+const lifeOf = ({ lifetime }: Written): number => (Number.isFinite(lifetime) ? lifetime : TagState.longestLife)
 
 /**
  * The entry to store as a marker. Nothing is expired: `TagState.expired` only makes a version with a random id, which
