@@ -4,12 +4,15 @@
  * Say a cached page is built from a cached name, and a program removes the name and then the page. If the first removal
  * fails and waits for its retry, a reader may rebuild the page from the old name. So when the failed removal is
  * confirmed, the later ones are sent again, one after the other in the order of their calls.
+ *
+ * Calls have rising **numbers**, which give that order. A **moment** is a reading of another counter, which rises with
+ * each write that the client sends, and shows whether a put has come after a removal.
  */
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as RemovalOrder from "./RemovalOrder.ts"
 import { capacity, type Removal } from "./Removals.ts"
 
-/** A removal to send again once all calls up to `number` are confirmed. Calls are numbered in their order. */
+/** A removal to send again once all calls up to `number` are confirmed. */
 interface Step {
   readonly removal: Removal
   readonly number: number
@@ -19,9 +22,9 @@ interface Step {
 const firstMergeAt = 1000
 
 /**
- * A long list of steps is merged into at most this many rounds, each with one removal for each store (see `inRounds` in
- * `RemovalOrder.ts`). With the retry before them, that keeps the order for cached values that are nested four levels
- * deep.
+ * A long list of steps is merged into at most this many **rounds**, each with one removal for each store. A thousand
+ * calls that alternate between names and pages become: all names, all pages, all names. Each round, like the retry
+ * before them, ends the old values of one more level of nesting, so the order holds for four levels.
  */
 const maxRounds = 3
 
@@ -90,7 +93,7 @@ export class Repeats {
   /** The removal that {@link next} has given, without the keys that were spared since. */
   get current(): Removal | undefined {
     const step = this.#due.at(-1)
-    return step && this.#withoutRewritten(step).removal
+    return step && this.#withoutSpared(step).removal
   }
 
   /** Ends the removal that {@link next} has given. The keys that have failed stay in front. */
@@ -103,9 +106,7 @@ export class Repeats {
   /** Gives up all steps, and returns their keys. */
   clear(): ReadonlyArray<string> {
     this.#size = 0
-    return [...this.#due.splice(0), ...this.#later.splice(0)].flatMap(
-      (step) => this.#withoutRewritten(step).removal.keys
-    )
+    return [...this.#due.splice(0), ...this.#later.splice(0)].flatMap((step) => this.#withoutSpared(step).removal.keys)
   }
 
   /**
@@ -114,9 +115,10 @@ export class Repeats {
    */
   #mergeIfLarge(): void {
     if (this.#size < this.#mergeAt) return
-    const [kept, merged] = [this.#later.map((step) => this.#withoutRewritten(step)), this.#merged(this.#later)]
+    const [kept, merged] = [this.#later.map((step) => this.#withoutSpared(step)), this.#merged(this.#later)]
+    // Rounds repeat their keys, so merging steps with few duplicates would add keys.
     this.#later = sizeOf(merged) <= sizeOf(kept) ? merged : kept
-    this.#due = this.#due.map((step) => this.#withoutRewritten(step))
+    this.#due = this.#due.map((step) => this.#withoutSpared(step))
     const known = this.#sentAt
     this.#sentAt = new Map()
     for (const { removal } of [...this.#due, ...this.#later])
@@ -127,7 +129,7 @@ export class Repeats {
 
   #merged(steps: ReadonlyArray<Step>): Array<Step> {
     const number = steps.at(-1)?.number ?? 0
-    const removals = steps.map((step) => this.#withoutRewritten(step).removal)
+    const removals = steps.map((step) => this.#withoutSpared(step).removal)
     return RemovalOrder.steps(removals, maxRounds).map((removal) => ({ removal, number }))
   }
 
@@ -137,7 +139,7 @@ export class Repeats {
     for (const key of keys) moments.set(key, Math.max(sentAt(key), moments.get(key) ?? 0))
   }
 
-  #withoutRewritten({ number, removal }: Step): Step {
+  #withoutSpared({ number, removal }: Step): Step {
     const moments = this.#sentAt.get(keySpaceOf(removal.backend))
     return { number, removal: { ...removal, keys: removal.keys.filter((key) => moments?.has(key) === true) } }
   }

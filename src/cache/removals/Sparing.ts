@@ -1,32 +1,29 @@
 /**
- * Sends a removal for a second time, after a failure (a **retry**) or to be safe (a **repeat**). It ends every loaded
- * entry and running load, but **spares** a value that was put after the original removal, since that may be a session
- * with no other source.
+ * Removes keys for a second time, after a failure (a **retry**) or to be safe (a **repeat**). That ends every loaded
+ * entry and running load, but **spares** a value that was **written** by a put after the original removal, since it may
+ * be a session with no other source.
  *
- * A **fence** is a server's token that any write of its key voids, so a put with a fence and a TTL of 0 is a
- * conditional removal. An entry is read under a fence, and removed under it unless it is spared. Nothing stays in the
- * entry's place, where a later `delete` would take it for a value. A `Fill` holds the fences of some keys, and stores
- * under them. A **wrapper** is a service that a user has written around the client.
- *
- * An **envelope** is an entry with metadata, such as when its value was put, or **written** as opposed to loaded. One
- * key may hold an envelope for each version of a schema. Plain JSON does not even show whether it was loaded, so it
- * needs a **watch**: a fence which only a put or an add voids. So a key that was empty under a watch holds a loaded
- * value or none for as long as the watch holds.
+ * An entry in an **envelope** records whether and when it was written. So the removal takes a **fence**, a token by
+ * which the server refuses a write if another came first, reads the key, and removes it under the fence unless it is
+ * spared. It does that by a put with a TTL of 0, so nothing stays that a later `delete` would take for a value. Plain
+ * JSON records nothing, and is spared only if this client has put it, or by the means of `Watches.ts`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Backend, Entry, KeyResult } from "../../core/backend/Backend.ts"
+import type { Backend, Entry, KeyResult, Read } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import * as LaterPuts from "../../core/backend/LaterPuts.ts"
 import { announce } from "../../core/backend/Middleware.ts"
-import { type Fence, isBroken } from "../../core/model/Fence.ts"
+import type { Written } from "../../core/model/Answer.ts"
+import type { Fence } from "../../core/model/Fence.ts"
 import type { Json } from "../../core/model/Json.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Fill from "../flight/Fill.ts"
+import * as Watches from "./Watches.ts"
 
-/** What a removal must know of entries that record when they were written. */
+/** What a removal must know of envelopes. One key may hold several, one for each version of a schema. */
 export interface Envelopes {
   /** When the live value under a key was written, or `-Infinity` if the key holds anything else. */
   readonly writtenAt: (json: Json, now: number) => number
@@ -40,19 +37,21 @@ export interface Envelopes {
 
 /** Which written value a removal leaves under a key or a tag. */
 export interface Spare {
-  /**
-   * A value is spared if it was written after this time of `WriteClock`. The time is 0 if the original removal has
-   * already ended all earlier values. It may also be {@link allWritten}.
-   */
+  /** A value is spared if it was written after this time of `WriteClock`, {@link anyTime} or {@link allWritten}. */
   readonly since: number
   /** Without this, a key holds plain JSON, and only this client's own put is spared, unless there is a `fence`. */
   readonly envelopes: Envelopes | undefined
-  /** A watch, taken by {@link watch} after the original removal. While it holds, nobody has put a value. */
+  /** A watch, taken by `Watches.take` after the original removal. While it holds, nobody has put a value. */
   readonly fence?: Fence | undefined
 }
 
-/** The `since` of a removal that ends only entries that are flagged as loaded, and leaves a key alone if in doubt. */
+/** The `since` that spares each live value with a time of writing. The original removal has ended the earlier ones. */
+export const anyTime = 0
+
+/** The `since` that spares even more: all that is not flagged as loaded. A key is left alone if in doubt. */
 export const allWritten = -Infinity
+
+const spareNothing: Spare = { since: Infinity, envelopes: undefined }
 
 /** What a removal leaves under a key, if anything. */
 const sparedIn = ({ envelopes, since }: Spare, json: Json, now: number): Json | undefined => {
@@ -61,7 +60,7 @@ const sparedIn = ({ envelopes, since }: Spare, json: Json, now: number): Json | 
   return since === allWritten || envelopes.writtenAt(written, now) > since ? written : undefined
 }
 
-/** What two removals of a key both spare. */
+/** What two removals of a key both spare. If both have a watch, that of `other`, the later one, is kept. */
 export const common = (one: Spare | undefined, other: Spare | undefined): Spare | undefined =>
   one === undefined || other === undefined || one.envelopes !== other.envelopes
     ? undefined
@@ -85,7 +84,57 @@ const onlyLoadsOptions = { strict: true, purpose: "sparing" } as const
 
 type Results = Map<string, KeyResult<unknown>>
 
-/** Reads the keys and removes what is not spared. It fills `results`, and gives the keys written meanwhile. */
+/**
+ * How a key is removed:
+ *
+ * | method      | the key has                          | and                                                         |
+ * | ----------- | ------------------------------------ | ----------------------------------------------------------- |
+ * | `rewrite`   | a spared envelope beside loaded ones | is put again with only the spared one, and never deleted    |
+ * | `fencedPut` | nothing to spare, and a fence        | is put with a TTL of 0                                      |
+ * | `add`       | no entry, and no fence               | is added with a TTL of 0, which ends only its running loads |
+ * | `delete`    | nothing to spare, and no fence       | is deleted                                                  |
+ */
+interface Step {
+  readonly method: "rewrite" | "fencedPut" | "add" | "delete"
+  readonly entry: Entry
+}
+
+/** The step for a key that was read as `read`, or undefined if the key is left alone. */
+const stepFor = (
+  backend: Backend,
+  key: string,
+  isFenced: boolean,
+  spare: Spare,
+  read: Read,
+  now: number
+): Step | undefined => {
+  const spared = read._tag === "Hit" ? sparedIn(spare, read.value, now) : undefined
+  if (read._tag === "Hit" && spared !== undefined) {
+    if (JsonValue.isSame(spared, read.value)) return undefined
+    const life = Math.max((spare.envelopes?.expiryOf(spared) ?? Infinity) - now, read.timeLeft ?? 0)
+    return { method: "rewrite", entry: { key, value: spared, ttl: ttlForServer(life) } }
+  }
+  const entry = { key, value: spare.envelopes?.nothing, ttl: 0 }
+  if (isFenced) return { method: "fencedPut", entry }
+  if (read._tag === "Hit") return { method: "delete", entry }
+  if (backend.wrapper === undefined) return { method: "add", entry }
+  // A user's wrapper of the client may count or forward removals, so it gets a real `delete`. That could end a value
+  // which was put since the read.
+  return spare.since === allWritten ? undefined : { method: "delete", entry }
+}
+
+/** Whether a write has come between the read and a step. An `add` then finds a value, and a fence is refused. */
+const isOvertaken = ({ entry, method }: Step, fill: Fill.Fill, answer: KeyResult<Written> | undefined): boolean => {
+  // A `delete` is not sent yet, but the fill notices the writes of this process.
+  if (answer === undefined) return !fill.isWanted(entry.key)
+  const written = Result.getOrUndefined(answer)
+  return written === "REFUSED" || (written === "NOT_STORED" && method === "add")
+}
+
+/**
+ * Reads the keys, past near caches, and removes what is not spared. `fill` holds their fences. It records the answers
+ * in `results`, and gives the keys that were written meanwhile.
+ */
 const removeOnce = Effect.fnUntraced(function* (
   backend: Backend,
   fill: Fill.Fill,
@@ -93,67 +142,38 @@ const removeOnce = Effect.fnUntraced(function* (
   spares: ReadonlyMap<string, Spare>,
   results: Results
 ) {
-  // The read bypasses near caches (`fresh`), and leaves nothing in them (`holdFor`).
   const reads = yield* backend.getMany(keys, { fresh: true, strict: true, holdFor: 0, withTimeLeft: true })
   const now = yield* Clock.currentTimeMillis
-  /** The writes to make. `results` gets the answers for the keys that need none. */
-  const writes: Array<Entry> = []
-  /** The keys that have a spared value beside loaded versions. They are written again, and never deleted. */
-  const mixed = new Set<string>()
-  const notFound = new Set<string>()
+  const steps: Array<Step> = []
   for (const [key, read] of Batch.zip(keys, reads)) {
-    const spare = spares.get(key) ?? { since: Infinity, envelopes: undefined }
-    const hit = Result.isSuccess(read) && read.success._tag === "Hit" ? read.success : undefined
-    if (hit === undefined) notFound.add(key)
-    const spared = hit && sparedIn(spare, hit.value, now)
-    // A key is rewritten with only its spared part, or left alone, or else removed by a put with a TTL of 0.
-    if (hit !== undefined && spared !== undefined && !JsonValue.isSame(spared, hit.value)) {
-      const end = spare.envelopes?.expiryOf(spared) ?? Infinity
-      mixed.add(key)
-      writes.push({ key, value: spared, ttl: ttlForServer(Math.max(end - now, hit.timeLeft ?? 0)) })
-    } else if (Result.isFailure(read) || spared !== undefined) results.set(key, read)
-    // Without a fence, a wrapper would get a real `delete`, which could end a value that was put since the read.
-    else if (hit === undefined && spare.since === allWritten && !fill.isFenced(key) && backend.wrapper !== undefined)
-      results.set(key, read)
-    else writes.push({ key, value: spare.envelopes?.nothing, ttl: 0 })
+    const spare = spares.get(key) ?? spareNothing
+    const step = Result.isSuccess(read) && stepFor(backend, key, fill.isFenced(key), spare, read.success, now)
+    if (step) steps.push(step)
+    else results.set(key, read)
   }
-  const conditional = writes.filter(({ key }) => fill.isFenced(key) || mixed.has(key))
-  // A mixed key may be written without a fence, so this process's later writes must wait for the answer.
-  const holdsWrites = mixed.size > 0
-  // A retry (`since` above 0) must also end the values that were put before its first attempt, not only loaded ones.
-  const isRetry = conditional.some(({ key }) => (spares.get(key)?.since ?? Infinity) > 0)
+
+  const puts = steps.flatMap(({ entry, method }) => (method === "rewrite" || method === "fencedPut" ? entry : []))
+  const adds = steps.flatMap(({ entry, method }) => (method === "add" ? entry : []))
+  // A rewrite may lack a fence, so this process's later writes must wait for its answer.
+  const holdsWrites = steps.some(({ method }) => method === "rewrite")
+  // A retry must also end the values that were put before its first attempt, and not only loaded ones.
+  const isRetry = puts.some(({ key }) => (spares.get(key) ?? spareNothing).since > anyTime)
   const options = isRetry ? { strict: true } : onlyLoadsOptions
-  const stored = conditional.length === 0 ? [] : yield* fill.store(conditional, options, { holdsWrites })
-  // An empty key may have a running load. Without a fence, an `add` with a TTL of 0 ends that, and fails if the key was
-  // written meanwhile. A wrapper may count or forward removals, so it gets a real `delete` instead.
-  const empty = writes.filter(({ key }) => notFound.has(key) && !fill.isFenced(key) && backend.wrapper === undefined)
-  const added = empty.length === 0 ? [] : yield* backend.add(empty, { strict: true })
-  const answers = new Map([
-    ...stored,
-    ...Batch.zip(
-      empty.map(({ key }) => key),
-      added
-    )
-  ])
-  const [toReread, toDelete]: [Array<string>, Array<string>] = [[], []]
-  // A key is done if its write went through, or if it is mixed and was not refused. It is read again if it was written
-  // meanwhile: the fence was refused, the `add` found a value, or this process wrote it, so that the fill left it out.
-  // Any other key gets a plain `delete`.
-  for (const { key } of writes) {
+  const answers = new Map(puts.length === 0 ? [] : yield* fill.store(puts, options, { holdsWrites }))
+  const added = adds.length === 0 ? [] : yield* backend.add(adds, { strict: true })
+  for (const [{ key }, answer] of Batch.zip(adds, added)) answers.set(key, answer)
+
+  const [overtaken, toDelete]: [Array<string>, Array<string>] = [[], []]
+  for (const step of steps) {
+    const { key } = step.entry
     const answer = answers.get(key)
-    const written = answer && Result.getOrUndefined(answer)
-    if (answer !== undefined && (written === "STORED" || (mixed.has(key) && written !== "REFUSED")))
+    if (isOvertaken(step, fill, answer)) overtaken.push(key)
+    else if (answer && (step.method === "rewrite" || Result.getOrUndefined(answer) === "STORED"))
       results.set(key, answer)
-    else if (
-      written === "REFUSED" ||
-      (written === "NOT_STORED" && !fill.isFenced(key)) ||
-      (answer === undefined && !fill.isWanted(key))
-    )
-      toReread.push(key)
     else toDelete.push(key)
   }
   yield* deletePlainly(backend, toDelete, results)
-  return toReread
+  return overtaken
 })
 
 /** Deletes keys whatever they hold, and fills `results`. */
@@ -163,35 +183,6 @@ const deletePlainly = (backend: Backend, keys: ReadonlyArray<string>, results: R
     : Effect.map(backend.delete(keys, { strict: true }), (answers) => {
         for (const [key, answer] of Batch.zip(keys, answers)) results.set(key, answer)
       })
-
-/** Takes a watch for each key that has just been removed, unless the key has a value again. */
-export const watch = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
-  const located = keys.map((key) => ({ key }))
-  const fenced = [...Batch.zip(keys, yield* backend.fences(located, false, { isWatch: true }))].flatMap(
-    ([key, fence]) => (fence === undefined || isBroken(fence) ? [] : { key, fence })
-  )
-  // On Redis, the back end that `takesLeases`, loaded values are flagged, so a watch needs no empty key.
-  if (backend.takesLeases?.() === true) return fenced
-  const remaining = fenced.map(({ key }) => key)
-  const reads = yield* backend.getMany(remaining, { fresh: true, strict: true, holdFor: 0 })
-  const isEmpty = reads.map((read) => Result.isSuccess(read) && read.success._tag === "Miss")
-  yield* Fill.release(
-    backend,
-    fenced.filter((_, at) => isEmpty[at] !== true)
-  )
-  return fenced.filter((_, at) => isEmpty[at])
-})
-
-/**
- * Removes the keys whose watches still hold, by a put with a TTL of 0. `announce` first tells the client's listeners of
- * the write, and `Fill.resume` uses the given fences, where `Fill.run` would take new ones.
- */
-const removeUnwritten = (backend: Backend, watched: ReadonlyArray<Fill.Target>) => {
-  const [keys, entries] = [watched.map(({ key }) => key), watched.map(({ key }) => ({ key, value: null, ttl: 0 }))]
-  return announce(backend.context, keys, undefined, () =>
-    Fill.resume(backend, watched, "replace", (fill) => fill.store(entries, onlyLoadsOptions, { holdsWrites: false }))
-  )
-}
 
 /** Removes entries, except for the values that `spares` names. It answers in the order of the keys. */
 export const remove = Effect.fnUntraced(function* (
@@ -208,14 +199,15 @@ export const remove = Effect.fnUntraced(function* (
   const plain = keys.filter((key) => !hasEnvelope(key) && !endsOnlyLoads(key) && !isOwnPut(key))
   yield* deletePlainly(backend, plain, results)
   const watched = keys.map((key) => ({ key, fence: spares.get(key)?.fence })).filter(({ fence }) => fence !== undefined)
-  if (watched.length > 0) for (const [key, result] of yield* removeUnwritten(backend, watched)) results.set(key, result)
+  if (watched.length > 0)
+    for (const [key, result] of yield* Watches.remove(backend, watched, onlyLoadsOptions)) results.set(key, result)
   // A key with envelopes is read first, to see what to spare, and read again if somebody writes it meanwhile.
   let remaining: ReadonlyArray<string> = keys.filter(hasEnvelope)
   for (let attempt = 0; attempt < attempts && remaining.length > 0; attempt++) {
     const [asked, targets] = [remaining, remaining.map((key) => ({ key }))]
     const once = (fill: Fill.Fill) => removeOnce(backend, fill, asked, spares, results)
-    // `Fill.run` takes fences, and `isExact` lets the server keep the entry meanwhile. `Fill.resume` takes none, so a
-    // user's wrapper gets a real `delete`, unless the removal may end only loaded values, and so must be conditional.
+    // A user's wrapper gets no fences (`resume`), and so a real `delete`, unless only loaded values may be ended.
+    // `isExact` lets the server keep the entry while it is fenced.
     remaining = yield* announce(backend.context, asked, undefined, () =>
       backend.wrapper === undefined || asked.some(endsOnlyLoads)
         ? Fill.run(backend, targets, { kind: "replace", isExact: true }, once)
