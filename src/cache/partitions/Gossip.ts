@@ -6,23 +6,26 @@
  * node **withdraws** the report, which turns such values into misses.
  *
  * In an **exchange**, a client reads and updates those records (`NodeReports.ts`). So a writer needs an exchange after
- * its write, to withdraw reports, and a reader needs a recent one, to learn of withdrawals. This file says when an
- * exchange starts, and who waits for it. Times are milliseconds of the monotonic clock.
+ * its write, to withdraw reports, and a reader needs a recent one, to learn of withdrawals. This file says who waits
+ * for one. At the usual pace, after an exchange at the time 0:
+ *
+ * - If the next read is at 500 ms, it goes on. At 800 ms, it also starts an exchange. At 1,200 ms, it waits for that.
+ * - A write at 500 ms is followed by an exchange at 750 ms, which `Exchanges.ts` starts from a timer.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import type { Nodes, View } from "../../core/backend/NodeAccess.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { Upkeep } from "../../core/backend/Upkeep.ts"
 import { warn } from "../../core/backend/WarningLog.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Later from "../../core/runtime/Later.ts"
+import { Exchanges } from "./Exchanges.ts"
 import * as Membership from "./Membership.ts"
-import { maxWait, NodeReports } from "./NodeReports.ts"
+import { NodeReports } from "./NodeReports.ts"
+import { maxWait } from "./Peers.ts"
 
 /**
  * A client in use begins an exchange every `interval`, and its reads wait if none has begun within the `maxAge`. A
@@ -32,8 +35,8 @@ import { maxWait, NodeReports } from "./NodeReports.ts"
 const usualPace = { interval: 750, maxAge: 1000 }
 const fallbackPace = { interval: 250, maxAge: 400 }
 
-/** A write is followed by an exchange at least this much later, when any report that was made during it is stored. */
-const delayAfterWrite = 100
+/** A time that has always passed. */
+const atOnce = -Infinity
 
 const partitionWarning =
   "GhostDB: other processes reach a node that is dead for this one, which therefore loads the node's keys again " +
@@ -53,35 +56,29 @@ export class Gossip {
   /** The dead nodes whose keys this client takes to fallback nodes. */
   absent: ReadonlyArray<string> = []
   private readonly context: ClientContext
-  readonly #upkeep: Upkeep
+  readonly #exchanges: Exchanges
   readonly #clock: Clock.Clock
-  /** From `#dueAt` on, a read starts an exchange. From `#validUntil` on, it also waits for that. */
-  #dueAt = -Infinity
-  #validUntil = -Infinity
-  /** When the latest exchange began. `#exchangedAt` is the start of the latest complete one, by the wall clock. */
-  #startedAt = -Infinity
+  /** From `#dueAt` on, a read starts an exchange. From `#validUntil` on, it also waits. Both are monotonic times. */
+  #dueAt = atOnce
+  #validUntil = atOnce
+  /** When the latest complete exchange began, by the wall clock. */
   #exchangedAt = -Infinity
-  /** The exchange that is running. Callers go on when `ready` is done. */
-  #running: { readonly ready: Deferred.Deferred<void>; readonly done: Deferred.Deferred<void> } | undefined
   /** Counts the changes of `absent`. */
   #changes = 0
-  /** True if no exchange has begun since the last write. */
-  #isOwed = false
-  /** An exchange must begin at this time or later, which the `scheduler` sees to. */
-  #owedAt = -Infinity
-  #scheduler: Fiber.Fiber<void> | undefined
-  #isClosing = false
 
   constructor(context: ClientContext, nodes: Nodes) {
+    const upkeep = new Upkeep(context, nodes)
+    const clock = Context.get(nodes.services, Clock.Clock)
     this.context = context
     this.nodes = nodes
-    this.#upkeep = new Upkeep(context, nodes)
-    this.#clock = Context.get(nodes.services, Clock.Clock)
+    this.#clock = clock
+    const [exchange, interval] = [() => this.#exchange(), () => this.#pace.interval]
+    this.#exchanges = new Exchanges({ context, upkeep, clock, exchange, interval })
     this.reports = new NodeReports({
       nodes,
-      clock: this.#clock,
+      clock,
       absent: () => this.absent,
-      fork: (work) => void this.#upkeep.fork(work),
+      fork: (work) => void upkeep.fork(work),
       onReport: () => this.#requireExchange(),
       onLateNews: () => this.scheduleExchange(),
       onPartition: (node) => warn(context, partitionWarning, "a partial partition", { subject: ["node", node] })
@@ -95,7 +92,7 @@ export class Gossip {
       beforeReplace: (...write) => void (this.isNeeded && this.reports.forwarding.add(...write)),
       beforeFlush: () => this.scheduleExchange()
     })
-    this.#upkeep.onClose(Effect.sync(() => this.#close()))
+    upkeep.onClose(Effect.sync(() => this.#exchanges.close()))
   }
 
   /** This client knows of all withdrawals of reports up to this time, in milliseconds since 1970. */
@@ -117,28 +114,24 @@ export class Gossip {
   catchUp(): Effect.Effect<void> | undefined {
     // A hit goes by the wall clock, which is cheaper to read.
     const age = this.#clock.currentTimeMillisUnsafe() - this.#exchangedAt
-    if (age >= 0 && age < this.#pace.interval && this.#dueAt !== -Infinity) return undefined
+    if (age >= 0 && age < this.#pace.interval && this.#dueAt !== atOnce) return undefined
     const now = this.#now
     if (now < this.#dueAt || this.context.tasks.isClosed) return undefined
     // `isolatesCallers` is true where work ends with its caller, as on Workers. Callers cannot share an exchange there.
-    if (this.context.isolatesCallers) return now < this.#validUntil ? undefined : this.#exchangeAlone()
-    const { ready } = this.#running ?? this.#start()
+    if (this.context.isolatesCallers) return now < this.#validUntil ? undefined : this.#exchanges.alone()
+    const ready = this.#exchanges.join()
     return now < this.#validUntil || Deferred.isDoneUnsafe(ready) ? undefined : Deferred.await(ready)
   }
 
   /** Makes sure that an exchange follows, also if the client then idles or closes. */
   scheduleExchange(): void {
-    if (!this.isNeeded) return
-    this.#isOwed = true
-    if (this.context.isolatesCallers) return
-    this.#owedAt = this.#now + delayAfterWrite
-    this.#startScheduler()
+    if (this.isNeeded) this.#exchanges.schedule()
   }
 
   /** Follows a write. On Workers no timer may outlive its caller, so the exchange is made at once. */
   wrote(): Effect.Effect<void> | undefined {
     this.scheduleExchange()
-    return this.context.isolatesCallers ? this.#exchangeAlone() : this.catchUp()
+    return this.context.isolatesCallers ? this.#exchanges.alone() : this.catchUp()
   }
 
   get #now(): number {
@@ -161,13 +154,14 @@ export class Gossip {
     if (this.absent.join() === before.join()) return
     this.#changes++
     if (this.absent.some((node) => !before.includes(node))) this.#requireExchange()
-    this.#dueAt = this.#startedAt = -Infinity
+    this.#dueAt = atOnce
+    this.#exchanges.hurry()
     this.scheduleExchange()
   }
 
   /** Makes the next read start an exchange and wait for it. */
   #requireExchange(): void {
-    this.#dueAt = this.#validUntil = -Infinity
+    this.#dueAt = this.#validUntil = atOnce
   }
 
   /** Repeats the exchange until the absent nodes are the same at its end as at its start. */
@@ -175,8 +169,7 @@ export class Gossip {
     for (let seen = -1; seen !== this.#changes;) {
       const [startedAt, exchangedAt] = [this.#now, this.#clock.currentTimeMillisUnsafe()]
       seen = this.#changes
-      this.#startedAt = startedAt
-      this.#isOwed = false
+      this.#exchanges.began(startedAt)
       yield* this.reports.exchange
       if (seen !== this.#changes) continue
       this.#exchangedAt = exchangedAt
@@ -185,56 +178,6 @@ export class Gossip {
       this.#validUntil = startedAt + this.#pace.maxAge + Math.min(this.#now - startedAt, maxWait)
     }
   })
-
-  /** Starts the exchange that all callers share. */
-  #start() {
-    const running = { ready: Deferred.makeUnsafe<void>(), done: Deferred.makeUnsafe<void>() }
-    this.#running = running
-    const timeout = Effect.map(Effect.sleep(maxWait), () => Later.complete(running.ready, Effect.void))
-    this.#upkeep.fork(Effect.andThen(Effect.forkChild(timeout), this.#exchange())).addObserver(() => {
-      this.#running = undefined
-      Later.complete(running.ready, Effect.void)
-      Later.complete(running.done, Effect.void)
-    })
-    return running
-  }
-
-  /** An exchange that is not shared, for runtimes such as Workers, where work ends with its caller. */
-  #exchangeAlone(): Effect.Effect<void> {
-    return Effect.suspend(() =>
-      Effect.asVoid(Effect.timeoutOption(Fiber.await(this.#upkeep.fork(this.#exchange())), maxWait))
-    )
-  }
-
-  /** Starts the fiber that makes the scheduled exchanges. A closing client waits for it, and it does not pause then. */
-  #startScheduler(): void {
-    if (this.#scheduler !== undefined || this.context.tasks.isClosed) return
-    const isOwed = () => this.#isOwed || (!this.#isClosing && this.#startedAt < this.#owedAt)
-    const exchanges = Effect.gen({ self: this }, function* () {
-      for (;;) {
-        if (this.#running !== undefined) yield* Deferred.await(this.#running.done)
-        if (!isOwed()) return
-        const before = this.#startedAt
-        const at = Math.max(before + this.#pace.interval, before === -Infinity ? before : this.#owedAt)
-        if (!this.#isClosing && at > this.#now) yield* Fibers.sleepUntil(this.#clock, at)
-        if (this.#running === undefined && this.#startedAt <= before) this.#start()
-      }
-    })
-    const scheduler = this.#upkeep.fork(exchanges)
-    this.#scheduler = scheduler
-    scheduler.addObserver(() => {
-      if (this.#scheduler === scheduler) this.#scheduler = undefined
-    })
-    if (this.#isClosing) this.#upkeep.run(this.context.forkWrite(Effect.asVoid(Fiber.await(scheduler))))
-  }
-
-  #close(): void {
-    this.#isClosing = true
-    if (this.#scheduler === undefined && !this.#isOwed) return
-    this.#scheduler?.interruptUnsafe()
-    this.#scheduler = undefined
-    this.#startScheduler()
-  }
 }
 
 const ofClients = new WeakMap<ClientContext, Gossip>()

@@ -25,7 +25,10 @@ const Absence = Schema.Struct({
    */
   distrusted: Schema.optionalKey(Schema.Finite)
 })
-export type Absence = typeof Absence.Type
+type Absence = typeof Absence.Type
+
+/** An absence whose `round` is odd. */
+export type Report = Absence
 
 const Span = Schema.Tuple([Schema.Finite, Schema.Finite])
 export type Span = typeof Span.Type
@@ -48,7 +51,7 @@ export const absenceOf = ({ absences }: Membership, node: string): Absence | und
   absences.find((absence) => absence.node === node)
 
 /** The report that a node is missing, if one stands. */
-export const reportOf = (record: Membership, node: string): Absence | undefined => {
+export const reportOf = (record: Membership, node: string): Report | undefined => {
   const absence = absenceOf(record, node)
   return absence !== undefined && absence.round % 2 === 1 ? absence : undefined
 }
@@ -100,7 +103,7 @@ export const report = (record: Membership, node: string, now: number): Membershi
 }
 
 /** Records that a client with this list of nodes avoids the reported node. */
-export const withNodeList = (report: Absence, list: number): Membership => ({
+export const withNodeList = (report: Report, list: number): Membership => ({
   absences: [{ ...report, lists: [list] }],
   spans: []
 })
@@ -109,13 +112,13 @@ export const withNodeList = (report: Absence, list: number): Membership => ({
 const margin = 500
 
 /** The span of a report that has ended. */
-export const ended = ({ since }: Absence, now: number): Membership => ({
+export const ended = ({ since }: Report, now: number): Membership => ({
   absences: [],
   spans: [[Math.min(since, now) - margin, now]]
 })
 
 /** The end of a report. `isWhole` says that the node has been told of all writes that it has missed. */
-export const withdrawal = (report: Absence, isWhole: boolean, now: number): Membership => ({
+export const withdrawal = (report: Report, isWhole: boolean, now: number): Membership => ({
   ...ended(report, now),
   absences: [{ ...report, round: report.round + 1, ...(!isWhole && { distrusted: now }) }]
 })

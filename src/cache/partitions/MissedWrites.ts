@@ -4,8 +4,11 @@
  * each group misses the other's writes. Clients **report** the nodes that they cannot reach by gossip, in a shared
  * `record`, and a client that reaches such a node withdraws the report.
  *
- * So an entry on a fallback node is trusted only while a report from before its load stands. A node's own entry is not
- * trusted if it was loaded before the node's time `distrusted`, which records writes that were never passed on to it.
+ * 1. At 10:00, a client cannot reach the node N, and reports it. It trusts its later loads on the fallback node.
+ * 2. At 10:01, another client reaches N, and withdraws the report. Those entries are now misses, and so is any value
+ *    that was made of cached values between 10:00 and 10:01.
+ * 3. If N could not be told of all writes that it has missed, the withdrawal also sets N's `distrusted` to 10:01. The
+ *    entries that were loaded on N itself before then are misses too.
  */
 import type { Located } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
@@ -47,6 +50,8 @@ export const mayHaveMissedWrite = (
   )
 }
 
+const tryNextNode = undefined
+
 /** The check on one client. `keys` gives the keys of the entry and its tags, or undefined if unknown. */
 const mayAffectOn = (
   context: ClientContext,
@@ -57,32 +62,32 @@ const mayAffectOn = (
   if (gossip?.hasReports !== true) return false
   const { absent, reports } = gossip
   const { learnedAt, record, repairing } = reports
-  // An event counts as no later than when this client learned of it, since another client's clock may be ahead.
+  // `learnedAt` is when this client's record last changed. A later time in it is from a clock that is ahead.
   const precedes = (time: number, event = -Infinity) => time < Math.min(event, learnedAt)
-  // `spans` are the periods of reports that were withdrawn since. A load during one may have used an outdated value.
-  if (
-    composed !== undefined &&
-    record.spans.some(([from, until]) => composed[1] >= from && precedes(composed[0], until))
-  )
-    return true
+  if (composed !== undefined) {
+    const knownAt = composed[0]
+    const endedAt = composed[1]
+    // `spans` are the periods of the reports that have ended.
+    if (record.spans.some(([from, until]) => endedAt >= from && precedes(knownAt, until))) return true
+  }
 
-  const affected = [
-    // The nodes whose keys this client takes to fallback nodes, unless a report from before the load stands.
-    ...absent.filter((node) => {
-      const report = Membership.reportOf(record, node)
-      return report === undefined || precedes(loadedAt, report.since)
-    }),
-    ...record.absences.flatMap(({ distrusted, node }) => (precedes(loadedAt, distrusted) ? node : [])),
-    // The live nodes whose missed writes are still being fetched, if reads no longer wait for that (`isOverdue`).
-    ...(repairing.size > 0 && gossip.isOverdue ? repairing : [])
-  ]
+  // `absent` are the nodes whose keys this client takes to fallback nodes.
+  const unreportedAtLoad = absent.filter((node) => {
+    const report = Membership.reportOf(record, node)
+    return report === undefined || precedes(loadedAt, report.since)
+  })
+  const distrusted = record.absences.flatMap((one) => (precedes(loadedAt, one.distrusted) ? one.node : []))
+  // These nodes are still being told of their missed writes, and reads no longer wait for that.
+  const notYetRepaired = repairing.size > 0 && gossip.isOverdue ? repairing : []
+  const affected = [...unreportedAtLoad, ...distrusted, ...notYetRepaired]
   if (affected.length === 0) return false
   const { nodes, ring } = gossip.nodes.state.current
-  // Walk the ring from the key's owner to the first live node. `undefined` goes on to the next.
+  // A key is affected if its owner is, or a later node on the ring up to the first live one, which serves it.
   const isAffected = (key: string) =>
     Ring.find(ring, key, (position) => {
       const { death, node = "" } = nodes.states[position] ?? {}
-      return affected.includes(node) || (death === undefined ? false : undefined)
+      if (affected.includes(node)) return true
+      return death === undefined ? false : tryNextNode
     })
   return keys()?.some(isAffected) ?? true
 }
