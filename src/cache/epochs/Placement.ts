@@ -7,6 +7,9 @@ import * as Ring from "../../core/ring/Ring.ts"
 
 const kind = "ring"
 
+/** Stands in for a placement where there is none. */
+export const none = ""
+
 export const make = (replicas: number, nodes: ReadonlyArray<string>): string =>
   // A single node has all keys, whatever the number of points.
   [kind, nodes.length > 1 ? replicas : 1, ...nodes.toSorted()].join(" ")
