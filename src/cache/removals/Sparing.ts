@@ -89,7 +89,7 @@ type Results = Map<string, KeyResult<unknown>>
  *
  * | method      | the key has                          | and                                                         |
  * | ----------- | ------------------------------------ | ----------------------------------------------------------- |
- * | `rewrite`   | a spared envelope beside loaded ones | is put again with only the spared one, and never deleted    |
+ * | `rewrite`   | a spared envelope beside loaded ones | is put again with only the spared one                       |
  * | `fencedPut` | nothing to spare, and a fence        | is put with a TTL of 0                                      |
  * | `add`       | no entry, and no fence               | is added with a TTL of 0, which ends only its running loads |
  * | `delete`    | nothing to spare, and no fence       | is deleted                                                  |

@@ -25,7 +25,10 @@ export class UnconfirmedKeys implements PendingRemovals.Sender {
   /** The {@link FailedCall.keyScope} of the keys. */
   readonly place: string
   readonly postponed: Postponed = new Map()
-  /** True once a key was added whose value, such as a session, may have no source but the cache. */
+  /**
+   * True once a key was added whose value, such as a session, may have no source but the cache. Retries then have
+   * `isSentOnce`, so that no write interrupts them.
+   */
   private hasOnlyCopies = false
   /** For each key, which values its retry leaves in place: those that were put after all its failed removals. */
   private readonly spares = new Map<string, Sparing.Spare>()
