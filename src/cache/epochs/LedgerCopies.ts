@@ -28,7 +28,6 @@ const sampleOf = (nodes: ReadonlyArray<string>) => {
   return Array.from({ length: size }, (_, at) => nodes[Math.floor((at * nodes.length) / size)] ?? "")
 }
 
-/** Reads the copies of some live nodes. */
 export const read = Effect.fnUntraced(function* (nodes: Nodes, topology: Topology.Topology, deadline: number) {
   const sample = sampleOf(Topology.liveNodes(topology))
   const [answers, failed] = [new Map<string, Ledger.Copy | undefined>(), Array.of<string>()]

@@ -7,7 +7,6 @@ import * as Ring from "../../core/ring/Ring.ts"
 
 const kind = "ring"
 
-/** Stands in for a placement where there is none. */
 export const none = ""
 
 export const make = (replicas: number, nodes: ReadonlyArray<string>): string =>

@@ -25,7 +25,6 @@ export const isGateway = ({ fencesByKey }: NodeView): boolean => fencesByKey ===
 
 const isDown = (state: NodeView | undefined) => state?.death?.reason === "Refused"
 
-/** The topology after a change of the nodes. */
 export const next = (before: Topology, { nodes: { states }, ring }: View, failover: Nodes["failover"]): Topology => {
   const isReplicated = states.some((one) => one.dialect === "raft" || isGateway(one))
   // Only Go servers lack fences (conditional writes). The client forgets that whenever a node's connection ends.

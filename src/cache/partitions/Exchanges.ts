@@ -18,7 +18,6 @@ const delayAfterWrite = 100
 
 interface Host {
   readonly context: ClientContext
-  /** Forks the client's background work. */
   readonly upkeep: Upkeep
   readonly clock: Clock.Clock
   /** Makes an exchange, which calls {@link Exchanges.began}. */
@@ -97,7 +96,6 @@ export class Exchanges {
     return this.#hasNewWrite || (!this.#isClosing && this.#startedAt < this.#owedAt)
   }
 
-  /** Starts the fiber that makes exchanges for as long as one is owed. */
   #startScheduler(): void {
     if (this.#scheduler !== undefined || this.#host.context.tasks.isClosed) return
     const { clock, context, interval, upkeep } = this.#host

@@ -1,8 +1,7 @@
 /**
- * Tells fallback nodes of this client's writes on a node that other clients cannot reach. A key's **owner** is its node
- * on the hash ring, and a **fallback node** serves the key for the clients that cannot reach the owner. Clients
- * **report** such owners to each other in a shared membership record, which each reads and updates in a periodic
- * **exchange**.
+ * Tells fallback nodes of this client's writes on a node that other clients cannot reach. A **fallback node** serves a
+ * key for the clients that cannot reach its owner on the hash ring. Clients **report** such owners to each other in a
+ * shared membership record, which each reads and updates in a periodic **exchange**.
  *
  * Say a cut-off client has put a session on a fallback node, and this client deletes it on the owner. Unlike a loaded
  * value, a value that was put may have no other source, so it is not dropped merely because it may be outdated. The
@@ -40,8 +39,8 @@ export class Forwarding {
 
   /**
    * Remembers the keys of a `put` or `delete` for the next exchange. The package's own volatile keys, such as locks,
-   * are left out. So are two kinds of conditional write (one that the server refuses if the key was written meanwhile),
-   * which end no value that was put: a removal by a `ttl` of 0, and a write of the entry that records a tag's expiry.
+   * are left out. So are two kinds of conditional write, which end no value that was put: a removal by a `ttl` of 0,
+   * and a write of the entry that records a tag's expiry.
    */
   add(targets: ReadonlyArray<Target>, isConditional: boolean): void {
     const now = Fibers.now(this.#clock)

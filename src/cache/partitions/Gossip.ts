@@ -219,8 +219,7 @@ export const beforeLoad = <A, E, R>(context: ClientContext, load: () => Effect.E
  * caller waits for the new one, since the process may exit next.
  */
 export const aroundWrite = <A, E, R>(context: ClientContext, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  // A client without nodes, as on Redis, has no gossip. A user's own service, which has no scope, may wrap one that
-  // has.
+  // A client without nodes, as on Redis, has no gossip. A user's service, which has no scope, may wrap one that has.
   context.nodes === undefined && context.scope !== undefined
     ? write
     : Effect.suspend(() => {

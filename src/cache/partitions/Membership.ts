@@ -44,7 +44,6 @@ export const blank: Membership = { absences: [], spans: [] }
 
 const isMembership = Schema.is(Membership)
 
-/** The record that a node's JSON stands for. */
 export const of = (json: unknown): Membership => (isMembership(json) ? json : blank)
 
 export const absenceOf = ({ absences }: Membership, node: string): Absence | undefined =>

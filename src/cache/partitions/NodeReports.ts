@@ -76,7 +76,6 @@ export class NodeReports {
     return this.host.nodes.state.current
   }
 
-  /** A checksum of this client's list of nodes. */
   get #listChecksum(): number {
     return Ring.crc32(Ring.nodes(this.#view.ring).toSorted().join(" "))
   }
@@ -151,7 +150,6 @@ export class NodeReports {
     this.#merge(Membership.report(this.record, node, this.#wallTime))
   }
 
-  /** Relies on the report on an unreachable node, making one if none stands, and adds `#listChecksum` to it. */
   #relyOnReport(node: string): void {
     if (Membership.reportOf(this.record, node) === undefined) this.#report(node)
     const report = Membership.reportOf(this.record, node)
@@ -160,7 +158,6 @@ export class NodeReports {
     this.#merge(Membership.withNodeList(report, this.#listChecksum))
   }
 
-  /** Stores this client's record on a node, unless it would add nothing to the node's copy. */
   #write(node: string, peer: Peer): Effect.Effect<void> {
     const { record } = this
     const addresses = Ring.nodes(this.#view.ring)

@@ -29,7 +29,6 @@ const answerLifetime = 1000
 /** A late node is not asked again while it owes an answer, but at most so long: on Workers, a request may vanish. */
 const requestLifetime = 10 * answerLifetime
 
-/** How a node has answered. */
 export interface Peer {
   /** Its copy of the membership record. */
   record: Membership.Membership

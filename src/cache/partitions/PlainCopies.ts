@@ -45,7 +45,6 @@ const copiesOf = ClientContext.slot((context) => {
   return copies
 })
 
-/** Whether the client now sends the keys of any dead node to a fallback node. */
 const usesFallback = (context: ClientContext.ClientContext) => (Gossip.of(context)?.absent.length ?? 0) > 0
 
 /** A checksum of JSON. It leaves out the order of members, which GhostDB's Go servers change. */

@@ -21,9 +21,6 @@ import * as RetryQueue from "./RetryQueue.ts"
 
 const aliasOf = (key: string): string => ReservedKeys.inNamespace(Owners.everybody, key)
 
-/** These retries keep no order, and no write cancels them, so they need neither a call number nor a time of sending. */
-const unordered = { number: 0, sentAt: 0 }
-
 /** Makes a function that queues keys from outside. `send` is their missing work, and runs until it meets no outage. */
 export const make = (
   backend: Backend,
@@ -45,7 +42,8 @@ export const make = (
       const keyScope = keyScopeOf(backend, caller)
       // These retries get a backlog of their own, since they may wait for a dead node while other removals succeed.
       return RetryQueue.of(backend.context).offer(`border ${keyScope}`, removal.keys, (backlog) =>
-        backlog.add(removal, { keyScope, ...unordered })
+        // They keep no order, and no write cancels them.
+        backlog.add(removal, { keyScope, number: 0, sentAt: 0 })
       )
     }).pipe(Effect.uninterruptible)
 }

@@ -2,12 +2,8 @@
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 
-/** Something that a closing client waits for. */
 export interface Hold {
-  /**
-   * A `"write"` is the user's database write, which an invalidation will follow. A `"removal"` is an invalidation that
-   * is being sent.
-   */
+  /** The user's database write, which an invalidation will follow, or an invalidation that is being sent. */
   readonly kind: "write" | "removal"
   /** True for a removal that is retried if it fails. */
   readonly isOwed?: boolean
@@ -45,7 +41,6 @@ export class Holds {
     return false
   }
 
-  /** Whether a fiber is part of a write that has a hold. */
   includes(fiber: Fiber.Fiber<unknown, unknown>): boolean {
     for (const hold of this.#holds) if (hold.includes?.(fiber) === true) return true
     return false

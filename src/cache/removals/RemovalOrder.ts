@@ -32,7 +32,7 @@ const merged = (group: Readonly<Group>): Removal => {
   }
   const spares = new Map<string, Sparing.Spare>()
   for (const [key, spare] of all) if (spare !== undefined) spares.set(key, spare)
-  // `envelopes` is set if a store's entries record when they were written. It is kept only if all parts agree on it.
+  // `envelopes` is set if a store's entries record when they were written.
   const envelopes = group.every((one) => one.envelopes === group[0].envelopes) ? group[0].envelopes : undefined
   return { ...group[0], envelopes, keys: [...all.keys()], spares: spares.size === 0 ? undefined : spares }
 }
@@ -74,7 +74,6 @@ const withoutRepeats = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal
   return steps
 }
 
-/** Merges each run of more than `longestRun` successive removals of one store into a single step. */
 const withoutLongRuns = (removals: ReadonlyArray<Removal>): ReadonlyArray<Removal> => {
   const runs: Array<Group> = []
   for (const removal of removals) {

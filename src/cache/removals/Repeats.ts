@@ -109,10 +109,7 @@ export class Repeats {
     return [...this.#due.splice(0), ...this.#later.splice(0)].flatMap((step) => this.#withoutSpared(step).removal.keys)
   }
 
-  /**
-   * Merges the steps once they have grown to the limit. A program repeats its writes all through an outage, and the
-   * duplicates must not fill the queue.
-   */
+  /** A program repeats its writes all through an outage, and the duplicates must not fill the queue. */
   #mergeIfLarge(): void {
     if (this.#size < this.#mergeAt) return
     const [kept, merged] = [this.#later.map((step) => this.#withoutSpared(step)), this.#merged(this.#later)]

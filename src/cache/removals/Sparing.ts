@@ -78,7 +78,7 @@ const attempts = 3
 
 /**
  * Write options for a removal that ends only loaded values. A node may accept a removal on behalf of an unreachable
- * node, and pass it on later. `purpose` makes it spare a put then too. `strict` fails in an outage, never open.
+ * node, and pass it on later. `purpose` makes it spare a put then too.
  */
 const onlyLoadsOptions = { strict: true, purpose: "sparing" } as const
 
@@ -131,10 +131,7 @@ const isOvertaken = ({ entry, method }: Step, fill: Fill.Fill, answer: KeyResult
   return written === "REFUSED" || (written === "NOT_STORED" && method === "add")
 }
 
-/**
- * Reads the keys, past near caches, and removes what is not spared. `fill` holds their fences. It records the answers
- * in `results`, and gives the keys that were written meanwhile.
- */
+/** Reads the keys, and removes what is not spared. It gives the keys that were written meanwhile. */
 const removeOnce = Effect.fnUntraced(function* (
   backend: Backend,
   fill: Fill.Fill,
@@ -176,7 +173,6 @@ const removeOnce = Effect.fnUntraced(function* (
   return overtaken
 })
 
-/** Deletes keys whatever they hold, and fills `results`. */
 const deletePlainly = (backend: Backend, keys: ReadonlyArray<string>, results: Results): Effect.Effect<void> =>
   keys.length === 0
     ? Effect.void
@@ -201,7 +197,6 @@ export const remove = Effect.fnUntraced(function* (
   const watched = keys.map((key) => ({ key, fence: spares.get(key)?.fence })).filter(({ fence }) => fence !== undefined)
   if (watched.length > 0)
     for (const [key, result] of yield* Watches.remove(backend, watched, onlyLoadsOptions)) results.set(key, result)
-  // A key with envelopes is read first, to see what to spare, and read again if somebody writes it meanwhile.
   let remaining: ReadonlyArray<string> = keys.filter(hasEnvelope)
   for (let attempt = 0; attempt < attempts && remaining.length > 0; attempt++) {
     const [asked, targets] = [remaining, remaining.map((key) => ({ key }))]

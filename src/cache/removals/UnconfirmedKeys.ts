@@ -66,7 +66,7 @@ export class UnconfirmedKeys implements PendingRemovals.Sender {
     return this.all.some((keys) => keys.has(key))
   }
 
-  /** Adds the keys of a call, and returns the keys for which there is no room. */
+  /** Returns the keys for which there is no room. */
   add({ isSentOnce, keys, kind, spares }: Removal, { number, sentAt }: FailedCall): ReadonlyArray<string> {
     this.hasOnlyCopies ||= isSentOnce === true
     const refused: Array<string> = []

@@ -36,7 +36,6 @@ export const make = (
   const anchorKey = sorted[Number.parseInt(digestOf(sorted).slice(0, 8), 16) % sorted.length]
   // The record's key has the form of a version's key, so servers, near caches and listings treat it as a version.
   const key = KeyVersion.of(`${anchorKey}\u0001batch:${version}`)
-  // The record maps each inner key (which its version's key names) to the version that was seen.
   const pairs = tagKeys.map((tagKey, at) => [KeyVersion.versionedKeyOf(tagKey), seen[at] ?? ""] as const)
   const inner = Object.fromEntries(pairs.sort(([one], [other]) => (one < other ? -1 : 1)))
   const digest = digestOf(inner)

@@ -3,8 +3,8 @@
  * invalidates the entry. The outbox, which invalidates entries after PostgreSQL's commits, works those rows out in
  * `outbox/declare/Derivation.ts`, since this part of the package knows no SQL.
  *
- * A **load** is a run of the user's function for a missed key. It **declares** the tables that it reads by
- * `Outbox.reads`. The **audit**, a check for tests, uses the same hook to report reads that no write would invalidate.
+ * A load **declares** the tables that it reads by `Outbox.reads`. The **audit**, a check for tests, uses the same hook
+ * to report reads that no write would invalidate.
  */
 import type * as Effect from "effect/Effect"
 import { perProcess } from "../../core/model/perProcess.ts"
@@ -36,8 +36,8 @@ export interface Seen {
 }
 
 /**
- * Runs a load's effect, and records its SQL statements. `load` collects what the entry depends on. With `addsRows`, a
- * load that has declared a table also gets the tags of the rows that it has read.
+ * Runs a load's effect, and records its SQL statements. With `addsRows`, a load that has declared a table also gets the
+ * tags of the rows that it has read.
  */
 export type Observer = <A, E, R>(
   load: Dependencies,

@@ -38,7 +38,7 @@ type States = ReadonlyMap<string, State>
 /** Gives the generations to set on a state, or undefined if it needs none. `first` is the state at the call's start. */
 type Change = (state: State, first: State) => Generations.Generations | undefined
 
-/** Reads versions from the servers. A near cache neither answers (`fresh`) nor keeps them (`holdFor`). */
+/** Reads versions past near caches. */
 const read = Effect.fnUntraced(function* (backend: Backend, keys: ReadonlyArray<string>) {
   const states = new Map<string, State>()
   for (const [key, result] of Batch.zip(keys, yield* backend.getMany(keys, { fresh: true, strict: true, holdFor: 0 })))

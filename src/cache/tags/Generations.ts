@@ -58,8 +58,7 @@ export const haveEnded = (seen: string, generations: Generations): boolean =>
 export const outsideOf = (keys: Iterable<string>): ReadonlySet<string> => {
   const outside = new Set<string>()
   for (const key of keys) {
-    // A key's version is stored under that key plus a suffix, which is taken off here and put back below. A tag's
-    // version has no suffix. `stripNamespace` gives undefined for a key that is in no namespace.
+    // A key's version is stored under that key plus a suffix, which a tag's version lacks.
     const one = ReservedKeys.stripNamespace(KeyVersion.versionedKeyOf(key))
     if (one !== undefined) outside.add(KeyVersion.is(key) ? KeyVersion.of(one) : one)
   }

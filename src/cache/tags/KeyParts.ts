@@ -29,7 +29,6 @@ interface Position {
 /** These limits bound the work of learning from one entry. */
 const limits = { positions: 32, depth: 3 }
 
-/** The characters at which a key such as `user:7` is split into pieces. */
 const separators = /[:/|,;=\s]/
 
 const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
@@ -62,7 +61,6 @@ const positionsIn = (value: unknown, path: ReadonlyArray<string>, found: Array<P
   return found
 }
 
-/** A part, with its text for one key. */
 export interface Found {
   readonly part: KeyPart
   readonly text: string

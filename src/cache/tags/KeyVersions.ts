@@ -64,7 +64,6 @@ export const makeStale = Effect.fnUntraced(function* (
   key: string
 ): Effect.fn.Return<void, CommandError> {
   const version = KeyVersion.of(key)
-  // The first `true` reads past near caches and raft followers. The second makes the entries stale instead of invalid.
-  const states = yield* TagVersions.read(backend, [version], true)
-  if (states.get(version)?._tag !== "Missing") yield* TagVersions.expire(backend, [version], true)
+  const states = yield* TagVersions.read(backend, [version], /* fresh */ true)
+  if (states.get(version)?._tag !== "Missing") yield* TagVersions.expire(backend, [version], /* keepStale */ true)
 })

@@ -28,10 +28,7 @@ export interface Expected {
 /** A key whose data a load is about to read, with what its lookup has learned. */
 export interface Target {
   readonly expected: Expected
-  /**
-   * The tag `states` (each a version, or that it is missing) that the lookup has read, and the found `entry`'s tags.
-   * `isFresh` says that the states come from the servers, or from memory that is known to be up to date.
-   */
+  /** The tags' `states` that the lookup has read, and the `entry` that it has found. */
   readonly compared?: Compared | undefined
 }
 
@@ -63,10 +60,7 @@ export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): S
   return states ?? noStates
 }
 
-/**
- * The keys of the guessed tag versions that the target's lookup found missing, without those that the options name or
- * that the old entry has recorded.
- */
+/** The keys of the versions that were only guessed, and that the target's lookup found missing. */
 export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<string> => {
   const isCertain = (key: string) => expected.named.includes(key) || compared?.entry?.tagKeys.includes(key) === true
   return expected.guessed.filter((key) => compared?.states.get(key)?._tag === "Missing" && !isCertain(key))

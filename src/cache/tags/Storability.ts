@@ -18,7 +18,6 @@ export abstract class Storability {
   dropsTags = false
   /** The untracked transactions that were open at the load's start. Its queries may run inside any of them. */
   transactions = DriverTransactions.atLoadStart()
-  /** The transactions whose uncommitted rows the load may have read, if there are any. */
   uncommitted: Set<DriverTransactions.Open> | undefined = undefined
   /** Other callers' transactions that have written, and in which statements of this load have run. */
   #foreignTransactions: Set<DriverTransactions.Open> | undefined = undefined
@@ -34,7 +33,7 @@ export abstract class Storability {
   /** The load's tags, which show whether a transaction may have changed its rows. */
   protected abstract tags(): ReadonlyArray<string | undefined>
 
-  /** Finds out, at the load's end, which transactions it may have read from. It may ignore the untracked ones. */
+  /** Finds out, at the load's end, which transactions it may have read from. */
   protected checkTransactions(ignoresUntracked: boolean): void {
     if (this.transactions !== undefined && !ignoresUntracked) {
       // If such a transaction has run any load's statement, this load may have read from its old snapshot.

@@ -140,7 +140,7 @@ const hasHash = (tagKey: string): boolean => /[\da-f]{64}/.test(tagKey)
 const isInWord = (text: string, at: number): boolean =>
   at > 0 && /^(?:\d\d|\p{L}\p{L})$/u.test(text.slice(at - 1, at + 1))
 
-/** Splits the key of a tag version into literal texts and gaps. A gap is where a part of the entry's key occurs. */
+/** Splits the key of a tag version into literal texts and gaps. */
 const partsOf = (key: string, gaps: ReadonlyArray<KeyParts.Found>): Pattern["parts"] => {
   for (const { part, text } of gaps) {
     for (let at = key.indexOf(text); at >= 0; at = key.indexOf(text, at + 1)) {

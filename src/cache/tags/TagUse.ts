@@ -20,9 +20,8 @@ export type Use = "used" | "unused" | "unknown"
 export const isUnrenewed = (state: TagState.TagState): boolean => state._tag === "Version" && state.until <= state.at
 
 /**
- * Expires the tag versions with these keys, and returns for each whether entries had used it. A tag is expired even if
- * it seems unused, since a load may be running. For a tenant's tag, `invalidateOutside` first invalidates the entries
- * that callers without a tenant have loaded with the same tag, since the tenant's entries may be built from them.
+ * A tag is expired even if it seems unused, since a load may be running. For a tenant's tag, the entries that were
+ * loaded without a tenant go first, since the tenant's entries may be built from them.
  */
 export const expire = (
   backend: Backend,
@@ -33,8 +32,7 @@ export const expire = (
     (replaced) => {
       const unrenewed = [...replaced].flatMap(([key, state]) => (isUnrenewed(state) ? { key } : []))
       // Versions are renewed only on servers that have fences (tokens for conditional writes). Elsewhere, an unrenewed
-      // version proves nothing. `Fill.run` asks for a fence for each key, as before a load, and gives them back unused.
-      // Nothing is stored, and `isFenced` tells whether the key's server has given one.
+      // version proves nothing. This fill stores nothing, and only finds out which keys get a fence.
       return Fill.run(backend, unrenewed, { kind: "load", isExact: false }, (fill) => {
         const useOf = (key: string, state: TagState.TagState): Use => {
           if (isUnrenewed(state)) return fill.isFenced(key) ? "unused" : "unknown"

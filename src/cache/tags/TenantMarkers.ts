@@ -73,16 +73,13 @@ export const renew = (
   marker: TagState.TagState | undefined,
   now: number
 ): Effect.Effect<void> | undefined => {
-  // An unread marker is read now, so that the server sees it used as often as the value. Not so behind a near cache
-  // (`isNear`), whose hits do not reach the server for the value either.
+  // An unread marker is read now, so that the server sees it used as often as the value. Not so behind a near cache,
+  // whose hits do not reach the server for the value either.
   const mayBeDue = marker === undefined ? !backend.isNear : isDue(marker, value, now, 0.5)
   return mayBeDue ? backend.context.forkWrite(extend(backend, [value], now, 0.5)) : undefined
 }
 
-/**
- * Whether one of these keys has a marker; false in an outage. The read bypasses near caches (`fresh`), and leaves
- * nothing in them (`holdFor`).
- */
+/** Whether one of these keys has a marker, as read past near caches. It is false in an outage. */
 export const isAnyMarked = (backend: Backend, keys: ReadonlyArray<string>): Effect.Effect<boolean> =>
   Effect.map(backend.getMany(keys.map(keyOf), { ...options, fresh: true, holdFor: 0 }), (reads) =>
     reads.some((read) => Result.isSuccess(read) && read.success._tag === "Hit")

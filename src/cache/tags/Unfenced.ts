@@ -26,7 +26,7 @@ const flagLife = 600
 
 /**
  * Runs work of at most three commands under the lock of a version. It is the lock that loads use, but no other process
- * can do this work, so `lookup` finds nothing. An outage fails the work, even if the client fails open (`strict`).
+ * can do this work, so `lookup` finds nothing. An outage fails the work, even if the client fails open.
  */
 const locked = <A>(backend: Backend, key: string, work: Effect.Effect<A, CommandError>) => {
   const lease = 3 * backend.context.deadline
