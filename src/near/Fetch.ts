@@ -1,9 +1,11 @@
 /**
- * Reads keys from the back end beneath a near cache, and holds what it finds in the near cache's **memory**, which
- * `Tier` gives access to. The keys include **tag versions**: small entries that show whether a tag has been expired.
+ * Reads keys from the back end beneath a near cache, and holds the replies in the near cache's **memory**. Three groups
+ * of a read's options matter here:
  *
- * A **consistent** near cache, which is one with `tier.confirmations`, answers from memory only after the servers have
- * confirmed that they have reported all earlier writes.
+ * - `fresh` and `skipsMemory` forbid an answer from before the read began. `fresh` also asks a raft cluster's leader.
+ * - `isGuess` names keys that are only prefetched, and may be left unread.
+ * - `withTimeLeft` asks for each hit's TTL, except for the keys of `knowsTimeLeft`. Near caches set these two, so a
+ *   read that arrives with them comes from a near cache above this one.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -30,35 +32,45 @@ export type Fetch = (keys: ReadonlyArray<string>, options?: ReadManyOptions) => 
 export const bypassesMemory = (options: ReadOptions | undefined): boolean =>
   options?.fresh === true || options?.skipsMemory === true
 
+/**
+ * Concurrent reads of a key share a request if this text is equal: they handle outages and timeouts alike, and both or
+ * neither may leave keys unread. A read that bypasses memory shares none, since the request may be older than the read.
+ */
+const variantOf = ({ failsOpen }: Backend, options: ReadManyOptions): string | undefined =>
+  bypassesMemory(options)
+    ? undefined
+    : `${options.strict === true || !failsOpen} ${options.readTimeout} ${options.isGuess !== undefined}`
+
+/** A time at which no entry has expired yet. */
+const beforeAnyExpiry = -Infinity
+
+/**
+ * With `shareValues`, memory has a slot beside each entry for its decoded value. This gives a fetched hit the slot of
+ * the entry that was just held for it, so that what the caller decodes serves later hits too.
+ */
+const withDecodedSlot = ({ entries }: Tier, key: string, read: Read): Read => {
+  if (read._tag === "Miss" || ReservedKeys.isTagVersion(key)) return read
+  const held = entries.peek(key, beforeAnyExpiry)
+  if (held?._tag !== "Hit" || held.value !== read.value || held.decoded === undefined) return read
+  return Object.assign(new Hit(read.value), { decoded: held.decoded })
+}
+
 export const make = (backend: Backend, tier: Tier): Fetch => {
-  // A consistent near cache must not read from a near cache or a raft follower beneath it, which may lag.
-  const freshIfConsistent = tier.confirmations && { fresh: true, trustsMemory: false }
+  const isConsistent = tier.confirmations !== undefined
+  // A consistent near cache serves no old value, so it must not read from a near cache or a raft follower, which lag.
+  const withoutLag = isConsistent ? { fresh: true, trustsMemory: false } : undefined
 
   /**
-   * A near cache may keep a decoded value beside an entry's JSON, which all readers then share. This attaches the slot
-   * for that value (`decoded`) to a fetched hit, so that what the caller decodes serves later hits too.
+   * `heldVersions` are the keys that memory has as tag versions, the small entries that show whether a tag has been
+   * expired. Most are unchanged, so their TTLs are not asked for again, unless a near cache above needs them.
    */
-  const withDecodedSlot = (key: string, read: Read): Read => {
-    if (read._tag === "Miss" || ReservedKeys.isTagVersion(key)) return read
-    const held = tier.peek(key, -Infinity)
-    if (held?._tag !== "Hit" || held.value !== read.value || held.decoded === undefined) return read
-    return Object.assign(new Hit(read.value), { decoded: held.decoded })
-  }
-
-  /** `heldVersions` are tag versions in memory. Most are unchanged, so the server need not say their TTLs again. */
   const fetchAndHold = (keys: ReadonlyArray<string>, options: ReadManyOptions, heldVersions: ReadonlySet<string>) => {
-    const { fresh, isGuess, readTimeout, strict, withTimeLeft } = options
-    const sentAt = tier.memory.now()
-    // The TTL of a held version is still asked for if a near cache above this one needs it, and does not know it.
+    const isForNearCache = options.withTimeLeft === true
+    const sentAt = tier.now()
     const knowsTimeLeft = (key: string) =>
-      heldVersions.has(key) && (withTimeLeft !== true || options.knowsTimeLeft?.(key) === true)
+      heldVersions.has(key) && (!isForNearCache || options.knowsTimeLeft?.(key) === true)
     const results = tier.requests.get(keys, {
-      // Concurrent reads of a key share a request if they have the same `variant`: they handle outages and timeouts
-      // alike, and both or neither have optional keys (`isGuess`), which may be left unread. A read that bypasses
-      // memory shares none, since the request may be older than the read.
-      variant: bypassesMemory(options)
-        ? undefined
-        : `${strict === true || !backend.failsOpen} ${readTimeout} ${isGuess !== undefined}`,
+      variant: variantOf(backend, options),
       hold: (key, read) => tier.hold(key, read, options, sentAt, heldVersions.has(key)),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) =>
@@ -67,48 +79,48 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
         const onResult: typeof report = (index, result) =>
           Result.isSuccess(result) ? report(index, result) : undefined
         return Effect.map(
-          backend.getMany(asked, { ...options, ...freshIfConsistent, withTimeLeft: true, knowsTimeLeft, onResult }),
+          backend.getMany(asked, { ...options, ...withoutLag, withTimeLeft: true, knowsTimeLeft, onResult }),
           (results) => results.forEach((result, at) => report(at, result))
         )
       }
     })
-    // A read inside the computation of another cached value (`fresh`), or by a near cache above this one
-    // (`withTimeLeft`), never gets a shared decoded value. A near cache that is not consistent shares decoded values
-    // only on hits in memory.
-    const mayShare = tier.confirmations !== undefined && fresh !== true && withTimeLeft !== true
+    // A `fresh` read takes nothing from memory, and a near cache above needs the TTL, which a hit with a slot lacks. A
+    // near cache that is not consistent shares decoded values only on hits in memory.
+    const getsSlot = isConsistent && options.fresh !== true && !isForNearCache
     return Effect.flatMap(results, (exits) =>
       exits.every(Exit.isSuccess)
         ? Effect.succeed(
-            exits.map(({ value }, at) => Result.succeed(mayShare ? withDecodedSlot(keys[at] ?? "", value) : value))
+            exits.map(({ value }, at) =>
+              Result.succeed(getsSlot ? withDecodedSlot(tier, keys[at] ?? "", value) : value)
+            )
           )
         : Effect.forEach(exits, resultOf)
     )
   }
 
+  const fetchOnly: Fetch = (keys, options) => backend.getMany(keys, { ...options, ...withoutLag })
+
   return (keys, options = {}) => {
-    // Keys that the caller only might need (`isGuess`) get no request of their own, and are left unread.
+    // Guesses get no request of their own.
     if (options.isGuess !== undefined && keys.every(options.isGuess))
       return Effect.succeed(keys.map(() => Guesses.unread))
     tier.missed(keys.length)
-    const readWithoutHolding = () => backend.getMany(keys, { ...options, ...freshIfConsistent })
     // The caller wants nothing held, as when an expiry of tags reads their versions only to replace them.
-    if (options.holdFor === 0 && options.fresh === true) return readWithoutHolding()
-    const now = tier.memory.now()
+    if (options.holdFor === 0 && options.fresh === true) return fetchOnly(keys, options)
+    const now = tier.now()
     const heldVersions = new Set<string>()
     const lacking: Array<string> = []
     for (const key of keys) {
-      const held = tier.peek(key, now)
+      const held = tier.entries.peek(key, now)
       if (held === undefined) lacking.push(key)
       else if (held._tag === "Hit" && ReservedKeys.isTagVersion(key)) heldVersions.add(key)
     }
-    // A full memory may decline a rare read that would add several keys, as they would be evicted before their next
-    // use.
     if (tier.admission.admits(lacking)) return fetchAndHold(keys, options, heldVersions)
-    // The results will not be held. If memory has an entry for one of the keys, and is not consistent, it could serve
-    // that old entry after this read has seen a new one. So the entries are dropped.
-    if (tier.confirmations === undefined && lacking.length + heldVersions.size < keys.length)
-      keys.filter((key) => !ReservedKeys.isTagVersion(key)).forEach(tier.drop)
-    return readWithoutHolding()
+    // Memory is full, and has declined the results. Unless it is consistent, it could serve an old entry after this
+    // read has seen a new one, so those entries are dropped.
+    const holdsEntries = lacking.length + heldVersions.size < keys.length
+    if (!isConsistent && holdsEntries) keys.filter((key) => !ReservedKeys.isTagVersion(key)).forEach(tier.drop)
+    return fetchOnly(keys, options)
   }
 }
 
@@ -116,9 +128,8 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
 const resultOf = <A>(exit: Exit.Exit<A, CommandError>): Effect.Effect<KeyResult<A>> =>
   Exit.match(exit, {
     onSuccess: (value) => Effect.succeed(Result.succeed(value)),
-    onFailure: (cause) =>
-      Result.match(Result.flip(Cause.findError(cause)), {
-        onFailure: (error) => Effect.succeed(Result.fail(error)),
-        onSuccess: Effect.failCause
-      })
+    onFailure: (cause) => {
+      const error = Cause.findError(cause)
+      return Result.isSuccess(error) ? Effect.succeed(Result.fail(error.success)) : Effect.failCause(error.failure)
+    }
   })

@@ -1,9 +1,8 @@
 /**
- * A near cache: a bounded cache in this process, in front of `get`. A **channel** reports other processes' writes to
- * it. A consistent one answers a read only after a **confirmation**: a round trip which shows that all earlier writes
- * have been reported. It also holds tag **versions**, the small entries that show whether a tag has been expired, and
- * **local values**: the results of queries with `local: true`, which no server stores, and which end when a write of
- * one of their tags is reported.
+ * The layer of a near cache: a bounded cache in this process, in front of `get`. This file puts its state (`Tier.ts`)
+ * and its commands together, and connects them to the **channel** that reports other processes' writes. A consistent
+ * near cache answers a read only after a **confirmation**: a round trip which shows that all earlier writes have been
+ * reported.
  */
 
 import * as Cause from "effect/Cause"
@@ -15,8 +14,6 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as PendingRemovals from "../cache/flight/PendingRemovals.ts"
 import * as LocalPath from "../cache/load/LocalPath.ts"
-import { HeldVersion } from "../cache/tags/TagState.ts"
-import * as TagVersions from "../cache/tags/TagVersions.ts"
 import type { Backend } from "../core/backend/Backend.ts"
 import type { Invalidation, Invalidations, Timed } from "../core/backend/Channel.ts"
 import * as ClientContext from "../core/backend/ClientContext.ts"
@@ -25,25 +22,15 @@ import * as ReadGroups from "../core/backend/ReadGroups.ts"
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import * as Service from "../core/backend/Service.ts"
 import * as Subscribers from "../core/backend/Subscribers.ts"
-import { Hit, Miss } from "../core/model/Answer.ts"
-import * as JsonValue from "../core/model/JsonValue.ts"
-import { type ShortText, Ttl } from "../core/model/Ttl.ts"
-import { evictedPrefix } from "../core/model/Wire.ts"
-import * as KeyVersion from "../core/ring/KeyVersion.ts"
 import * as BackgroundWrites from "../core/runtime/BackgroundWrites.ts"
 import * as Fibers from "../core/runtime/Fibers.ts"
-import * as ClientMetrics from "../core/telemetry/ClientMetrics.ts"
 import { GhostDB } from "../GhostDB.ts"
-import * as LocalValues from "./local/LocalValues.ts"
-import { Admission } from "./NearAdmission.ts"
+import * as AboveWrapper from "./AboveWrapper.ts"
 import * as NearCommands from "./NearCommands.ts"
 import * as NearConfirmations from "./NearConfirmations.ts"
-import * as NearEntries from "./NearEntries.ts"
 import type { ConsistentNearCacheOptions, NearCacheLayerOptions } from "./NearOptions.ts"
 import * as NearOptions from "./NearOptions.ts"
-import { NearRequests } from "./NearRequests.ts"
-import { SweepTimer } from "./SweepTimer.ts"
-import type { Tier } from "./Tier.ts"
+import { Tier } from "./Tier.ts"
 
 export type { ConsistentNearCacheOptions, NearCacheLayerOptions, NearCacheOptions } from "./NearOptions.ts"
 
@@ -89,7 +76,8 @@ export interface NearCacheService {
  *
  * - A value is held after a `get` found it. Concurrent gets of a key share one request, with `consistent` only
  *   once they are confirmed. Values are frozen because callers share them.
- * - While it is full, a read that lacks several keys, a tag among them, is held only if it comes often.
+ * - An entry with tags takes a further place for each tag. If a full near cache would need several new places for such
+ *   an entry, it holds the entry only once that has been read several times.
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
  *   twice the client's `deadline`. That includes a write that `failOpen` drops. After a flush that is not confirmed,
@@ -154,177 +142,19 @@ export class NearCache extends Context.Service<NearCache, NearCacheService>()("e
   }
 }
 
-/** The entries of this process, the requests that load them, and the counters. */
-const makeTier = (
-  context: ClientContext.ClientContext,
-  clock: Clock.Clock,
-  settings: NearOptions.Settings,
-  confirmations: NearConfirmations.Confirmations | undefined
-) => {
-  const now = () => Fibers.now(clock)
-  const entries = NearEntries.make(settings, now)
-  // The timer frees expired entries. With `isolatesCallers`, as on Cloudflare Workers, a timer would end with one
-  // request, so they are freed only when another entry is held.
-  const timer = context.isolatesCallers ? undefined : new SweepTimer(entries)
-  const holdEntry: typeof entries.hold = (key, read, lifetime) => {
-    entries.hold(key, read, lifetime)
-    timer?.start()
-  }
-  const { deadline, registry } = context
-  let hits = 0
-  let misses = 0
-  /** False while the channel may miss the writes of other processes. */
-  let isNotified = true
-  /** Like `isNotified`, but also false while the channel skips some server. Local values need all servers' reports. */
-  let isLossless = true
-
-  // A consistent near cache can hold a miss only if its channel reports the creation of a key.
-  const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true
-
-  /** The reads in flight. `write` and `writeAll` detach them: no later read joins them, and their replies go unheld. */
-  const requests = new NearRequests(context)
-  /**
-   * Keeps in memory what a read, sent at `sentAt`, has found. A hit is held until the earliest of its expiry on the
-   * server, the expiry inside the value (`expiryOf`), and the end of its store's TTL (`holdFor`).
-   */
-  const hold: Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt, wasHeld) => {
-    if (!isNotified) return
-    if (read._tag === "Miss") {
-      // Some misses say nothing about the key: no server has answered, or the read did not wait for it (`isUnread`).
-      if (read.isOutage === true || read.isUnread === true || !holdsMisses) return
-      // A miss is held without its fence (the token that guards a load's write), which would be too old for a later
-      // load. The miss of a tag's version keeps its fence, which also says since when the node has lost no version.
-      if (ReservedKeys.isTagVersion(key)) holdEntry(key, { ...read, isHeld: true }, settings.lifetime)
-      else if (holdFor > 0) holdEntry(key, new Miss(), settings.absenceLifetime)
-      return
-    }
-    // A tag version that is already in memory (`wasHeld`) may be read again without asking for its TTL. If it is
-    // unchanged, it keeps its expiry. A changed version cannot be held without a TTL.
-    if (wasHeld) {
-      const before = entries.find(key, now())
-      if (before?._tag === "Hit" && JsonValue.isSame(before.value, read.value)) return entries.renew(key)
-      if (read.timeLeft === undefined) return entries.drop(key)
-    }
-    JsonValue.freeze(read.value)
-    const leftOnServer = sentAt + (read.timeLeft ?? Infinity) - now()
-    const leftByEntry = (expiryOf?.(read.value) ?? Infinity) - clock.currentTimeMillisUnsafe()
-    // Stores fill two slots of the held hit later: `decoded` with the decoded value, if callers share that
-    // (`shareValues`), and `kept` with their verdict on the entry.
-    const decoded = slotFor?.(key)
-    const held = Object.assign(new Hit(read.value), { decoded, kept: undefined, isHeld: true as const })
-    holdEntry(key, held, Math.min(holdFor, leftOnServer, leftByEntry))
-  }
-  const served = (keys: number) => {
-    hits += keys
-    ClientMetrics.nearCacheHits.updateUnsafe(keys, registry)
-  }
-  const missed = (count: number) => {
-    // While writes go unreported, a read must not join an earlier request, whose reply may be from before a write.
-    if (!isNotified) requests.writeAll()
-    misses += count
-    ClientMetrics.nearCacheMisses.updateUnsafe(count, registry)
-  }
-  const holdLocal: typeof entries.holdLocal = (...parts) => {
-    const fits = entries.holdLocal(...parts)
-    timer?.start()
-    return fits
-  }
-  const slotFor = settings.shareValues ? entries.slotFor : undefined
-  // The tags of a local value need not exist on a server, so the channel must report the first write of a key.
-  const local =
-    settings.consistent && holdsMisses
-      ? LocalValues.make({ context, now, drop: entries.drop, holdLocal, slotFor, missed, isLossless: () => isLossless })
-      : undefined
-  const drop = (key: string, isOwnWrite = false) => {
-    requests.write(key)
-    entries.drop(key)
-    local?.written(String(key), isOwnWrite)
-  }
-  /**
-   * Drops the key's own version, a small entry that values computed from the key depend on. A write of the key removes
-   * it on the server, but not all channels report that.
-   */
-  const dropVersion = (key: string) => {
-    const version = KeyVersion.of(key)
-    requests.write(version)
-    entries.drop(version)
-  }
-  /** Drops a key that the channel has reported as written. */
-  const reported = (key: string) => {
-    drop(key)
-    if (!settings.consistent) dropVersion(key)
-    // A channel of untyped code may report a key that is no string.
-    if (!String(key).startsWith(evictedPrefix)) return
-    // A node reports an evicted tag version under this prefix. The entries in memory stay valid under it, but no load
-    // may use it, since other clients would reject the new entry.
-    const tagKey = key.slice(evictedPrefix.length)
-    const held = entries.peek(tagKey, now())
-    const version = held && TagVersions.stateOfRead(tagKey, held)
-    if (version instanceof HeldVersion) version.isEvicted = true
-  }
-  const dropAll = () => {
-    requests.writeAll()
-    entries.clear()
-    local?.allWritten()
-  }
-  /** While the near cache is not notified of other processes' writes, it holds nothing. */
-  const setNotified = (notified: boolean, isPartial = false) => {
-    isNotified = notified
-    isLossless = notified && !isPartial
-    dropAll()
-  }
-  // The numbers follow a sweep, since a test clock does not move the timer.
+const serviceOf = (tier: Tier): NearCacheService => {
+  const { confirmations, entries } = tier
+  // The numbers follow a sweep of expired entries, since a test clock does not move the timer that sweeps.
   const sweep = Effect.sync(entries.sweep)
-  const nearCache: NearCacheService = {
+  return {
     stats: Effect.map(sweep, () => ({
-      hits,
-      misses,
+      hits: tier.hits,
+      misses: tier.misses,
       size: entries.size,
       ...(confirmations && { confirmations: confirmations.count() })
     })),
     bytes: Effect.map(sweep, () => entries.bytes),
-    clear: Effect.sync(dropAll)
-  }
-  return {
-    nearCache,
-    close: Effect.sync(() => timer?.close()),
-    confirmations,
-    requests,
-    hold,
-    memory: { find: entries.find, watch: entries.watch, keep: entries.keep, now, served },
-    drop: (key: string) => drop(key),
-    reported,
-    setNotified,
-    answerUntil: entries.answerUntil,
-    peek: entries.peek,
-    isYoung: entries.isYoung,
-    admission: new Admission(entries, settings.capacity),
-    find: (key: string, withTimeLeft: boolean) => {
-      const found = entries.find(key, now())
-      if (found !== undefined) served(1)
-      if (!withTimeLeft || found?._tag !== "Hit") return found
-      // The hit carries its remaining time, so that a near cache above this one does not hold it any longer.
-      return new Hit(found.value, entries.timeLeft(key))
-    },
-    missed,
-    local,
-    /**
-     * Drops a key after this process has written it. Without a `result`, the write has failed or was interrupted, and a
-     * node may still carry it out, so the key is not held for a while.
-     */
-    written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
-      drop(key, true)
-      dropVersion(key)
-      if (result === undefined) entries.block(key, 2 * deadline)
-      // `willLive` records the new TTL, so that no later read holds the entry beyond it. A write that was not stored
-      // leaves the existing entry and its expiry unchanged.
-      else if (["STORED", "REMOVED", "NOT_FOUND"].includes(result)) entries.willLive(key, millisOf(ttl))
-    },
-    /** Drops all keys after a flush has ended. Unless all nodes have confirmed it, one may still carry it out. */
-    flushed: (isConfirmed: boolean) => {
-      dropAll()
-      if (!isConfirmed) entries.blockAll(2 * deadline)
-    }
+    clear: Effect.sync(() => tier.dropAll())
   }
 }
 
@@ -332,23 +162,23 @@ const makeTier = (
 const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, settings: NearOptions.Settings) {
   const { admin, context } = backend
   const confirm = settings.consistent ? settings.invalidations?.confirm : undefined
-  const tier = makeTier(context, clock, settings, confirm && (yield* NearConfirmations.make(context, confirm)))
-  yield* Effect.addFinalizer(() => tier.close)
+  const tier = new Tier(context, clock, settings, confirm && (yield* NearConfirmations.make(context, confirm)))
+  yield* Effect.addFinalizer(() => Effect.sync(() => tier.close()))
   const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
-  const invalidations = yield* connect(settings.invalidations, forkWrite, tier)
+  const publisher = yield* connect(settings.invalidations, forkWrite, tier)
 
   const flush = Effect.onExit(admin.flush, (exit) => {
     tier.flushed(Exit.isSuccess(exit) && exit.value === "FLUSHED")
-    return invalidations.all
+    return publisher.all
   })
+  const makeCommands = backend.wrapper === undefined ? NearCommands.make : AboveWrapper.make
   const near = withMiddleware(backend, {
-    ...NearCommands.make(backend, { ...tier, publish: invalidations.keys }),
+    ...makeCommands(backend, tier, publisher.keys),
     admin: { ...admin, flush },
     isNear: true,
     sharesValues: settings.shareValues,
-    // If the back end is a user's own service, such as `{ ...client, get }`, `spreads` names the copied `client`, which
-    // others may then expect to give the same answers. A near cache's answers may differ, so it names that client as
-    // `beneath` instead.
+    // A user's wrapper such as `{ ...client, get }` names `client` in `spreads`, so that others may expect the same
+    // answers from both. That does not hold for a near cache above the wrapper, which therefore names it in `beneath`.
     wrapper: backend.wrapper && { spreads: undefined, beneath: backend.wrapper.spreads ?? backend.wrapper.beneath }
   })
   const [{ local }, memory] = [tier, near.memory]
@@ -359,43 +189,35 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     // are dropped: another process may have expired the tag, and the channel may not have reported that yet.
     yield* PendingRemovals.onRelease(context, local.written)
   }
-  return { near, nearCache: tier.nearCache }
+  return { near, nearCache: serviceOf(tier) }
 })
 
-/** A TTL in milliseconds, or `Infinity` for an invalid one, which the client will reject. */
-const millisOf = (ttl: Ttl | ShortText | undefined): number => {
-  try {
-    return Ttl.toMillis(ttl ?? Ttl.forever)
-  } catch {
-    return Infinity
-  }
+/** Tells other processes of this process's writes. */
+interface Publisher {
+  readonly keys: (keys: ReadonlyArray<string>) => Effect.Effect<void>
+  readonly all: Effect.Effect<void>
 }
 
-/** Drops the keys that other processes have written, and publishes this process's writes. */
+/** Listens to the channel while the scope is open, and drops the keys that other processes have written. */
 const connect = (
   invalidations: Invalidations | undefined,
   forkWrite: BackgroundWrites.ForkWrite,
-  { answerUntil, confirmations, drop, reported, setNotified }: ReturnType<typeof makeTier>
-): Effect.Effect<
-  { readonly keys: (keys: ReadonlyArray<string>) => Effect.Effect<void>; readonly all: Effect.Effect<void> },
-  never,
-  Scope.Scope
-> => {
+  tier: Tier
+): Effect.Effect<Publisher, never, Scope.Scope> => {
+  const { confirmations } = tier
   if (invalidations === undefined) return Effect.succeed({ keys: () => Effect.void, all: Effect.void })
   const from = crypto.randomUUID()
   const receive = (invalidation: Timed) => {
     // `until` limits how long memory may answer without news. A consistent near cache confirms each read instead.
-    if (invalidation.until !== undefined && confirmations === undefined) answerUntil(invalidation.until)
+    if (invalidation.until !== undefined && confirmations === undefined) tier.entries.answerUntil(invalidation.until)
     if (invalidation.from === from) return
     switch (invalidation._tag) {
       case "Keys":
-        return invalidation.keys.forEach(reported)
+        return invalidation.keys.forEach(tier.reported)
       case "Tags":
-        return invalidation.tags.map(ReservedKeys.tag).forEach(drop)
+        return invalidation.tags.map(ReservedKeys.tag).forEach(tier.drop)
       case "All":
-        // All entries are dropped. Until the next `All`, a `silent` channel reports no writes, and one with `isPartial`
-        // does not listen to some server.
-        return setNotified(invalidation.silent !== true, invalidation.isPartial)
+        return tier.setNotified(invalidation.silent !== true, invalidation.isPartial)
     }
   }
   const publish = (invalidation: Invalidation): Effect.Effect<void> => {
@@ -412,7 +234,7 @@ const connect = (
       Effect.ensuring(Effect.sync(() => confirmations?.end())),
       Effect.tapCause((cause) => {
         if (Cause.hasInterruptsOnly(cause)) return Effect.void
-        setNotified(false)
+        tier.setNotified(false)
         return Effect.logWarning(
           "GhostDB: a near cache holds nothing, since its invalidations have ended in a defect",
           cause

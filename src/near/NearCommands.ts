@@ -1,33 +1,24 @@
-/**
- * The commands of a near cache: reads try memory, and writes drop their keys from it. It stands on a client, or on a
- * **wrapper**, which is a user's own service around a client. `Tier` is the memory that they work on.
- */
+/** The commands of a near cache: reads try its memory (`Tier`), and writes drop their keys from it. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
-import type { Backend, Commands, KeyResult, Read, WriteOptions } from "../core/backend/Backend.ts"
+import type { Backend, Commands, KeyResult, WriteOptions } from "../core/backend/Backend.ts"
 import { type AroundWrite, aroundWrites, withMiddleware } from "../core/backend/Middleware.ts"
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
-import * as WarningLog from "../core/backend/WarningLog.ts"
-import type { Ttl } from "../core/model/Ttl.ts"
 import * as NearReads from "./NearReads.ts"
-import type { Tier as ForReads } from "./Tier.ts"
+import type { Tier } from "./Tier.ts"
 
-export interface Tier extends ForReads {
-  /** Drops a key after a write has ended. `result` is the node's answer; without one, a node may still carry it out. */
-  readonly written: (key: string, result: string | undefined, ttl: Ttl | undefined) => void
-  /** Tells other processes of written keys. */
-  readonly publish: (keys: ReadonlyArray<string>) => Effect.Effect<void>
-}
+/** Tells other processes of written keys. */
+export type Publish = (keys: ReadonlyArray<string>) => Effect.Effect<void>
 
-type NearCommands = Commands & NearReads.Reads
+export type NearCommands = Commands & NearReads.Reads
 
-export const make = (backend: Backend, tier: Tier): NearCommands =>
-  backend.wrapper === undefined
-    ? commands(withConfirmationBesidePut(backend, tier), NearReads.make(backend, tier), dropping(tier))
-    : onWrapper(backend, tier)
+/** The commands of a near cache that stands directly on a client. */
+export const make = (client: Backend, tier: Tier, publish: Publish): NearCommands =>
+  of(withConfirmationBesidePut(client, tier), NearReads.make(client, tier), dropping(tier, publish))
 
-const commands = (
+/** Puts commands together from the given reads, and the back end's writes with `around` around each. */
+export const of = (
   backend: Backend,
   { get, getMany, memory, peek }: NearReads.Reads,
   around: AroundWrite
@@ -43,18 +34,21 @@ const commands = (
   count: backend.count
 })
 
+const storesLoad = (options: WriteOptions | undefined): boolean => options?.fill === "load"
+
 /**
- * In `NearCache.together`, a read after a load must check again that the servers have reported all earlier writes. This
- * sends that check beside the `put` of the loaded value. The load and the encoding have ended by then, so it covers
- * whatever the user's code has waited for. An inner load gets none, since the outer one goes on.
+ * Saves a round trip after a load. A consistent near cache answers only after a **confirmation**, by which the servers
+ * show that they have told it of all earlier writes. The reads inside `NearCache.together` share one, but need a new
+ * one after a load, which may have waited for anything. So that is asked for beside the `put` of the loaded value, when
+ * the load and the encoding have ended. A load inside another gets none, since the outer one goes on.
  */
 const withConfirmationBesidePut = (backend: Backend, { confirmations }: Tier): Backend => {
   if (confirmations === undefined) return backend
   const put: Backend["put"] = (entries, options) => {
     const write = backend.put(entries, options)
-    if (options?.fill !== "load" || entries.length === 0) return write
+    if (!storesLoad(options) || entries.length === 0) return write
     return Effect.withFiber((caller) =>
-      NearReads.isInLoad(caller) ? write : confirmations.beside(caller, options.readTimeout, write)
+      NearReads.isInLoad(caller) ? write : confirmations.beside(caller, options?.readTimeout, write)
     )
   }
   const { add, count, fences, get, getMany, holds, release } = backend
@@ -62,8 +56,8 @@ const withConfirmationBesidePut = (backend: Backend, { confirmations }: Tier): B
 }
 
 /** Runs a write, and drops its keys afterwards, because a read in flight may have been answered before it. */
-const dropping =
-  (tier: Tier): AroundWrite =>
+export const dropping =
+  (tier: Tier, publish: Publish): AroundWrite =>
   (targets, options, write) =>
     Effect.suspend(() => {
       // In an outage, a client that fails open invents results. It does not say which, so all count as unanswered.
@@ -73,12 +67,14 @@ const dropping =
         options?.onDropped?.()
       }
       return Effect.onExit(write({ ...options, onDropped }), (exit) =>
-        drop(tier, targets, options, isMadeUp ? Exit.succeed([]) : exit)
+        dropWritten(tier, publish, targets, options, isMadeUp ? Exit.succeed([]) : exit)
       )
     })
 
-const drop = (
+/** Drops the keys of a write that has ended, and publishes them. */
+export const dropWritten = (
   tier: Tier,
+  publish: Publish,
   targets: Parameters<AroundWrite>[0],
   options: WriteOptions | undefined,
   exit: Exit.Exit<ReadonlyArray<KeyResult<string>>>
@@ -90,78 +86,7 @@ const drop = (
     const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
     tier.written(key, result && Result.getOrUndefined(result), ttl)
     // The entry that a load has created for a new tag invalidates nothing, so other processes are not told of it.
-    if (options?.fill !== "load" || !ReservedKeys.isTagVersion(key)) keys.push(key)
+    if (!storesLoad(options) || !ReservedKeys.isTagVersion(key)) keys.push(key)
   }
-  return tier.publish(keys)
+  return publish(keys)
 }
-
-/**
- * Only a wrapper knows which entry a key stands for, and it may decide that for each caller. So a near cache above a
- * wrapper calls the wrapper for every read, and answers in the place of the wrapper's client, under the keys that the
- * servers see:
- *
- *     as the layers are built:   store -> near cache -> wrapper -> client
- *     as a command runs:         store -> wrapper -> near cache -> client
- *
- * Each command carries the option `beneathWrapper`, by which the client that the wrapper calls lets the near cache in.
- */
-const onWrapper = (backend: Backend, tier: Tier): NearCommands => {
-  /**
-   * The context of the only client whose entries are held, since entries are held by key alone. If the wrapper was made
-   * as `{ ...client, get }`, it is that client, and otherwise the first client that the wrapper calls.
-   */
-  let heldClient = backend.wrapper?.spreads?.context
-  const nearBackends = new WeakMap<Backend, Backend>()
-  const nearOf = (client: Backend): Backend => {
-    // A further wrapper passes the option on to its own client.
-    if (client.wrapper !== undefined) return client
-    heldClient ??= client.context
-    const reads = () => (client.context === heldClient ? NearReads.make(client, tier) : client)
-    const near =
-      nearBackends.get(client) ?? withMiddleware(client, { ...commands(client, reads(), dropping(tier)), isNear: true })
-    nearBackends.set(client, near)
-    return near
-  }
-  /**
-   * Adds the option `beneathWrapper`, and chains it to one that a near cache above this one may have set. `onReach`
-   * runs when the command arrives at a real client, rather than at a further wrapper.
-   */
-  const beneath = <O extends WriteOptions>(options: O | undefined, onReach: () => void) => ({
-    ...options,
-    beneathWrapper: (client: Backend) => {
-      if (client.wrapper === undefined) onReach()
-      return options?.beneathWrapper?.(nearOf(client)) ?? nearOf(client)
-    }
-  })
-
-  let hasReachedClient = false
-  const hasRead = () => {
-    hasReachedClient = true
-  }
-  const warnOf = (read: Read | undefined) =>
-    hasReachedClient || read?._tag !== "Hit" ? Effect.void : WarningLog.warnOnce(backend.context, holdsNothing)
-  const reads: NearReads.Reads = {
-    get: (key, options) => Effect.tap(backend.get(key, beneath(options, hasRead)), warnOf),
-    getMany: (keys, options) =>
-      Effect.tap(backend.getMany(keys, beneath(options, hasRead)), ([first]) =>
-        warnOf(first && Result.getOrUndefined(first))
-      )
-  }
-  return commands(backend, reads, (targets, options, write) =>
-    Effect.suspend(() => {
-      let hasPassedNearCache = false
-      const sent = write(
-        beneath(options, () => {
-          hasPassedNearCache = true
-        })
-      )
-      // If the write did not pass through the near cache beneath the wrapper, its keys are dropped here. That happens
-      // when a wrapper writes in another fiber, which the option `beneathWrapper` does not reach.
-      return Effect.onExit(sent, (exit) => (hasPassedNearCache ? Effect.void : drop(tier, targets, options, exit)))
-    })
-  )
-}
-
-const holdsNothing =
-  "GhostDB: a near cache holds nothing, because the service of your own beneath it reads without reaching a client " +
-  "of this package in the same fiber, and may answer each caller differently. Put that service above the near cache."

@@ -3,10 +3,16 @@
  * have confirmed that they have reported every write from before that read. Writers do nothing for it, and no clocks
  * are compared.
  *
- * Reads and requests for a confirmation take sequence numbers from one counter, `ReadGroups.tick`, and a confirmation
- * serves all reads with lower numbers. The reads in one `NearCache.together` are a **read group**, and share a number
- * until their fiber waits for something other than a read, which `ReadGroups.reading` marks. A **round** is one request
- * to all servers, and `Rounds.ts` decides when it is sent.
+ * A **round** asks all servers for that confirmation. Reads and rounds take sequence numbers from one counter, and a
+ * round serves the reads with lower numbers:
+ *
+ *     reads 1 and 2 begin, and round 3 is sent      asked = 3, confirmed = 0
+ *     read 4 begins, and waits for another round
+ *     round 3 comes back: 1 and 2 are answered      asked = 3, confirmed = 3
+ *     round 5 is sent, for read 4                   asked = 5, confirmed = 3
+ *
+ * The reads in one `NearCache.together` are a **read group**. They share one number, and so one round, until their
+ * fiber waits for anything outside `ReadGroups.reading`, since it may have learned of a write meanwhile.
  */
 
 import * as Clock from "effect/Clock"
@@ -32,6 +38,9 @@ const defaultTimeout = 500
  */
 const probePause = 100
 
+/** A circuit breaker watches servers by name. Here it watches all of them as one. */
+const channel = "channel"
+
 /** Ends a warning that memory does not answer. */
 export const remedy = "To serve from memory all the same, and accept old values, set consistent: false"
 
@@ -39,7 +48,7 @@ const cannotConfirm = "GhostDB: a consistent near cache reads from the servers, 
 const tooSlow = "GhostDB: a consistent near cache reads from the servers until they confirm its entries in time again"
 
 export interface Confirmations {
-  /** Whether memory may answer this caller at once, because its read group has a confirmation. */
+  /** Whether the caller's read group has a confirmation, so that memory may answer at once. False outside a group. */
   readonly covers: (caller: AnyFiber | undefined) => boolean
   /** Waits until memory is confirmed for the caller, and gives false if it will not be. */
   readonly confirm: (caller: AnyFiber, readTimeout: number | undefined) => Effect.Effect<boolean>
@@ -77,9 +86,9 @@ const timeoutOf = (readTimeout = Infinity) => (Number.isFinite(readTimeout) ? re
 
 export const make = Effect.fnUntraced(function* (
   context: ClientContext,
-  confirm: Confirm
+  askServers: Confirm
 ): Effect.fn.Return<Confirmations, never, Scope.Scope> {
-  /** The highest sequence number that is on its way or confirmed, and the highest that is confirmed. */
+  /** The number of the last round that is on its way or confirmed, and of the last that is confirmed. */
   let [asked, confirmed] = [0, 0]
   let count = 0
   /** A confirmation would be lost before the channel's first message, and after its end. */
@@ -95,9 +104,8 @@ export const make = Effect.fnUntraced(function* (
     for (const { resume, since } of all) {
       if (since >= sequenceNumber) continue
       resume()
-      // A read group notices a wait by the microtask that has passed, but these readers all resume without one. The
-      // reader just resumed may go on to wait for the next reader, and must then get a new sequence number all the
-      // same.
+      // Groups detect a wait by the microtask that has passed, but none passes in this loop. If reader A now waits for
+      // reader B, and B wakes it at once, A would keep its number. This call makes that count as a wait.
       ReadGroups.endTurn()
     }
   }
@@ -110,7 +118,7 @@ export const make = Effect.fnUntraced(function* (
   const send = (sequenceNumber: number) => {
     asked = sequenceNumber
     if (!isListening) return giveUp(sequenceNumber)
-    confirm(sequenceNumber, (reason) => {
+    askServers(sequenceNumber, (reason) => {
       refusalReason = reason
       giveUp(sequenceNumber)
     })
@@ -123,18 +131,17 @@ export const make = Effect.fnUntraced(function* (
     now: () => Fibers.now(clock),
     usesEventLoop: context.isInProcess !== true
   })
-  /** Sees to it that a confirmation is requested after this sequence number. */
-  const ask = (since: number, readTimeout: number | undefined) => {
+  const requestRoundAfter = (since: number, readTimeout: number | undefined) => {
     if (since >= asked) rounds.request(timeoutOf(readTimeout))
   }
   /**
    * Waits until a round after the sequence number `since` is confirmed or given up. A read passes a circuit `breaker`,
    * which also ends the wait at the read's timeout, and then marks the channel as silent. A probe passes none.
    */
-  const wait = (since: number, readTimeout?: number, breaker?: CircuitBreaker.Breaker<Confirm>) =>
+  const wait = (since: number, readTimeout?: number, breaker?: CircuitBreaker.Breaker<typeof channel>) =>
     Effect.callback<void>((resume) => {
       if (since < confirmed) return resume(Effect.void)
-      const watched = breaker?.watch(confirm, () => {
+      const watched = breaker?.watch(channel, () => {
         waiter.isReading = false
         rounds.failed()
         resume(Effect.void)
@@ -148,7 +155,7 @@ export const make = Effect.fnUntraced(function* (
         isReading: breaker !== undefined
       }
       waiting.push(waiter)
-      ask(since, readTimeout)
+      requestRoundAfter(since, readTimeout)
     })
   /** Tests a silent channel. Only a confirmation ends it, so that a flapping channel does not count as recovered. */
   const probe = Effect.gen(function* () {
@@ -156,23 +163,22 @@ export const make = Effect.fnUntraced(function* (
     yield* wait(since)
     while (confirmed < since) yield* Effect.andThen(Effect.sleep(probePause), wait(since))
   })
-  // There is a circuit breaker for each timeout, and the function `confirm` stands for the channel in it. Confirmations
-  // for other reads do not count as `progress` that would extend a wait, since each of them may be late too.
+  // Each timeout has its own breaker. A breaker would extend a wait while the channel shows `progress`, but other
+  // reads' confirmations are not reported as such, since each of them may be late too.
   const breakerOf = yield* CircuitBreaker.breakers(
-    { progress: (_: Confirm) => undefined, probe: () => probe },
+    { progress: (_: typeof channel) => undefined, probe: () => probe },
     (breaker) => breaker
   )
-
   const breakerFor = (readTimeout: number | undefined) => breakerOf(timeoutOf(readTimeout))
 
   /** Waits for a confirmation that was sent after the sequence number `since`, and says whether it has come. */
-  const confirmSince = (since: number, readTimeout: number | undefined): Effect.Effect<boolean> => {
+  const awaitConfirmation = (since: number, readTimeout: number | undefined): Effect.Effect<boolean> => {
     if (since < confirmed) return Effect.succeed(true)
     const breaker = breakerFor(readTimeout)
-    if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, tooSlow), false)
+    if (breaker.isSilent(channel)) return Effect.as(warnOnce(context, tooSlow), false)
     return Effect.flatMap(wait(since, readTimeout, breaker), () => {
       if (since < confirmed) return Effect.succeed(true)
-      if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, tooSlow), false)
+      if (breaker.isSilent(channel)) return Effect.as(warnOnce(context, tooSlow), false)
       if (refusalReason === undefined) return Effect.succeed(false)
       return Effect.as(warnOnce(context, `${cannotConfirm}: ${refusalReason}. ${remedy}`), false)
     })
@@ -184,29 +190,29 @@ export const make = Effect.fnUntraced(function* (
    */
   const hurryWriter = (caller: AnyFiber, since: number, readTimeout: number | undefined) => {
     // `takeUrgency` says whether the caller's read group has written since it was last asked.
-    if (since >= asked && ReadGroups.takeUrgency(caller) && !breakerFor(readTimeout).isSilent(confirm)) rounds.hurry()
+    if (since >= asked && ReadGroups.takeUrgency(caller) && !breakerFor(readTimeout).isSilent(channel)) rounds.hurry()
   }
 
   return {
     covers: (caller) => ((caller && ReadGroups.sinceOf(caller)) ?? Infinity) < confirmed,
     confirm: (caller, readTimeout) => {
       const ofGroup = ReadGroups.sinceOf(caller)
-      if (ofGroup === undefined) return confirmSince(ReadGroups.tick(), readTimeout)
+      if (ofGroup === undefined) return awaitConfirmation(ReadGroups.tick(), readTimeout)
       hurryWriter(caller, ofGroup, readTimeout)
-      return ReadGroups.reading(caller, confirmSince(ofGroup, readTimeout))
+      return ReadGroups.reading(caller, awaitConfirmation(ofGroup, readTimeout))
     },
     beside: (caller, readTimeout, read) => {
       const ofGroup = ReadGroups.sinceOf(caller)
       if (ofGroup === undefined) return read
-      if (ofGroup >= confirmed && !breakerFor(readTimeout).isSilent(confirm)) ask(ofGroup, readTimeout)
+      if (ofGroup >= confirmed && !breakerFor(readTimeout).isSilent(channel)) requestRoundAfter(ofGroup, readTimeout)
       return ReadGroups.reading(caller, read)
     },
     ahead: (caller, readTimeout) => {
-      if (breakerFor(readTimeout).isSilent(confirm)) return undefined
+      if (breakerFor(readTimeout).isSilent(channel)) return undefined
       const since = ReadGroups.sinceOf(caller) ?? ReadGroups.tick()
       hurryWriter(caller, since, readTimeout)
-      ask(since, readTimeout)
-      return () => confirmSince(since, readTimeout)
+      requestRoundAfter(since, readTimeout)
+      return () => awaitConfirmation(since, readTimeout)
     },
     count: () => count,
     receive: ({ _tag, confirms }) => {

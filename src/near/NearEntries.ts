@@ -1,19 +1,21 @@
 /**
- * Holds the entries of a near cache, and decides when each of them ends.
+ * The memory of a near cache: an LRU cache, limited in number and bytes, whose entries expire.
  *
- * A tagged entry is valid while its tags' **versions**, small entries that are held here too, are unchanged. The result
- * of that check, its **verdict**, is kept beside the entry, with a **watch** that tells whether those versions are
- * still held. A **local** value belongs to a query with `local: true`, and is on no server.
+ * It makes a repeated hit on a tagged entry cheap. Such an entry is valid while its tags' **versions**, small entries
+ * that are held here too, are unchanged. At the first hit, a store checks them, asks for a `watch` on them, and
+ * attaches that **verdict** to the entry by `keep`. Later hits only ask the watch whether they are still held.
  */
 import type { Decoded, HeldRead, Watch } from "../core/backend/Backend.ts"
 import type { Json } from "../core/model/Json.ts"
 import { Lru } from "../core/runtime/Lru.ts"
 import * as DecodedSize from "./DecodedSize.ts"
 import { ExpiryIndex } from "./ExpiryIndex.ts"
+import { OwnWrites } from "./OwnWrites.ts"
 
-/** Limited in number and bytes. The least recently used entry is evicted first. Times are in milliseconds. */
+/** Times are milliseconds of the monotonic clock. `maxLifetime` is the longest time for which {@link hold} holds. */
 export interface NearEntries {
-  /** What is held for a key at a time of the monotonic clock. */
+  /** The limits that this process's writes set on {@link hold}. */
+  readonly ownWrites: OwnWrites
   readonly find: (key: string, time: number) => HeldRead | undefined
   /** Watches keys that have just been found. It points at their records, so that a check looks no key up. */
   readonly watch: (keys: ReadonlyArray<string>) => Watch
@@ -26,22 +28,16 @@ export interface NearEntries {
   /** For how long a key that has been found is still held. */
   readonly timeLeft: (key: string) => number
   /** Holds a value for at most this time, unless the key is blocked. Expired entries make room first. */
-  readonly hold: (key: string, value: HeldRead, lifetime: number) => void
-  /** Holds a local value for this time, whatever the near cache's own lifetime, and says whether it fits. */
-  readonly holdLocal: (key: string, value: HeldRead, lifetime: number, extras: Extras) => boolean
-  /** Holds a key for the near cache's lifetime again, but no longer than {@link hold} has allowed. */
+  readonly hold: (key: string, value: HeldRead, holdFor: number) => void
+  /** Holds a value that is on no server, even beyond `maxLifetime`, and says whether it fits. */
+  readonly holdLocal: (key: string, value: HeldRead, holdFor: number, extras: Extras) => boolean
+  /** Holds a key for `maxLifetime` again, but no longer than {@link hold} has allowed. */
   readonly renew: (key: string) => void
   /** Stores a verdict in the member `kept` of a held hit, and counts its bytes, unless the entry would then not fit. */
-  readonly keep: (key: string, kept: object, bytes: number) => void
+  readonly keep: (key: string, verdict: object, bytes: number) => void
   /** Makes the slot in which a hit that will be held under this key keeps its decoded value, for `shareValues`. */
   readonly slotFor: (key: string) => Decoded
   readonly drop: (key: string) => void
-  /** Does not hold the key for this time: a node may still carry out a write of it. */
-  readonly block: (key: string, lifetime: number) => void
-  /** {@link block} for all keys: a node may still carry out a flush. */
-  readonly blockAll: (lifetime: number) => void
-  /** Records the TTL of an entry that was just written, so that later reads do not hold it beyond its expiry. */
-  readonly willLive: (key: string, lifetime: number) => void
   /** Makes `find` give nothing from this monotonic time on, unless news of others' writes moves the time ahead. */
   readonly answerUntil: (time: number) => void
   /** Frees the expired entries. Those of the last second may stay. */
@@ -51,7 +47,7 @@ export interface NearEntries {
   readonly bytes: number
 }
 
-/** What a local value takes besides its JSON. */
+/** What the value of `holdLocal` takes besides its JSON. */
 interface Extras {
   readonly bytes: number
   /** Frees that memory when the value leaves, or does not fit. */
@@ -63,11 +59,12 @@ interface Held {
   value: HeldRead | undefined
   expiresAt: number
   /** No renewal holds the value beyond this time, at which the server may end it. */
-  readonly endsAt: number
+  readonly maxExpiry: number
   /** The bytes of the key, the JSON and the decoded value. */
   bytes: number
   readonly jsonBytes: number
-  keptBytes: number
+  /** The bytes of a verdict, or of the `Extras`. */
+  extraBytes: number
   isWatched: boolean
   /** The second-chance bit of a watched record. Setting it costs less than moving the record up in the LRU order. */
   isUsed: boolean
@@ -91,7 +88,7 @@ const bytesOfTag = 600
 const overheadOf = (key: string) => 64 + 2 * key.length
 
 /** An estimate of the memory that JSON takes, in bytes. */
-export const sizeOf = (json: Json): number => {
+const sizeOf = (json: Json): number => {
   let bytes = 0
   const stack: Array<Json> = [json]
   for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
@@ -111,26 +108,26 @@ export const sizeOf = (json: Json): number => {
   return bytes
 }
 
-/** Makes an empty set of entries. `lifetime` is the longest time that any entry is held. */
 export const make = (
-  { capacity, lifetime, maxBytes }: { readonly capacity: number; readonly maxBytes: number; readonly lifetime: number },
+  settings: { readonly capacity: number; readonly maxBytes: number; readonly lifetime: number },
   now: () => number
 ): NearEntries => {
+  const { capacity, lifetime: maxLifetime, maxBytes } = settings
   const expiries = new ExpiryIndex()
   /**
-   * How often a watched record has left memory, or has lost its second chance. While that stays the same, a watch's
+   * Rises whenever a watched record leaves memory, or loses its second chance. While it stays the same, a watch's
    * records are all still held and marked as used, so the watch need not visit them.
    */
-  let changes = 0
+  let watchEpoch = 0
   /** Asked before an eviction. A record that is marked as used stays for now, and loses the mark. */
   const takeSecondChance = (record: Held): boolean => {
     if (!record.isUsed) return false
     record.isUsed = false
-    changes++
+    watchEpoch++
     return true
   }
   const retire = (key: string, record: Held) => {
-    if (record.isWatched) changes++
+    if (record.isWatched) watchEpoch++
     record.value = undefined
     expiries.delete(key, record.expiresAt)
     record.onLeave?.()
@@ -138,7 +135,7 @@ export const make = (
   const held = new Lru<string, Held>(
     capacity,
     maxBytes,
-    (_, { bytes, keptBytes }) => bytes + keptBytes,
+    (_, { bytes, extraBytes }) => bytes + extraBytes,
     retire,
     takeSecondChance
   )
@@ -149,39 +146,33 @@ export const make = (
     retire(key, found)
   }
   /** Gives a record other sizes, unless it would then not fit. */
-  const resize = (key: string, record: Held, bytes: number, keptBytes: number): boolean => {
-    if (bytes === record.bytes && keptBytes === record.keptBytes) return true
+  const resize = (key: string, record: Held, bytes: number, extraBytes: number): boolean => {
+    if (bytes === record.bytes && extraBytes === record.extraBytes) return true
     // A verdict is useless if it evicts the versions of the entry's tags.
-    if (bytes + verdictFactor * keptBytes > maxBytes) return false
+    if (bytes + verdictFactor * extraBytes > maxBytes) return false
     held.delete(key)
     record.bytes = bytes
-    record.keptBytes = keptBytes
+    record.extraBytes = extraBytes
     return held.set(key, record)
   }
-  const set = (key: string, value: HeldRead, expiresAt: number, endsAt: number, extras?: Extras): boolean => {
+  const set = (key: string, value: HeldRead, expiresAt: number, maxExpiry: number, extras?: Extras): boolean => {
     const jsonBytes = value._tag === "Hit" ? sizeOf(value.value) : 0
     // Until a shared value is decoded, it is taken to be as large as its JSON.
     const decodedBytes = value._tag === "Hit" && value.decoded !== undefined ? jsonBytes : 0
     const bytes = overheadOf(key) + jsonBytes + decodedBytes
-    const [keptBytes, onLeave] = [extras?.bytes ?? 0, extras?.onLeave]
+    const [extraBytes, onLeave] = [extras?.bytes ?? 0, extras?.onLeave]
     drop(key)
-    const record = { value, expiresAt, endsAt, bytes, jsonBytes, keptBytes, isWatched: false, isUsed: false, onLeave }
-    const fits = held.set(key, record)
+    const made = { value, expiresAt, maxExpiry, bytes, jsonBytes, extraBytes, isWatched: false, isUsed: false, onLeave }
+    const fits = held.set(key, made)
     if (fits) expiries.add(key, expiresAt)
     else onLeave?.()
     return fits
   }
-  let allBlockedUntil = -Infinity
-  const blockAllUntil = (time: number) => {
-    allBlockedUntil = Math.max(allBlockedUntil, time)
-  }
-  // If a blocked key is evicted from this list, all keys are blocked for as long.
-  const blocked = new Lru<string, number>(10_000, Infinity, undefined, (_, time) => blockAllUntil(time))
-  // When the entries that `willLive` has named expire. This list is not counted in `maxBytes`, so its length is
-  // limited.
-  const ownWriteExpiries = new Lru<string, number>(Math.max(Math.min(capacity, maxBytes / 1000), 10_000))
+  // The expiries of own writes are not counted in `maxBytes`, so their number is limited.
+  const ownWrites = new OwnWrites(Math.max(Math.min(capacity, maxBytes / 1000), 10_000), maxLifetime, now)
   let answersUntil = Infinity
   return {
+    ownWrites,
     answerUntil: (time) => {
       answersUntil = time
     },
@@ -197,10 +188,10 @@ export const make = (
       const records = keys.map((key) => held.get(key))
       // A renewal only postpones an expiry, so the times need no look before the earliest of them.
       let earliest = -Infinity
-      let checkedAt = -1
+      let checkedEpoch = -1
       return (time) => {
-        if (checkedAt !== changes && !records.every(useWatched)) return false
-        checkedAt = changes
+        if (checkedEpoch !== watchEpoch && !records.every(useWatched)) return false
+        checkedEpoch = watchEpoch
         if (time >= earliest)
           earliest = records.reduce((first, one) => Math.min(first, one?.expiresAt ?? time), Infinity)
         return time < earliest
@@ -213,7 +204,7 @@ export const make = (
     isYoung: (key, time) => {
       const found = held.get(key)
       if (found?.value?._tag !== "Hit" || found.expiresAt <= time) return false
-      return found.expiresAt === found.endsAt || found.expiresAt - time > lifetime / 2
+      return found.expiresAt === found.maxExpiry || found.expiresAt - time > maxLifetime / 2
     },
     hasRoomFor: (entries, versions) => {
       expiries.takeExpired(now(), drop)
@@ -225,14 +216,10 @@ export const make = (
     hold: (key, value, holdFor) => {
       const time = now()
       expiries.takeExpired(time, drop)
-      if (allBlockedUntil > time || (blocked.get(key) ?? time) > time) return
-      const end = ownWriteExpiries.get(key) ?? Infinity
-      // The TTL that `willLive` recorded has passed, so it is forgotten. Real servers expire late, and if one still has
-      // the entry, this read has restarted its TTL.
-      if (end <= time) ownWriteExpiries.delete(key)
-      const endsAt = Math.min(time + holdFor, end > time ? end : Infinity)
-      const expiresAt = Math.min(time + lifetime, endsAt)
-      if (expiresAt > time) set(key, value, expiresAt, endsAt)
+      if (ownWrites.isBlocked(key, time)) return
+      const maxExpiry = Math.min(time + holdFor, ownWrites.expiryOf(key, time))
+      const expiresAt = Math.min(time + maxLifetime, maxExpiry)
+      if (expiresAt > time) set(key, value, expiresAt, maxExpiry)
       else drop(key)
     },
     holdLocal: (key, value, holdFor, extras) => {
@@ -244,40 +231,31 @@ export const make = (
       const found = held.get(key)
       if (found === undefined) return
       expiries.delete(key, found.expiresAt)
-      found.expiresAt = Math.min(now() + lifetime, found.endsAt)
+      found.expiresAt = Math.min(now() + maxLifetime, found.maxExpiry)
       expiries.add(key, found.expiresAt)
     },
-    keep: (key, kept, keptBytes) => {
+    keep: (key, verdict, bytes) => {
       const found = held.get(key)
-      if (found?.value?._tag === "Hit" && resize(key, found, found.bytes, keptBytes)) found.value.kept = kept
+      if (found?.value?._tag === "Hit" && resize(key, found, found.bytes, bytes)) found.value.kept = verdict
     },
     slotFor: (key) => {
       const makeRoom = (value: unknown) => {
         const found = held.get(key)
         if (found?.value?._tag !== "Hit" || found.value.decoded !== slot) return false
         const bytes = overheadOf(key) + found.jsonBytes + DecodedSize.of(value, found.jsonBytes)
-        return resize(key, found, bytes, found.keptBytes)
+        return resize(key, found, bytes, found.extraBytes)
       }
       const slot: Decoded = { store: undefined, value: undefined, makeRoom }
       return slot
     },
     drop,
-    block: (key, lifetime) => {
-      blocked.set(key, now() + lifetime)
-    },
-    blockAll: (lifetime) => blockAllUntil(now() + lifetime),
-    willLive: (key, livesFor) => {
-      // If the entry lives longer than the near cache may hold it, its end need not be recorded.
-      if (livesFor >= lifetime) ownWriteExpiries.delete(key)
-      else ownWriteExpiries.set(key, now() + livesFor)
-    },
     sweep: () => expiries.takeExpired(now(), drop),
     clear: () => {
       for (const [, record] of held) {
         record.value = undefined
         record.onLeave?.()
       }
-      changes++
+      watchEpoch++
       held.clear()
       expiries.clear()
     },

@@ -1,8 +1,11 @@
 /**
  * How a near cache reads: it answers from its **memory** (`tier`) if that is allowed, and fetches the other keys. A
  * consistent near cache first needs a **confirmation**: a round trip which shows that the servers have reported all
- * earlier writes. The reads inside `NearCache.together` are a **group** that shares one confirmation. Once that has
- * come, it **covers** the group's further reads, which need not wait.
+ * earlier writes.
+ *
+ * Each read needs its own, except in a **group**, which is the effect inside `NearCache.together`. A group's
+ * confirmation **covers** its further reads until the group writes, or waits for anything that may have included a
+ * write. That is every wait except those inside `ReadGroups.reading`, which `confirmations.beside` also uses.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -13,6 +16,7 @@ import * as Batch from "../core/backend/Batch.ts"
 import * as ReadGroups from "../core/backend/ReadGroups.ts"
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import * as Fetch from "./Fetch.ts"
+import type { Confirmations } from "./NearConfirmations.ts"
 import * as PartialReads from "./PartialReads.ts"
 import type { Tier } from "./Tier.ts"
 
@@ -31,10 +35,33 @@ const mayHold = (key: string): boolean =>
  */
 export const isInLoad = (caller: AnyFiber): boolean => EnclosingLoads.servedBy(caller).length > 0
 
+type ReadWith<A, E> = (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
+
+/** Runs a read of a consistent near cache. It waits for a confirmation only if memory could then answer it all. */
+const readConsistently = <A, E>(
+  tier: Tier,
+  confirmations: Confirmations,
+  caller: AnyFiber,
+  keys: ReadonlyArray<string>,
+  options: ReadManyOptions | undefined,
+  read: ReadWith<A, E>
+): Effect.Effect<A, E> => {
+  // `beside` runs a read at once. It asks for a confirmation for the group's later reads only if the group has none.
+  if (confirmations.covers(caller)) return confirmations.beside(caller, options?.readTimeout, read(options))
+  const fromServers = () => read({ ...options, skipsMemory: true })
+  const now = tier.now()
+  // A guess is a tag's version that is prefetched in case the entry needs it, so the read can do without it.
+  const needsServer = keys.some((key) => tier.entries.peek(key, now) === undefined && options?.isGuess?.(key) !== true)
+  if (needsServer) return confirmations.beside(caller, options?.readTimeout, fromServers())
+  return Effect.flatMap(confirmations.confirm(caller, options?.readTimeout), (isConfirmed) =>
+    ReadGroups.reading(caller, isConfirmed ? read(options) : fromServers())
+  )
+}
+
 export type Reads = Pick<Backend, "get" | "getMany" | "memory" | "peek">
 
 export const make = (backend: Backend, tier: Tier): Reads => {
-  const { confirmations } = tier
+  const { confirmations, entries } = tier
   const fetch = Fetch.make(backend, tier)
   const partial = confirmations && PartialReads.make(tier, confirmations, fetch)
 
@@ -71,7 +98,11 @@ export const make = (backend: Backend, tier: Tier): Reads => {
   }
 
   const memory: Memory = {
-    ...tier.memory,
+    find: entries.find,
+    watch: entries.watch,
+    keep: entries.keep,
+    now: tier.now,
+    served: tier.served,
     isConsistent: confirmations !== undefined,
     accessOf: (caller) =>
       isInLoad(caller) ? "closed" : confirmations?.covers(caller) === false ? "unconfirmed" : "open",
@@ -79,32 +110,13 @@ export const make = (backend: Backend, tier: Tier): Reads => {
       Effect.withFiber((caller) => confirmations?.confirm(caller, readTimeout) ?? Effect.succeed(true))
   }
 
-  /**
-   * Runs a read, after a confirmation if that is needed. If memory must not answer, the read gets `skipsMemory`, or
-   * `fresh`, which also asks the leader of a raft cluster.
-   */
-  const whenMemoryAllowed = <A, E>(
-    keys: ReadonlyArray<string>,
-    options: ReadManyOptions | undefined,
-    read: (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
-  ) =>
+  /** Runs a read with the options that keep memory from answering it, if memory must not. */
+  const guarded = <A, E>(keys: ReadonlyArray<string>, options: ReadManyOptions | undefined, read: ReadWith<A, E>) =>
     Effect.withFiber((caller) => {
       if (options?.fresh === true || keys.length === 0) return read(options)
       if (isInLoad(caller)) return read({ ...options, fresh: true })
-      const fromServers = () => read({ ...options, skipsMemory: true })
       if (confirmations === undefined || options?.skipsMemory === true) return read(options)
-      // Runs a read without waiting. If the group has no confirmation, one is sent beside the read for the later reads.
-      const beside = (read: Effect.Effect<A, E>) => confirmations.beside(caller, options?.readTimeout, read)
-      if (confirmations.covers(caller)) return beside(read(options))
-      // A read that needs a server anyway gets all its keys there. A guess, which is only prefetched, needs no server.
-      const now = tier.memory.now()
-      if (!keys.every((key) => tier.peek(key, now) !== undefined || options?.isGuess?.(key) === true))
-        return beside(fromServers())
-      const confirmed = confirmations.confirm(caller, options?.readTimeout)
-      // Most waits cost a group its confirmation, since they may include a write. `reading` exempts this read's wait.
-      return Effect.flatMap(confirmed, (isConfirmed) =>
-        ReadGroups.reading(caller, isConfirmed ? read(options) : fromServers())
-      )
+      return readConsistently(tier, confirmations, caller, keys, options, read)
     })
 
   const peek = (key: string, caller?: AnyFiber) =>
@@ -115,9 +127,9 @@ export const make = (backend: Backend, tier: Tier): Reads => {
   return {
     peek,
     memory,
-    get: (key, options) => whenMemoryAllowed([key], options, (options) => get(key, options)),
+    get: (key, options) => guarded([key], options, (options) => get(key, options)),
     getMany: (keys, options) => {
-      const ordinary = whenMemoryAllowed(keys, options, (options) => getMany(keys, options))
+      const ordinary = guarded(keys, options, (options) => getMany(keys, options))
       // A store sets `trustsMemory` to read an entry with its tags' versions. `partial` then fetches only the keys that
       // memory lacks, while it confirms the others in the same round trip.
       if (partial === undefined || options?.trustsMemory !== true) return ordinary

@@ -25,7 +25,7 @@ it("a reply that has expired on its way takes the older value with it, and evict
 
 it("a key is held again from the moment at which its own write would have ended", () => {
   const { entries, isHeld, time } = setUp()
-  entries.willLive("key", 100)
+  entries.ownWrites.recordTtl("key", 100)
   time.now = 100
   entries.hold("key", new Hit(1), Infinity)
   expect(isHeld("key")).toBe(true)
@@ -33,7 +33,7 @@ it("a key is held again from the moment at which its own write would have ended"
 
 it("the doubt after a failed flush is not shortened by a later, shorter one", () => {
   const { entries, isHeld, time } = setUp()
-  for (const lifetime of [100, 10]) entries.blockAll(lifetime)
+  for (const lifetime of [100, 10]) entries.ownWrites.blockAll(lifetime)
   time.now = 99
   entries.hold("key", new Hit(1), Infinity)
   expect(isHeld("key")).toBe(false)

@@ -211,7 +211,7 @@ it("a key whose write has failed is not held for its time, however many other wr
     entries.hold("0", new Miss(), Infinity)
     return entries.find("0", now) !== undefined
   }
-  for (let key = 0; key <= 20_000; key++) entries.block(`${key}`, 10)
+  for (let key = 0; key <= 20_000; key++) entries.ownWrites.block(`${key}`, 10)
   expect(isHeld()).toBe(false)
   now = 10
   expect(isHeld()).toBe(true)

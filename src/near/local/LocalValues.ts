@@ -1,23 +1,24 @@
 /**
  * Cached values that only this process has, those of a query with `local: true`. They live in a consistent near cache,
- * to which the servers report each write of a tag. A value is valid while none of its tags has been reported since its
- * load began, and the connection has not broken. So no server stores it. A read first waits for the servers to
- * **confirm** that they have reported all earlier writes.
+ * whose **channel** reports each write of a tag. A value is valid while none of its tags has been reported since its
+ * load began, and the channel has not broken. So no server stores it.
  *
- * The reports arrive on the near cache's **channel**. `TagIndex` applies them to the values that are held, and
- * `TagWatches` to the loads that are still running, whose values are then not kept.
+ * A store's read calls `enter`, which waits for the servers to **confirm** that they have reported all earlier writes,
+ * and then `find`. On a miss, it calls `watch`, runs the load, and calls `keep` if the watch has seen no write of the
+ * value's tags. Each call names the store and its client in a `Use`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Owners from "../../cache/context/Owners.ts"
 import type { Found } from "../../cache/entry/EntryFormat.ts"
+import type { Prepared } from "../../cache/entry/Prepare.ts"
 import * as PendingRemovals from "../../cache/flight/PendingRemovals.ts"
 import * as SingleFlight from "../../cache/flight/SingleFlight.ts"
 import type { LocalPath, Use } from "../../cache/load/LocalPath.ts"
 import { noStates } from "../../cache/tags/Prefetched.ts"
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import * as TagState from "../../cache/tags/TagState.ts"
-import type { Memory } from "../../core/backend/Backend.ts"
+import type { Decoded, Memory } from "../../core/backend/Backend.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { Hit, miss } from "../../core/model/Answer.ts"
@@ -49,6 +50,7 @@ export interface LocalValues {
   readonly allWritten: () => void
 }
 
+/** What memory has attached to a local value. */
 class Local {
   readonly found: Found
   readonly tags: IndexedTags
@@ -65,30 +67,58 @@ const bytesOfLocal = 1200
 /** A local value records no tag versions (`seen`), since reports end it, and not a comparison of versions. */
 const noRecords: ReadonlyArray<string> = []
 
-/**
- * A value's key in the near cache. It borrows the prefix of the outbox's keys, which a near cache never holds for a
- * server, so it collides with no other entry.
- */
+/** A value's key in memory. It borrows a reserved prefix under which a near cache holds nothing from a server. */
 const memoryKeyOf = <A, R>({ entries }: Use<A, R>, key: string) =>
   ReservedKeys.ofOutbox(`${entries.format.version?.()}\0${key}`)
+
+/** The result of a lookup that has found a valid entry. A value is held in this form, so that a hit builds nothing. */
+const foundOf = <A, R>(use: Use<A, R>, prepared: Prepared, tags: IndexedTags, decoded: Decoded | undefined): Found => {
+  const { json, loadedAt } = prepared
+  const { key, value } = prepared.entry
+  const entry = Result.map(use.entries.format.read(value), ({ _tag, faultEpoch, expiresAt, isKept, took }) => ({
+    _tag,
+    faultEpoch,
+    expiresAt,
+    isKept,
+    isLoaded: true,
+    json,
+    loadedAt,
+    took,
+    seen: noRecords,
+    tags: tags.names
+  }))
+  const compared = { entry: { loadedAt, seen: noRecords, tagKeys: tags.keys }, states: noStates }
+  return { _tag: "Found", key, json, entry, decoded, compared, isInvalidated: false, staleSince: Infinity }
+}
+
+/** The result for a value that has ended: an invalidated entry, so that statistics can tell why it is loaded again. */
+const ended = ({ found }: Local, tagsInDoubt: Iterable<string> | undefined): Found => {
+  const states = new Map(Array.from(tagsInDoubt ?? [], (tagKey) => [tagKey, TagState.unknown]))
+  return { ...found, isInvalidated: true, compared: { ...found.compared, states } }
+}
+
+/**
+ * The values of tenants, or those of no tenant. `index` applies reports to the values that are held, and `watches` to
+ * the loads that are still running. `inDoubt` gives those of some tags whose failed expiry waits for a retry.
+ */
+const makeSide = (inDoubt: PendingRemovals.PendingRemovals["among"]) => ({
+  inDoubt,
+  index: new TagIndex(),
+  watches: new TagWatches((tagKeys) => inDoubt(tagKeys) !== undefined)
+})
 
 export const make = (host: Host): LocalValues => {
   const { context } = host
   const pendingRemovals = PendingRemovals.of(context)
-  const sideWith = (inDoubt: PendingRemovals.PendingRemovals["among"]) => ({
-    inDoubt,
-    index: new TagIndex(),
-    watches: new TagWatches((tagKeys) => inDoubt(tagKeys) !== undefined)
-  })
-  // `inside` has tenants' values, and `outside` those of no namespace. A tenant's expiry ends the values outside too,
-  // but not those of other tenants. A tag is `inDoubt` while its expiry waits for a retry.
-  const inside = sideWith((tagKeys) => pendingRemovals.among(tagKeys))
-  const outside = sideWith((tagKeys) => pendingRemovals.among(tagKeys) ?? pendingRemovals.amongOfTenants(tagKeys))
-  const sides = [inside, outside]
-  const sideOf = <A, R>({ entries }: Use<A, R>) => (entries.owner === Owners.nobody ? outside : inside)
+  // A tenant's expiry also ends the values of no tenant, but not those of other tenants.
+  const ofTenants = makeSide((tagKeys) => pendingRemovals.among(tagKeys))
+  const ofNobody = makeSide((tagKeys) => pendingRemovals.among(tagKeys) ?? pendingRemovals.amongOfTenants(tagKeys))
+  const sides = [ofTenants, ofNobody]
+  const sideOf = <A, R>({ entries }: Use<A, R>) => (entries.owner === Owners.nobody ? ofNobody : ofTenants)
   // On Redis, a flush is noticed by the loss of a marker entry, so values are kept only while that entry is known to
   // exist. A GhostDB node reports a flush as such, and needs no marker.
-  const marker = context.channel && new FlushMarker(host.now)
+  const isOnRedis = context.channel !== undefined
+  const marker = isOnRedis ? new FlushMarker(host.now) : undefined
 
   let resets = 0
   const allWritten = () => {
@@ -108,12 +138,12 @@ export const make = (host: Host): LocalValues => {
       index.written(key)
       watches.written(key, isOwn)
     }
-    // A tenant's expiry also ends the values outside with that tag. The tags of database tables are exempt: a tenant's
-    // loads write their versions, but they are expired outside namespaces.
-    const outsideKey = ReservedKeys.stripNamespace(key)
-    if (outsideKey === undefined || TableTagPrefix.isKey(outsideKey)) return
-    outside.index.written(outsideKey)
-    outside.watches.written(outsideKey, isOwn)
+    // The tags of database tables are expired outside all namespaces. So a report of such a tag in a tenant's namespace
+    // is no expiry: it only shows that the tenant's load has written the tag's version.
+    const plainKey = ReservedKeys.stripNamespace(key)
+    if (plainKey === undefined || TableTagPrefix.isKey(plainKey)) return
+    ofNobody.index.written(plainKey)
+    ofNobody.watches.written(plainKey, isOwn)
   }
 
   /**
@@ -128,7 +158,7 @@ export const make = (host: Host): LocalValues => {
   }
 
   const pathOn = (memory: Memory): LocalPath => ({
-    // Begins each read. It gives true once all earlier writes are reported, and false if the servers must be used.
+    // Gives false if the read must use the servers' entries instead.
     enter: ({ backend, entries }, fiber) => {
       // Memory may answer this fiber at once ("open"), after a confirmation, or not at all ("closed"), as in a load.
       const access = memory.accessOf(fiber)
@@ -149,51 +179,27 @@ export const make = (host: Host): LocalValues => {
         return local.found
       }
       host.missed(1)
-      if (local === undefined) return miss
-      // An ended value is returned as an invalidated entry, so that the statistics can tell why it is loaded again.
-      const states = new Map(Array.from(inDoubt ?? [], (tagKey) => [tagKey, TagState.unknown]))
-      return { ...local.found, isInvalidated: true, compared: { ...local.found.compared, states } }
+      return local === undefined ? miss : ended(local, inDoubt)
     },
 
-    // Watches a running load (`flight`), whose tags so far are `known`. If this process expires one of them, `retire`
-    // stops further callers from joining the load.
-    watch: (use, known, flight) =>
-      sideOf(use).watches.start(known, host.isLossless() && marker?.isThere !== false, () =>
-        SingleFlight.of(context).retire(flight)
+    // If this process expires one of the load's tags, `retire` stops further callers from joining the load.
+    watch: (use, tagsSoFar, load) =>
+      sideOf(use).watches.start(tagsSoFar, host.isLossless() && marker?.isThere !== false, () =>
+        SingleFlight.of(context).retire(load)
       ),
 
-    // Keeps a loaded value whose watch has seen no write of its tags. It gives the reason if the value is not kept.
-    keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
-      const [memoryKey, tags] = [memoryKeyOf(use, key), sideOf(use).index.add(tagKeys)]
+    // Gives the reason if the value is not kept.
+    keep: (use, prepared) => {
+      const { entry, json, tagKeys } = prepared
+      const [memoryKey, tags] = [memoryKeyOf(use, entry.key), sideOf(use).index.add(tagKeys)]
       JsonValue.freeze(json)
-      // The value is held as a finished lookup result, so that a hit builds nothing.
-      const entry = Result.map(use.entries.format.read(value), ({ _tag, faultEpoch, expiresAt, isKept, took }) => ({
-        _tag,
-        faultEpoch,
-        expiresAt,
-        isKept,
-        isLoaded: true,
-        json,
-        loadedAt,
-        took,
-        seen: noRecords,
-        tags: tags.names
-      }))
-      const compared = { entry: { loadedAt, seen: noRecords, tagKeys: tags.keys }, states: noStates }
       const decoded = host.slotFor?.(memoryKey)
-      const found = {
-        _tag: "Found",
-        key,
-        json,
-        entry,
+      const held = Object.assign(new Hit(json), {
         decoded,
-        compared,
-        isInvalidated: false,
-        staleSince: Infinity
-      } as const
-      const held = Object.assign(new Hit(json), { decoded, kept: new Local(found, tags) })
+        kept: new Local(foundOf(use, prepared, tags, decoded), tags)
+      })
       const extras = { bytes: bytesOfLocal + tags.bytes, onLeave: () => tags.release() }
-      return host.holdLocal(memoryKey, held, Ttl.toMillis(ttl), extras) ? undefined : "too_large"
+      return host.holdLocal(memoryKey, held, Ttl.toMillis(entry.ttl), extras) ? undefined : "too_large"
     },
 
     remove: (use, key) => host.drop(memoryKeyOf(use, key))
