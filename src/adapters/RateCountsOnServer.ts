@@ -1,9 +1,13 @@
 /**
  * Lets the cache server count a rate limiter's calls. A `Take` is one call, which asks for some tokens, and `counter`
- * sends the server's command. On a server that cannot count, clients keep the count by themselves in ordinary entries
- * (`RateCounts`), as a chain of **versions**: each change stores the new count under the next number. A server that
- * finds a count which clients have kept counts nothing, and replies `isForeign`. The request is then sent again with
- * the chain's latest version (`inherited`), so that the tokens which were already taken still count.
+ * sends the server's command.
+ *
+ * Clients that cannot use that command keep the count by themselves (`RateCounts.ts`), as numbered **versions** in
+ * ordinary entries. The server takes such a count over, so that the tokens which were taken still count:
+ *
+ * 1. Clients have counted up to version 8. They store odd and even versions under two keys, so one of those has 7.
+ * 2. The server uses that same key, but writes only even numbers. So it counts nothing, and replies `isForeign`.
+ * 3. This client reads the latest version, 8, and sends the request again with that as `inherited`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -12,6 +16,9 @@ import { newSender } from "../core/model/IdempotencyKey.ts"
 import { type Found, shifted, type Take } from "../core/model/RateCount.ts"
 import { type Counter, type CountRequest, onServer } from "../core/model/RateLimitProtocol.ts"
 import { headOf, type RateCounts } from "./RateCounts.ts"
+
+/** Where the server keeps its count: under the key of the clients' odd versions, so that each finds the other's. */
+const serverKeyOf = (key: string) => headOf(key, 1)
 
 /**
  * Returns a function that has the server count calls on a key, and gives undefined if the key's server cannot count.
@@ -27,24 +34,23 @@ export const make = (counter: Counter, { latest }: RateCounts, deadline: number)
   const takeOver = Effect.fnUntraced(function* (key: string, request: CountRequest, serverTime: number) {
     const clockOffset = serverTime - (yield* Clock.currentTimeMillis)
     const version = yield* latest(key)
-    // A count has times, such as the end of its window. They are by the server's clock if the chain began with a
-    // server's count, which `first` then says. Otherwise they are by the clients' clocks, and are shifted.
+    // A count has times, such as the end of its window. They are by the clients' clocks, and must be shifted, unless
+    // the clients have gone on from a server's count. `first` names the version that they began with.
+    const hasServerTimes = version?.first === onServer
     const inherited = version && {
       id: version.id,
       first: version.first,
       number: version.number,
-      count: version.first === onServer ? version.count : shifted(version.count, clockOffset)
+      count: hasServerTimes ? version.count : shifted(version.count, clockOffset)
     }
-    const reply = yield* counter(headOf(key, 1), { ...request, inherited })
+    const reply = yield* counter(serverKeyOf(key), { ...request, inherited })
     // The server refuses again if no version was found to send. That is treated as a server that cannot count.
     return reply?.isForeign === true ? undefined : reply
   })
 
   return (key: string, takes: ReadonlyArray<Take>): Effect.Effect<Found | undefined, NoMoreServers | KeyError> => {
     const request = { sender, serial: ++serial, retriedFor, takes }
-    // Clients put their latest version into two entries in turn, the heads. The server keeps its count in the head for
-    // odd numbers, so that server and clients find each other's counts.
-    return Effect.flatMap(counter(headOf(key, 1), request), (reply) =>
+    return Effect.flatMap(counter(serverKeyOf(key), request), (reply) =>
       reply?.isForeign === true ? takeOver(key, request, reply.now) : Effect.succeed(reply)
     )
   }

@@ -2,7 +2,7 @@
  * Finds out who made each request in a resolver's batch. Effect runs a batch with the context of the first caller, and
  * each other caller's context is only in its `Request.Entry`. But the cache must serve each caller by its own
  * **namespace** (its tenant's keys) and transaction, and pass tags on to its own **loads**: the computations of cached
- * values that it runs inside. An **audit** runs a load again, to check a cached value.
+ * values that it runs inside.
  */
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
@@ -19,21 +19,24 @@ import * as Watched from "../cache/context/Watched.ts"
 import * as Caller from "../cache/lookup/Caller.ts"
 import * as EnclosingLoads from "../cache/tags/EnclosingLoads.ts"
 import * as CallerIdentity from "../core/runtime/CallerIdentity.ts"
-import * as ResolverBatch from "./ResolverBatch.ts"
 
 /**
  * What stores know of the caller that has made a request. It may be in the database driver's `driverTransaction`, and
- * surely is if `isInside`. `changes` are the running writes that it has wrapped in `invalidating`.
+ * surely is if `isInside`. `changes` are the calls of `invalidating`, the user's wrapper for a write, that it is in.
  */
 export interface Requester
   extends Pick<Caller.Caller, "changes" | "driverTransaction" | "isInside" | "loads" | "namespace" | "transaction"> {
-  /** The cache loads that the caller runs inside. */
+  /** The caller's `loads` in the form that a fiber inherits. What another fiber reads in it counts as read by them. */
   readonly frame: Frames.Frame | undefined
   /** True if the caller may be in a transaction that has written, but nothing shows whether it is. */
   readonly isUnsure: boolean
-  /** Requests may share a batch only if this text is equal. It names the caller's namespace, and its audit if any. */
+  /** A batch runs in one fiber, so requests may share one only if this text is equal. */
   readonly role: string
 }
+
+/** `auditing` is set inside an audit, which runs a load again to check a cached value. */
+const roleOf = ({ auditing, isInside, namespace }: Caller.Caller): string =>
+  `${namespace.owner}:${Namespaces.mayBeLost(namespace)}:${isInside}:${CallerIdentity.nameOf(auditing)}`
 
 const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
   const caller = Caller.of(fiber)
@@ -47,7 +50,7 @@ const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
     transaction,
     isUnsure: !isInside && Caller.mayMissWrite(caller, undefined),
     frame: EnclosingLoads.frameOf(fiber),
-    role: ResolverBatch.roleOf(caller)
+    role: roleOf(caller)
   }
 }
 
@@ -60,7 +63,8 @@ const known = new WeakMap<object, Requester>()
 export const of = <Req extends Request.Any>(entry: Request.Entry<Req>): Requester => {
   const requester = known.get(entry)
   if (requester !== undefined) return requester
-  // Otherwise the cache assumes that a batch works for every load and tenant that is waiting for some request.
+  // This declares that the resolver knows who has made the current fiber's request. The cache must assume of any other
+  // request that it may be in any batch, and so that all batches work for its load and its tenant.
   Watched.announceRequest()
   const read = Effect.withFiber((fiber) => Effect.succeed(ofFiber(fiber)))
   // `runSync` would add a scheduler to the context, by which this package recognizes the fiber of a batch.
@@ -106,8 +110,8 @@ export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>):
   of(entry).namespace.owner === Owners.everybody
 
 /**
- * The key by which a batch is split: the caller's namespace, audit, transaction and enclosing `invalidating`. Callers
- * whose tenant is unknown are also grouped by their services.
+ * The key by which a batch is split: the caller's role, transaction and innermost running `invalidating`. Callers whose
+ * tenant is unknown are also grouped by their services.
  */
 const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => {
   const services = isAmbiguous(entry) ? CallerIdentity.ofContext(entry.context) : ""
@@ -140,10 +144,13 @@ const asCallers = <Req extends Request.Any, E>(
 ): Effect.Effect<void, E> => {
   const requesters = Arr.map(group, of)
   const frames = [...new Set(requesters.flatMap(({ frame }) => frame ?? []))]
+  // A namespace lists the loads that have entered it themselves, rather than inherited it from their callers.
+  const enteredBy = requesters.flatMap(({ namespace }) => namespace.loads)
   const body = Namespaces.within(
-    { ...requesters[0].namespace, loads: requesters.flatMap(({ namespace }) => namespace.loads) },
+    { ...requesters[0].namespace, loads: enteredBy },
     Effect.suspend(() => resolve(group))
   )
+  // The resolver runs in one frame that combines those of all callers.
   const inLoads = frames.length === 0 ? body : Frames.innermost.locallyWith(body, () => Frames.join(frames))
   return withContext(inLoads, group[0].context)
 }
@@ -158,8 +165,9 @@ export const withContext = <A, E, R>(
 ): Effect.Effect<A, E> =>
   Effect.updateContext(part, (ofBatch: Context.Context<never>) => {
     const span = Context.getOrUndefined(ofBatch, Tracer.ParentSpan)
-    // Once loads are also tracked by async context, a flag must say that this part's async context is the first
-    // caller's. Services are added singly: a merge would copy the context, and `PgCache` would count them all as read.
+    // A load that runs promises is also found through an `AsyncLocalStorage`. Here that has the load of the batch's
+    // first caller, who may belong to another part, and this flag says so.
     const own = EnclosingLoads.hasAsyncStorage() ? Context.add(context, EnclosingLoads.IsPartOfBatch, true) : context
+    // `PgCache` keys a result by the services that its load reads, and a `Context.merge` would read them all.
     return span === undefined ? own : Context.add(own, Tracer.ParentSpan, span)
   })
