@@ -1,7 +1,13 @@
 /**
  * Counts rate limits on Redis, by a script. A request has several **takes**, each one call of a limiter, and the reply
- * is the count from before them. The stored count has a `number`: it is even if a server has written the count, and odd
- * if clients have, which count by themselves without scripts. `core/model/RateLimitProtocol.ts` has the protocol.
+ * is the **count** from before them, from which the client works out each call's answer. Times are milliseconds.
+ *
+ * - A take is `{ algorithm, tokens, interval, limit, allowOverflow }`. `interval` is the time for one token.
+ * - A count is `{ tokens, at, until }`: the tokens that a window has given, or a bucket has left, at the time `at`. The
+ *   window ends, or the bucket is full again, at `until`.
+ * - The stored entry is `{ id, first, number, count, receipts }`. Clients without scripts count by themselves in the
+ *   same entry, and need `id` and `first` to go on from it. `number` is odd if they have written it, or else even.
+ * - A **receipt**, `[sender, serial, kept until, reply]`, is the reply to a sender's last request, kept for retries.
  */
 import * as Effect from "effect/Effect"
 import type { Fault } from "../../core/model/GhostDBError.ts"
@@ -18,12 +24,16 @@ import {
 import { ttlForServer } from "../../core/model/Ttl.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import { Script } from "../connection/LeaseScripts.ts"
-import { runOnKey } from "./Keys.ts"
 import { type CallEnvironment, now, type RedisRequest } from "./RedisCall.ts"
+import { runOnKey } from "./RunOnKeys.ts"
 
 /**
- * The function `take` of `core/model/RateCount.ts` in Lua. It gives no answers: the client works them out from the
- * count that the script found.
+ * Gives the count after a take, as `core/model/RateCount.ts` does. A refused take leaves the count as it is.
+ *
+ * - `window`: the first token opens a window of `limit * interval`.
+ * - `growingWindow`: each token makes the window one `interval` longer, as it does in any window without a `limit`.
+ * - `bucket`: a token is refilled after each `interval`. With `allowOverflow`, it also gives tokens that it lacks.
+ * - `restingBucket`: the same, but the interval starts anew when a token is taken from the full bucket.
  */
 const arithmetic = `
 local function fromWindow(take, count, now)
@@ -51,23 +61,8 @@ local function fromBucket(take, count, now)
 end
 `
 
-/**
- * The function `count` of `server/node/RateLimitCommand.ts` in Lua. The reply is nil if the user lacks an ACL
- * permission that the script needs. Counts are formatted by hand, since `cjson` keeps only 14 digits.
- *
- * A receipt is the stored reply to a sender's last request. If it has a key of its own, a hash tag puts that key in the
- * count's slot. The key is not among `KEYS`, because a Cluster refuses a command with two keys while their slot moves.
- * Where the server refuses that key, the receipt stays in the count's entry.
- *
- * The script's paragraphs, after its two functions:
- *
- * 1. If clients have written the count, it answers `isForeign`. Their latest count is then sent as `inherited`.
- * 2. A retry gets its receipt's reply, and is not counted twice. A receipt is `[sender, serial, kept until, reply]`.
- *    The `pointer` among them only says until when receipts may have keys of their own.
- * 3. It applies the takes. A count over `maxLead` ms ahead is from a wrong clock, and is first moved to the present.
- * 4. It stores the receipt, and the count with the next even number.
- */
-export const script = `${arithmetic}
+/** Formats a count by hand, since `cjson` keeps only 14 digits, and parses a stored entry. */
+const formats = `
 local function json(count)
   return string.format('{"tokens":%.17g,"at":%.17g,"until":%.17g}', count.tokens, count.at, count['until'])
 end
@@ -78,7 +73,13 @@ local function versionOf(text)
   if type(count) ~= 'table' or type(count.tokens) ~= 'number' then return nil end
   return type(count.at) == 'number' and type(count['until']) == 'number' and version or nil
 end
+`
 
+/**
+ * Reads the entry. The reply is nil if the user lacks an ACL permission. It is `isForeign` if clients have written the
+ * entry, and the request is then sent again with their latest count as `inherited`.
+ */
+const readEntry = `
 local time, text = redis.pcall('TIME'), redis.pcall('GET', KEYS[1])
 if time.err or type(text) == 'table' and not string.find(text.err, 'WRONGTYPE') then return nil end
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -86,7 +87,14 @@ local request = cjson.decode(ARGV[1])
 local stored = type(text) == 'string' and versionOf(text) or nil
 local isOwn = stored and stored.number % 2 == 0
 if stored and not isOwn and not request.inherited then return string.format('{"now":%.17g,"isForeign":true}', now) end
+`
 
+/**
+ * Answers a retry from its receipt, and collects the other senders' `receipts`. Beyond a few, each gets a key of its
+ * own, and the `pointer` says until when there may be such keys. A hash tag puts `receiptKey` in the count's slot. It
+ * is not among `KEYS`, because a Cluster refuses a command with two keys while their slot moves.
+ */
+const answerRetry = `
 local receipts, pointer = {}, nil
 for _, receipt in ipairs(isOwn and stored.receipts or {}) do
   if receipt[1] == request.sender then
@@ -104,7 +112,10 @@ if pointer then
   local ok, receipt = pcall(cjson.decode, redis.pcall('GET', receiptKey))
   if ok and type(receipt) == 'table' and (tonumber(receipt[2]) or -math.huge) >= request.serial then return receipt[4] end
 end
+`
 
+/** Applies the takes. A count that is over `maxLead` ahead is from a wrong clock, and is first moved to the present. */
+const applyTakes = `
 local last = stored
 if not isOwn and request.inherited and request.inherited.number >= (stored and stored.number or 0) then
   last = request.inherited
@@ -119,7 +130,13 @@ for _, take in ipairs(request.takes) do
   count = (isWindow and fromWindow or fromBucket)(take, count, now)
 end
 if not count or isOwn and count == stored.count then return reply end
+`
 
+/** The entry outlives its count by this many seconds, since clocks differ. */
+const slackSeconds = ttlForServer(0)
+
+/** Stores the count with the next even number. If the server refuses `receiptKey`, the receipt stays in the entry. */
+const storeEntry = `
 local receipt = { request.sender, request.serial, now + request.retriedFor, reply }
 local millis = string.format('%.17g', math.max(1, request.retriedFor))
 if receiptKey and redis.pcall('SET', receiptKey, cjson.encode(receipt), 'PX', millis).ok then
@@ -131,10 +148,13 @@ end
 receipts[#receipts + 1] = pointer
 local number = 2 * math.floor((last and last.number or 0) / 2) + 2
 local head = string.format('{"id":"%s-%.17g","first":"${onServer}","number":%.17g', request.sender, request.serial, number)
-local seconds = math.min(math.ceil(math.max(0, count['until'] - now) / 1000) + ${ttlForServer(0)}, 1e12)
+local seconds = math.min(math.ceil(math.max(0, count['until'] - now) / 1000) + ${slackSeconds}, 1e12)
 local version = head .. ',"count":' .. json(count) .. ',"receipts":' .. cjson.encode(receipts) .. '}'
 redis.call('SET', KEYS[1], version, 'EX', string.format('%.17g', seconds))
 return reply`
+
+/** The function `count` of `server/node/RateLimitCommand.ts` in Lua. */
+export const script = arithmetic + formats + readEntry + answerRetry + applyTakes + storeEntry
 
 const counting = new Script(script)
 

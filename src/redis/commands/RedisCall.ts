@@ -1,6 +1,11 @@
 /**
- * How the commands on keys run: their requests, their deadline, and what happens while no server answers. A key whose
- * last write a failover may have lost is first **repaired**: its entry is removed if it may be old.
+ * Runs a command on one key, from its first attempt to its result:
+ *
+ * 1. The key is routed to its master. For a read with a timeout, a circuit breaker may fail the command at once.
+ * 2. If a failover may have lost the key's last write, it is first **repaired**: an entry that may be old is removed.
+ * 3. The `RedisRequest` sends itself. A write does so through `KeyCall.once`, so that no retry applies it twice.
+ * 4. After a fault, it is sent again until its time is up. After a reply, the **checksum** of a written value is
+ *    recorded, by which a later repair can tell whether the server still has that value.
  */
 
 import type * as Clock from "effect/Clock"
@@ -25,15 +30,16 @@ import type { Repairs } from "../consistency/Repairs.ts"
 import { type Checksum, deletedChecksum } from "../servers/LastWrites.ts"
 import type { Route, Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
+import { arrivedLate, type IdempotentWrites, type Once } from "./IdempotentWrites.ts"
 import type { Markers } from "./NestedPrefixes.ts"
 import { OpenCall, type OpenCalls } from "./OpenCalls.ts"
-import { arrivedLate, type Once, type Receipts } from "./Receipts.ts"
 import { Retries } from "./Retries.ts"
 import type { WriteKind } from "./WriteTimes.ts"
 
 export interface CallEnvironment {
   readonly servers: Servers
   readonly repairs: Repairs
+  /** The markers that loads put on their keys, so that no loaded value replaces a newer one. */
   readonly leases: Leases
   readonly settings: GhostDBConfig.Settings
   readonly prefix: string
@@ -45,7 +51,7 @@ export interface CallEnvironment {
   /** The circuit breaker, which is set only for the commands of a read that has a timeout. */
   readonly breaker?: CircuitBreaker.Breaker<Server> | undefined
   readonly writeSequence: WriteSequence
-  readonly receipts: Receipts
+  readonly idempotentWrites: IdempotentWrites
   /** The idempotency key of a write that a gateway passes on. */
   readonly relayedKey?: IdempotencyKey | undefined
   /**
@@ -60,11 +66,14 @@ export interface CallEnvironment {
 
 /** The request that a command sends for its key, and how the reply is read. */
 export interface RedisRequest<A> {
-  /** The checksum of the key's value after this write; `deletedChecksum` for a delete, undefined for a read. */
+  /**
+   * The checksum of the key's value after this write, or `deletedChecksum`. It is undefined if there is no value to
+   * check after a failover: for a read, but also for a lease or a rate limit's count, which are not `isReadOnly`.
+   */
   readonly checksum: Checksum | undefined
   /** Whether the server may refuse the write. */
   readonly isConditional?: boolean
-  /** What the write does, if its key and its checksum do not show that. */
+  /** Overrides what {@link kindOf} makes of the key and the checksum. */
   readonly kind?: WriteKind | undefined
   /**
    * Whether the request changes nothing. It is then retried even after its caller has left, so that the circuit breaker
@@ -87,8 +96,9 @@ export interface RedisRequest<A> {
 }
 
 /**
- * Replacing a tag's version (the small entry against which its entries are checked) counts as a removal. A load creates
- * a missing version by a conditional write, which ends no entry, and so counts as part of the load.
+ * The kind of a write decides how the server orders it: a "load" makes no earlier write outdated, and a flush refuses
+ * no late "removal". Replacing the entry that stands for a tag ends the tag's entries, and so counts as a removal. A
+ * load creates a missing one by a conditional write, which ends nothing.
  */
 const kindOf = (key: string, { checksum, isConditional, kind }: RedisRequest<unknown>): WriteKind => {
   if (kind !== undefined) return kind
@@ -193,17 +203,17 @@ export class KeyCall<A> extends OpenCall {
     }
   }
 
-  /** Runs the write's script under an idempotency key, which all attempts share. */
+  /** A request's `send` runs its Lua script through this, under an idempotency key that all attempts share. */
   once(...args: Parameters<Once>): void {
     const { env, key, request, route } = this
     this.write ??= new IdempotentWrite(env.writeSequence, env.relayedKey)
     const version = request.keepsVersion !== true && ReservedKeys.mayHaveVersion(key) ? KeyNames.ofVersion(key) : ""
-    env.receipts.once({ write: this.write, kind: kindOf(key, request), route, key, version }, ...args)
+    env.idempotentWrites.once({ write: this.write, kind: kindOf(key, request), route, key, version }, ...args)
   }
 
   private answer(reply: unknown): void {
     const { checksum, isConditional } = this.request
-    // The server may have lost the key's last write meanwhile, so the read is repeated after the key's repair.
+    // The server may have lost the key's last write meanwhile, so the request is repeated after the key's repair.
     if (checksum === undefined && this.env.repairs.needsRepair(this.key)) {
       this.sendAgain()
       return
@@ -216,16 +226,15 @@ export class KeyCall<A> extends OpenCall {
       return
     }
     const { server } = this.route
-    server.onServed(this.request.isReadOnly === true)
-    if (checksum !== undefined && (isConditional !== true || answer === "STORED")) {
-      server.wrote(this.key, checksum, this.env.clock.currentTimeMillisUnsafe())
-    }
+    server.refusals.onServed(this.request.isReadOnly === true)
+    const hasWritten = checksum !== undefined && (isConditional !== true || answer === "STORED")
+    if (hasWritten) server.wrote(this.key, checksum, this.env.clock.currentTimeMillisUnsafe())
     this.end(Result.succeed(answer))
   }
 
   /**
-   * Sends the command at once after a repair (no fault), or if the server has only refused it as late. After any other
-   * fault, `Retries` decides when to resend it, or fails it.
+   * Sends the command at once after a repair (no fault), or if the server has refused it only because its time of
+   * sending was too long ago. After any other fault, `Retries` decides when to resend it, or fails it.
    */
   private retry(fault: Fault | undefined): void {
     if (fault === undefined || fault === arrivedLate) {
@@ -245,7 +254,7 @@ export class KeyCall<A> extends OpenCall {
   /** Routes and sends the command again, unless it is a write whose caller was interrupted meanwhile. */
   private sendAgain(after?: Fault): void {
     if (this.request.isReadOnly !== true && this.caller !== undefined && !this.caller.isWaiting) {
-      if (after !== undefined) this.route.server.onAbandoned(after)
+      if (after !== undefined) this.route.server.refusals.onAbandoned(after)
       this.fail(deadlineExceeded)
       return
     }

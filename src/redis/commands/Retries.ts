@@ -49,7 +49,7 @@ export class Retries {
     if (fault !== writesPaused) this.spent += counted
     this.countedUntil = time
     const left = settings.attemptTimeout - this.spent
-    if (left <= 0) server.onRetriesExhausted(fault)
+    if (left <= 0) server.refusals.onRetriesExhausted(fault)
     if (!isTransient(fault) || server.failsFast(fault) || left <= 0) {
       fail(fault)
       return

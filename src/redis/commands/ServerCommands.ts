@@ -8,12 +8,12 @@ import { type Metrics, SnitchMetrics, WatchdogMetrics } from "../../core/model/M
 import * as CommandSpan from "../../core/telemetry/CommandSpan.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import { isForbidden } from "../connection/Faults.ts"
-import { withoutOwnReads } from "../connection/LeaseScripts.ts"
 import type { Server } from "../servers/Server.ts"
 import { flush } from "./Flush.ts"
-import { spanAttributesOf } from "./Keys.ts"
 import { scan } from "./PrefixScans.ts"
+import { withoutOwnReads } from "./ReadCounts.ts"
 import { type CallEnvironment, now } from "./RedisCall.ts"
+import { spanAttributesOf } from "./RunOnKeys.ts"
 import { ask, mastersOf, onAll } from "./ServerCall.ts"
 
 /** Runs a command until its deadline, with a span and metrics. */

@@ -7,6 +7,8 @@
  * - On an entry, a lease is random white space after the JSON, which readers ignore. Any write replaces it, even one
  *   of the same value. It stays until then, for all later loads.
  *
+ * In Lua, `c and a or b` stands for `c ? a : b`, and `redis.pcall` gives a table for an error.
+ *
  * During a deploy, two releases run their scripts on the same keys, so {@link content} must be the same in both.
  */
 import { createHash } from "node:crypto"
@@ -44,8 +46,11 @@ export class Script {
 }
 
 /**
- * The Lua that reads what lies under the key: it sets `text` for an entry, and `found` to the id of a lease.
- * {@link withoutOwnReads} relies on exactly these reads.
+ * The Lua that reads what lies under the key. `commands/ReadCounts.ts` relies on exactly these reads. It sets:
+ *
+ * - `key` and `kind`: the key, and its type in Redis.
+ * - `text` and `left`: an entry's text, and the milliseconds that it has left. They are nil without an entry.
+ * - `found`: the id of the lease on a key without an entry, or else nil.
  */
 const inspectKey = `
 local key = KEYS[1]
@@ -66,36 +71,18 @@ end
  */
 const content = "(text and redis.sha1hex(text) or found)"
 
-/**
- * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the lease scripts
- * make. `hits` and `misses` are the server's counts of all reads, and `calls` gives the number of calls of a command.
- * Each run of the Lua in `inspectKey` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow
- * it. Each script that calls `TIME` also reads one key, such as the outcome of an earlier attempt, and `GETRANGE` reads
- * when a key was written.
- */
-export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
-  const [typeCalls, lindexCalls, pttlCalls] = [calls("type"), calls("lindex"), calls("pttl")]
-  // Other programs may send `GET` too, and those are real reads.
-  const entries = Math.min(Math.max(calls("get") - calls("time"), 0), pttlCalls, typeCalls)
-  const gets = Math.max(
-    hits + misses - typeCalls - lindexCalls - pttlCalls - entries - calls("time") - calls("getrange"),
-    0
-  )
-  const otherMisses = misses - Math.max(typeCalls - lindexCalls - entries, 0)
-  // The other calls of `PTTL` go with the gets of near caches, and are taken to miss as often as gets do.
-  const share = gets === 0 ? 0 : gets / (gets + pttlCalls - entries)
-  return { gets, misses: Math.min(Math.max(Math.round(otherMisses * share), 0), gets) }
-}
+/** The length of a lease on an entry: a space or a tab for each digit of a SHA-1. */
+const leaseLength = 40
 
 /**
  * Leases a key before a load, and replies with what the key then holds ({@link content}): the lease's id, or
  * the hash of the entry. The arguments are a new id, a lifetime in milliseconds, and a third argument if the entry
  * records its own expiry. Such an entry is kept for at least that lifetime, because its expiry must not look like a
- * write.
+ * write. The first branch leases an entry, and the second an empty key.
  */
 export const lease = new Script(`${inspectKey}
 if kind == 'string' then
-  if not string.find(string.sub(text, -40), '^[ \\t]+$') then
+  if not string.find(string.sub(text, -${leaseLength}), '^[ \\t]+$') then
     text = text .. string.gsub(redis.sha1hex(ARGV[1]), '.', function(digit) return digit < '8' and ' ' or '\\t' end)
     redis.call('SET', key, text, 'KEEPTTL')
   end
@@ -147,9 +134,15 @@ return ARGV[1]`)
 export const unwatch = new Script(`${nameWatches}
 redis.pcall('LREM', watches, 1, ARGV[1])`)
 
+/** The Lua condition that an entry ends with the six characters of `loaded`, and perhaps a lease after them. */
+const isMarkedLoaded = `string.find(string.sub(text, -${6 + leaseLength}), loaded .. '[ \\t]*$')`
+
+/** The Lua condition that the key has neither a lease nor an entry. */
+const hasNeither = "not (found or text)"
+
 /** Takes the id of a watch and ends it. Removes the key if it has a lease, or a value loaded under a watch. */
 export const removeLoaded = new Script(`${unwatch.text}${inspectKey}
-if not (found or text) or text and not string.find(string.sub(text, -46), loaded .. '[ \\t]*$') then return 0 end
+if ${hasNeither} or text and not ${isMarkedLoaded} then return 0 end
 redis.call('UNLINK', key)
 return 1`)
 
@@ -179,10 +172,13 @@ export const noLease = ""
 export const put = new Script(`
 local key = KEYS[1]${store}`)
 
+/** The Lua condition that the key has a lease and no entry. */
+const hasOnlyLease = "kind == 'list' and found"
+
 /** Removes the key, and replies with 1 if it held more than a lease. */
 export const unlink = new Script(`${inspectKey}
 local count = redis.call('UNLINK', key)
-return kind == 'list' and found and 0 or count`)
+return ${hasOnlyLease} and 0 or count`)
 
 /** Takes the reply of `lease` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
 export const check = new Script(`${inspectKey}

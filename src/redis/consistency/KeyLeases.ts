@@ -1,8 +1,14 @@
 /**
  * Keeps a loaded value from replacing a newer one. Before a program reads its source, it takes a **lease** on the key
- * by putting a marker there, and the value is stored only if the marker is still there. A plain write by any program
- * removes the marker, so writes need no extra work. The load holds a **fence**, a token that stands for its lease, and
- * passes it back with the value.
+ * by putting a marker there, and the value is stored only if the key still holds the same. A plain write by any program
+ * removes the marker, so writes need no extra work. The load holds a **fence**, a token with what the key held:
+ *
+ * - On an empty key, the marker is a list with the lease's id, once for each load. The fence has that id.
+ * - On an entry, the marker is random white space after the JSON. The fence has the hash of the whole text.
+ *
+ * A **watch** is a fence for a removal. For example, an SQL transaction deletes `user:7` and takes a watch. A reader
+ * loads the old row before the commit, and because of the watch, marks its value as loaded. The removal is repeated
+ * after the commit, and ends that value, but would spare one that was put.
  */
 import { randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
@@ -24,16 +30,15 @@ export const entryArgs = (text: string | Buffer, seconds: number) =>
   seconds === Ttl.forever ? [text] : [text, `${seconds}`]
 
 /**
- * The fence that a load holds for its lease. `keyContent` is what the leased key held: the lease's id, or the hash of
- * an entry. `clientId`, `lossEvents` and `generation` let `isInvalidated` tell whether the server may have lost writes
- * since. The fence is turned into text only when it leaves the process, as through a gateway.
+ * A fence, whose `keyContent` is the id or the hash. `clientId`, `lossEvents` and `generation` show whether the server
+ * may have lost writes since. It is turned into text only when it leaves the process, as through a gateway.
  */
 class Lease implements Fence {
   readonly clientId: string | undefined
   readonly lossEvents: number
   readonly keyContent: string | undefined
   readonly generation: number
-  /** Whether the loaded value is stored as bare JSON, which does not show whether it was loaded or put. */
+  /** Whether the value is stored as bare JSON, which does not show that it was loaded, and so is marked in a watch. */
   readonly isPlainJson: boolean
 
   constructor(
@@ -62,9 +67,11 @@ const leaseOf = (fence: Fence): Lease => {
   return new Lease(clientId, Number(lossEvents), keyContent, Number(generation), kind === "plain")
 }
 
-/** The fence for an `add`, which may replace a lease but no entry. A fence that was taken on an entry is broken. */
-export const forAdd = (fence: Fence): Fence =>
-  leaseOf(fence).keyContent?.startsWith(Scripts.leasePrefix) ? fence : broken
+/** Whether a fence has an id, and not a hash. `watchPrefix` begins with `leasePrefix`, so a watch has one too. */
+const isId = (keyContent: string | undefined): boolean => keyContent?.startsWith(Scripts.leasePrefix) === true
+
+/** The fence for an `add`, which may replace a lease but no entry. */
+export const forAdd = (fence: Fence): Fence => (isId(leaseOf(fence).keyContent) ? fence : broken)
 
 /** The script that stores a value under a fence. */
 export const fillScriptFor = (fence: Fence): Scripts.Script =>
@@ -105,8 +112,7 @@ export class Leases {
    *
    * - `"exact"`: the entry records its own expiry, so the server may keep the old one until the load is over.
    * - `"plain"`: the entry is the bare JSON.
-   * - `"watch"`: nothing is loaded, and the key is left alone. Until the watch ends, loads mark the values that they
-   *   store, so that a removal which is repeated after an SQL commit can tell them from values that were put.
+   * - `"watch"`: nothing is loaded, and the key is left alone.
    */
   take(
     route: Route,
@@ -122,6 +128,7 @@ export class Leases {
       `${Scripts.lifetime}`,
       ...(kind === "exact" ? ["exact"] : [])
     ]
+    // The entry that stands for a tag is no value of the user's, so its write does not look for watches.
     const isPlainJson = kind === "plain" && !ReservedKeys.namesTagVersion(key)
     script.run(route, key, args, (fault, reply) => {
       if (fault === undefined) {
@@ -147,13 +154,12 @@ export class Leases {
   }
 
   /**
-   * Gives up the lease of a load that stores nothing. On an empty key, the marker is a list that has the lease's id
-   * once for each load, and `LREM` removes one. The command is sent once and nobody waits for it: a second `LREM` would
-   * remove another load's item, and a lease that stays expires by itself.
+   * Ends a watch, or gives up the lease of a load that stores nothing. A marker on an entry stays. The command is sent
+   * once and nobody waits for it: a second `LREM` would remove another load's id, and a list expires by itself.
    */
   release(connection: ServerConnection, key: string, fence: Fence): void {
     const { keyContent } = leaseOf(fence)
-    if (keyContent?.startsWith(Scripts.leasePrefix) !== true) return
+    if (keyContent === undefined || !isId(keyContent)) return
     const onReply: OnReply = (fault) => {
       if (fault !== undefined && lacksCommand(fault)) this.warn(noRelease)
     }

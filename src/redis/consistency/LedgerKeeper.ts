@@ -11,12 +11,15 @@
  * 2. The first client to connect sees that, begins an epoch, and stores a copy that names the new history.
  * 3. Later clients find the history accounted for, and only merge the copy into their own ledger.
  *
+ * A master is **checked** once for each connection that may show a fault, and its entries are hidden meanwhile. After a
+ * failover from A to B, the check also asks A, the **predecessor**, how far it had written. If B has all of that, no
+ * epoch begins. If it has not, or A does not answer, one does.
+ *
  * A master's copy is read ahead of all other commands on a connection, so no read has to wait for it.
  */
 
 import type * as Clock from "effect/Clock"
 import { FaultEpochs, type Keeper } from "../../core/backend/FaultEpochs.ts"
-import type { Fault } from "../../core/model/GhostDBError.ts"
 import { parse } from "../../core/model/JsonCodec.ts"
 import * as Ledger from "../../core/model/Ledger.ts"
 import type { Connection, OnReply } from "../connection/Connection.ts"
@@ -45,9 +48,10 @@ interface Visit {
   readonly history: History | undefined
   /** When the visit began, by the platform's monotonic clock, since it is compared with a server's uptime. */
   readonly seenAt: number
-  /** Set while the client hides the master's entries, until it knows whether the master lacks removals. */
-  unhide: (() => void) | undefined
-  isReading: boolean
+  /** The check of the master, while that has not ended. */
+  openCheck: { readonly unhide: () => void } | undefined
+  /** Whether the copy is being read, or the predecessor asked. */
+  isBusy: boolean
 }
 
 /** The last visit to a master whose keys another server has taken over. */
@@ -113,9 +117,9 @@ export class LedgerKeeper implements Keeper {
   /** Reads the copies of the masters that have a new connection, unless the program uses no store (`isUsed`). */
   onNewMasters(): void {
     if (!this.faultEpochs.isUsed) return
-    for (const [server, { unhide }] of this.#visits) {
+    for (const [server, { openCheck }] of this.#visits) {
       if (this.#servers.masters.includes(server)) continue
-      unhide?.()
+      openCheck?.unhide()
       this.#visits.delete(server)
     }
     for (const master of this.#servers.masters) {
@@ -137,51 +141,55 @@ export class LedgerKeeper implements Keeper {
     return `${slotsPrefix}${this.#servers.slotsOf(master).map((range) => range.join("-"))}`
   }
 
-  /** Gives a connection's visit. A new visit hides the master's entries if the master may have had a fault. */
+  /** Gives a connection's visit. A new visit opens a check if the master may have had a fault. */
   #visit(master: Server, connection: Connection): Visit {
     const before = this.#visits.get(master)
     if (before?.connection === connection) return before
-    before?.unhide?.()
+    before?.openCheck?.unhide()
     const { address, history } = master
     const needsCheck =
       history !== undefined &&
       (this.#predecessors.has(master) || (!history.hasCompleteStart && !this.#accountedHistories.has(history.id)))
-    const unhide = needsCheck ? this.faultEpochs.hideLocally(this.#scopeOf(master)) : undefined
-    const visit = { connection, address, history, seenAt: performance.now(), unhide, isReading: false }
+    const openCheck = needsCheck ? { unhide: this.faultEpochs.hideLocally(this.#scopeOf(master)) } : undefined
+    const visit = { connection, address, history, seenAt: performance.now(), openCheck, isBusy: false }
     this.#visits.set(master, visit)
     return visit
   }
 
-  /** Merges a master's copy into the client's ledger, checks the master if its entries are hidden, and updates it. */
   #readCopy(master: Server): void {
     const { connection } = master
     const key = connection && this.#servers.keyOn(master, `${this.#prefix}${Ledger.key}`)
     if (connection === undefined || key === undefined) return
     const visit = this.#visit(master, connection)
-    if (visit.isReading) return
-    visit.isReading = true
-    const onReply: OnReply = (fault, text) => {
-      visit.isReading = false
+    if (visit.isBusy) return
+    visit.isBusy = true
+    const onReply: OnReply = (failure, text) => {
+      visit.isBusy = false
       if (master.connection !== connection) return
-      if (!needsNoRetry(fault)) return this.faultEpochs.retryOnNextRead()
-      const copy = Ledger.fromJson(typeof text === "string" ? (parse(text) ?? null) : null)
-      const { latest } = this.faultEpochs
-      this.faultEpochs.merge(copy.ledger)
-      const end = (mayLackRemovals: boolean) => {
-        if (master.connection !== connection) return
-        this.#conclude(master, visit, mayLackRemovals)
-        this.#writeCopy(master, visit, key, copy)
-        // In a Cluster, a new epoch also goes to the other masters' copies, since slots and tags cross between them.
-        if (this.faultEpochs.latest === latest) return
-        for (const other of this.#servers.masters) if (other !== master) this.#readCopy(other)
-      }
-      if (visit.unhide !== undefined && this.#mayLackRemovals(master, visit, copy))
-        this.#askPredecessor(master, visit, end)
-      else end(false)
+      // A user who may not read the copy goes on without it.
+      if (failure !== undefined && !isForbidden(failure.detail)) return this.faultEpochs.retryOnNextRead()
+      this.#onCopy(master, visit, key, Ledger.fromJson(typeof text === "string" ? (parse(text) ?? null) : null))
     }
     // Outside a Cluster, the reads of one turn share a request.
     if (this.#servers.isCluster) mget(master, [key], [onReply])
     else master.get(key, onReply)
+  }
+
+  /** Merges a master's copy into the client's ledger, decides an open check, and brings the copies up to date. */
+  #onCopy(master: Server, visit: Visit, key: string, copy: Ledger.Copy): void {
+    const epochBefore = this.faultEpochs.latest
+    this.faultEpochs.merge(copy.ledger)
+    const end = (needsEpoch: boolean) => {
+      if (master.connection !== visit.connection) return
+      this.#endCheck(master, visit, needsEpoch)
+      this.#writeCopy(master, visit, key, copy)
+      // In a Cluster, a new epoch also goes to the other masters' copies, since slots and tags cross between them.
+      if (this.faultEpochs.latest === epochBefore) return
+      for (const other of this.#servers.masters) if (other !== master) this.#readCopy(other)
+    }
+    if (visit.openCheck !== undefined && this.#mayLackRemovals(master, visit, copy))
+      this.#askPredecessor(master, visit, end)
+    else end(false)
   }
 
   /**
@@ -190,20 +198,20 @@ export class LedgerKeeper implements Keeper {
    */
   #mayLackRemovals(master: Server, { history, seenAt }: Visit, copy: Ledger.Copy): boolean {
     if (history === undefined || history.isReplica) return false
-    const before = this.#predecessors.get(master)
-    const isOtherHistory = before?.history !== undefined && before.history.id !== history.id
+    const predecessor = this.#predecessors.get(master)
+    const isOtherHistory = predecessor?.history !== undefined && predecessor.history.id !== history.id
     // The client is back on a server that it had left, which lacks what was removed elsewhere meanwhile.
     if (isOtherHistory && this.#formerHistories.has(history.id)) return true
     // A promoted replica ran beside its predecessor, and so did a server that started before that was first seen.
     const mayHaveOverlapped =
-      isOtherHistory && (history.parent !== undefined || seenAt - history.uptime < before.seenAt)
+      isOtherHistory && (history.parent !== undefined || seenAt - history.uptime < predecessor.seenAt)
     if (history.hasCompleteStart) return mayHaveOverlapped
     const accountedAt = accountedSince(copy, history)
     // If the copy accounts for the history, another client has dealt with the fault. But this client may have gone on
     // writing to the former master after that.
     return accountedAt === undefined
       ? !this.#accountedHistories.has(history.id)
-      : mayHaveOverlapped && before.lastWriteAt > accountedAt
+      : mayHaveOverlapped && predecessor.lastWriteAt > accountedAt
   }
 
   /**
@@ -211,19 +219,18 @@ export class LedgerKeeper implements Keeper {
    * Writes count as missing if the predecessor does not answer or has restarted (another `runId`). So they do, without
    * asking, if the predecessor's own check had not ended, or if the master has taken its address.
    */
-  #askPredecessor(master: Server, visit: Visit, end: (mayLackRemovals: boolean) => void): void {
+  #askPredecessor(master: Server, visit: Visit, end: (needsEpoch: boolean) => void): void {
     const { history } = visit
-    const { address, unhide, history: former } = this.#predecessors.get(master) ?? {}
-    const isUnchecked = unhide !== undefined
+    const { address, openCheck, history: former } = this.#predecessors.get(master) ?? {}
     const hasOtherAddress = address !== undefined && nameOf(address) !== nameOf(master.address ?? address)
-    if (history?.parent === undefined || former === undefined || isUnchecked || !hasOtherAddress) {
+    if (history?.parent === undefined || former === undefined || openCheck !== undefined || !hasOtherAddress) {
       end(true)
       return
     }
-    visit.isReading = true
+    visit.isBusy = true
     const inquiry = this.#servers.historyAt(address).then((formerNow) => {
       this.#inquiries.delete(inquiry)
-      visit.isReading = false
+      visit.isBusy = false
       end(formerNow?.runId !== former.runId || !hasAllWritesOf(history, formerNow))
     })
     this.#inquiries.add(inquiry)
@@ -231,17 +238,17 @@ export class LedgerKeeper implements Keeper {
     this.faultEpochs.expire()
   }
 
-  /** Ends a master's check: begins an epoch if it may lack removals, and stops hiding its entries. */
-  #conclude(master: Server, visit: Visit, mayLackRemovals: boolean): void {
+  /** Accounts for a master's history, with a new epoch if it needs one, and stops hiding its entries. */
+  #endCheck(master: Server, visit: Visit, needsEpoch: boolean): void {
     const formerId = this.#predecessors.get(master)?.history?.id
     // `settle` begins an epoch for the given scope, and for any whose fault was reported to `faultEpochs`.
-    this.faultEpochs.settle(...(mayLackRemovals ? [this.#scopeOf(master)] : []))
-    if (mayLackRemovals) this.#warn(warning, { node: master.name })
+    this.faultEpochs.settle(...(needsEpoch ? [this.#scopeOf(master)] : []))
+    if (needsEpoch) this.#warn(warning, { node: master.name })
     if (visit.history !== undefined) this.#accountedHistories.add(visit.history.id)
     if (formerId !== undefined && formerId !== visit.history?.id) this.#formerHistories.add(formerId)
     this.#predecessors.delete(master)
-    visit.unhide?.()
-    visit.unhide = undefined
+    visit.openCheck?.unhide()
+    visit.openCheck = undefined
   }
 
   /** Replaces a master's copy if that is behind. A server that has had no fault gets none. */
@@ -262,6 +269,3 @@ const accountedSince = ({ holder }: Ledger.Copy, { id }: History): number | unde
   const [holderId = "", time] = holder.split("@")
   return holderId === id || holderId.startsWith(`${id}/`) ? Number(time) : undefined
 }
-
-/** A user who may not read the copy goes on without it. After any other failure, it is read again. */
-const needsNoRetry = (fault: Fault | undefined): boolean => fault === undefined || isForbidden(fault.detail)
