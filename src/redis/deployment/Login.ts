@@ -11,7 +11,7 @@ import * as Redacted from "effect/Redacted"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Credentials, Timeouts } from "../connection/Connection.ts"
 import { faultOf, LoginError } from "../connection/Faults.ts"
-import { later, stallTimer } from "../connection/Timers.ts"
+import { later, laterIf } from "../connection/Timers.ts"
 import type { Renewed, Text } from "../RedisOptions.ts"
 
 /** Runs an Effect, such as one that the user has given as `username` or `password`, and returns its promise. */
@@ -65,18 +65,25 @@ const describe = (error: unknown, depth = 0): string => {
   return error.cause instanceof Error && depth < 2 ? `${own}: ${describe(error.cause, depth + 1)}` : own
 }
 
-/** One call of the user's function for credentials. All connections that open meanwhile share it. */
+/**
+ * One call of the user's function for credentials, which all connections that open meanwhile share. If it is slow:
+ *
+ * - After `maxWait` at most, connections go on with the last credentials, if there are any.
+ * - After `attemptTimeout`, the function is run a second time if a connection needs new ones. Commands are failing by
+ *   then, and often only one request to the token service is stuck.
+ * - After `deadline`, the call fails. Credentials that come later still count, or a slow function would never succeed.
+ */
 interface Call {
-  readonly answer: Promise<Credentials>
-  /** Gives the answer, or undefined as soon as the call has failed or is slow. */
-  readonly promptAnswer: Promise<Credentials | undefined>
+  readonly result: PromiseWithResolvers<Credentials>
+  /** Gives the result, or undefined as soon as the call has failed or is slow. */
+  readonly resultIfQuick: Promise<Credentials | undefined>
 }
 
 class RenewedLogin implements Login {
   private readonly source: Effect.Effect<Credentials, unknown>
   private readonly timeouts: Timeouts
   private readonly run: Run
-  /** The answer of the latest call that has returned, and when that call began. */
+  /** The credentials of the latest call that has returned, and when that call began. */
   private last: { readonly credentials: Credentials; readonly askedAt: number } | undefined
   private call: Call | undefined
   /** The failure of the latest call that has ended. */
@@ -85,10 +92,8 @@ class RenewedLogin implements Login {
   private readonly running = new Set<AbortController>()
   /** Until this time, a new connection reuses the outcome of the latest call for credentials, and makes no new call. */
   private cooldownUntil = -Infinity
-  /** Whether a connection has had to wait for credentials since the function last answered. */
+  /** Whether a connection has had to wait for credentials since the function last returned. */
   private isAwaited = false
-  /** Resolves the call that is under way with credentials. */
-  private answer: (credentials: Credentials) => void = () => {}
 
   constructor(source: Effect.Effect<Credentials, unknown>, timeouts: Timeouts, run: Run) {
     this.source = source
@@ -98,11 +103,11 @@ class RenewedLogin implements Login {
 
   readonly credentials = async (): Promise<Credentials> => {
     const { last } = this
-    if (last === undefined) return this.renewed()
-    const prompt = this.isCoolingDown ? undefined : await this.ask().promptAnswer
+    if (last === undefined) return this.awaitNew()
+    const fresh = this.isCoolingDown ? undefined : await this.joinCall().resultIfQuick
     // If a server refuses the old credentials, the connection calls `renew` for newer ones.
-    const renew = async () => (this.last !== undefined && this.last !== last ? this.last.credentials : this.renewed())
-    return prompt ?? { ...last.credentials, renew }
+    const renew = async () => (this.last !== undefined && this.last !== last ? this.last.credentials : this.awaitNew())
+    return fresh ?? { ...last.credentials, renew }
   }
 
   readonly fault = (): Fault | undefined =>
@@ -119,44 +124,39 @@ class RenewedLogin implements Login {
   }
 
   /** Waits for new credentials, since there are none yet or a server has refused the last ones. */
-  private renewed(): Promise<Credentials> {
+  private awaitNew(): Promise<Credentials> {
     this.isAwaited = true
-    return this.error !== undefined && this.isCoolingDown ? Promise.reject(this.error) : this.ask().answer
+    return this.error !== undefined && this.isCoolingDown ? Promise.reject(this.error) : this.joinCall().result.promise
   }
 
-  /** Calls the function for credentials, or returns the call that is under way. */
-  private ask(): Call {
+  /** Gives the call that is under way, or begins one. */
+  private joinCall(): Call {
     if (this.call !== undefined) return this.call
-    // A timer that calls `f` only if this call is still under way.
-    const after = (millis: number, f: () => void) => stallTimer(millis, () => this.call === call || undefined, f)()
-    const answer = new Promise<Credentials>((resolve, reject) => {
-      const fail = (message: string) => this.call === call && reject(this.failed(message))
-      this.answer = resolve
-      this.start(fail)
-      // After `attemptTimeout` the function is called a second time, since commands are failing by then, and often only
-      // one request to the token service is stuck.
-      after(this.timeouts.attemptTimeout, () => this.isAwaited && this.start(() => {}))
-      after(this.timeouts.deadline, () => fail(unanswered))
-    })
-    const promptAnswer = new Promise<Credentials | undefined>((resolve) => {
-      answer.then(resolve, () => resolve(undefined))
-      after(Math.min(this.timeouts.attemptTimeout / 4, maxWait), () => resolve(undefined))
-    })
-    const call: Call = { answer, promptAnswer }
+    const { attemptTimeout, deadline } = this.timeouts
+    const result = Promise.withResolvers<Credentials>()
+    const quick = Promise.withResolvers<Credentials | undefined>()
+    const call: Call = { result, resultIfQuick: quick.promise }
+    const isUnderWay = () => this.call === call
+    const fail = (detail: string) => isUnderWay() && result.reject(this.onFailure(detail))
+    this.runSource(fail)
+    laterIf(attemptTimeout, isUnderWay, () => this.isAwaited && this.runSource(() => {}))
+    laterIf(deadline, isUnderWay, () => fail(unanswered))
+    result.promise.then(quick.resolve, () => quick.resolve(undefined))
+    laterIf(Math.min(attemptTimeout / 4, maxWait), isUnderWay, () => quick.resolve(undefined))
     this.call = call
     return call
   }
 
   /** Runs the user's function or Effect for credentials once. */
-  private start(onFailure: (detail: string) => void): void {
+  private runSource(fail: (detail: string) => void): void {
     const [askedAt, interruption] = [performance.now(), new AbortController()]
     const cancel = later(this.timeouts.deadline + interruptGrace, () => interruption.abort())
     this.running.add(interruption)
     this.run(Effect.exit(this.source), { signal: interruption.signal })
       .then(
         (exit) =>
-          Exit.isSuccess(exit) ? this.answered(exit.value, askedAt) : onFailure(describe(Cause.squash(exit.cause))),
-        () => onFailure(unanswered)
+          Exit.isSuccess(exit) ? this.onSuccess(exit.value, askedAt) : fail(describe(Cause.squash(exit.cause))),
+        () => fail(unanswered)
       )
       .finally(() => {
         cancel()
@@ -164,27 +164,25 @@ class RenewedLogin implements Login {
       })
   }
 
-  /**
-   * Records the credentials that a call has returned. They count even after the call's deadline, or a function that
-   * always takes longer would never succeed.
-   */
-  private answered(credentials: Credentials, askedAt: number): void {
+  /** Records credentials, which also end the call that is under way, even if they come from an earlier one. */
+  private onSuccess(credentials: Credentials, askedAt: number): void {
     if (this.last !== undefined && askedAt < this.last.askedAt) return
     if (this.last !== undefined && this.error !== undefined) {
       void this.run(Effect.logInfo("GhostDB: the password for Redis is renewed again"))
     }
     const now = performance.now()
-    // The answer is reused for as long as the call took, so that a master's connection does not wait again.
+    // They are reused for as long as the call took. The connection that asks a Cluster or the Sentinels for the masters
+    // is followed by those to the masters, which should not wait again.
     this.cooldownUntil = now + Math.min(now - askedAt, maxCooldown)
     this.last = { credentials, askedAt }
+    this.call?.result.resolve(credentials)
     this.call = undefined
     this.error = undefined
     this.failures = 0
     this.isAwaited = false
-    this.answer(credentials)
   }
 
-  private failed(detail: string): LoginError {
+  private onFailure(detail: string): LoginError {
     // Without earlier credentials there is no connection, and the log of that outage already has the cause.
     if (this.last !== undefined && this.error === undefined) {
       void this.run(Effect.annotateLogs(Effect.logWarning(failing), { detail }))

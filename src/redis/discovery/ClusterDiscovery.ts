@@ -1,27 +1,28 @@
 /**
  * Asks the nodes of a Cluster for its **layout**: the masters and their slots. No single node's answer is trusted: it
  * may be cut off from the others, name an address that it has left, or belong to another Cluster by now. So each query
- * asks a quorum of nodes, and `Vote.ts` picks the answer that becomes the `current` layout.
+ * asks a quorum of nodes, and `Vote.winner` picks the answer that becomes the current layout. For example, two nodes
+ * are asked. If both give the current layout, it stays. If one names a new master, five are asked, that master first.
  *
  * A **seed** is an address in the options. Between the queries, `Seeds` checks whether the seeds still lead to the
- * Cluster in use. A **foreign** node is one of another Cluster.
+ * Cluster in use. `ClusterInUse` tells its nodes from those of other Clusters, and decides when to switch.
  */
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Connection } from "../connection/Connection.ts"
 import { notConnected } from "../connection/Faults.ts"
+import { ClusterInUse } from "./ClusterInUse.ts"
 import { fullGracePeriod } from "./HedgedQuery.ts"
 import * as Layout from "./Layout.ts"
 import {
   type Address,
   distinct,
-  foreignNodeWarning,
+  isAmong,
   type MakeSource,
   type MasterQuery,
   nameOf,
   type QueryContext,
   type SeedCheck,
   type Source,
-  seedsMovedWarning,
   shuffled
 } from "./MasterSource.ts"
 import { Seeds } from "./Seeds.ts"
@@ -49,18 +50,15 @@ const shortGracePeriod = 50
 /** A node that has not answered is asked last for this many milliseconds. */
 const deprioritizedFor = 60_000
 
-/** After this many ms without an answer from its Cluster, a process follows even a minority of seeds to another. */
-const lostAfter = 60_000
-
 const noSlots: Fault = { reason: "BadReply", detail: "CLUSTERDOWN: some hash slots are not served by any node" }
 
 const onlyForeignNodes: Fault = { reason: "Reset", detail: "the nodes that answer belong to another Cluster" }
 
-const switchWarning = ({ queriedNode }: Layout.Layout) =>
-  `GhostDB: no node of the Cluster answers any more, so the one that ${nameOf(queriedNode)} belongs to is used in its place`
-
-const isAmong = (addresses: ReadonlyArray<Address>, address: Address) =>
-  addresses.some((other) => nameOf(other) === nameOf(address))
+/** Why a query has found no layout. */
+const faultOf = (answers: Answers, faults: ReadonlyArray<Fault>): Fault =>
+  answers.length > 0
+    ? onlyForeignNodes
+    : (faults.find(({ reason }) => reason === "BadReply") ?? faults.at(-1) ?? notConnected)
 
 /**
  * The addresses of the masters that `one` has and `other` lacks. Such a master knows its own role best, so it is asked
@@ -82,39 +80,16 @@ const endpointsOf = ({ socket }: Connection, queriedNode: Address): ReadonlyArra
 export const source =
   ({ dial, seeds, translate }: ClusterOptions): MakeSource =>
   ({ changed, moved, warn }, timeouts) => {
-    let current: Layout.Layout | undefined
-    /** Since when only other Clusters have answered. */
-    let lostAt: number | undefined
+    const cluster = new ClusterInUse(seeds, warn)
     /** When each asked node last failed to answer. */
     const unresponsiveAt = new Map<string, number>()
-    /** The IDs of all nodes that the Cluster in use has ever had. One that is found in another was moved there. */
-    const seenNodeIds = new Set<string | undefined>()
-    /**
-     * The addresses that the Cluster's nodes have ever had. An unknown node that answers at one of them has only
-     * replaced a node, and is no sign that a seed has moved to another Cluster.
-     */
-    const seenAddresses = new Set<string>()
-    /** The nodes of other Clusters that the log has already warned of. */
-    const foreignNodes = new Set<string>()
     /** The seed that last confirmed the layout, and the remote address that it has led to. */
     let confirmingSeed: ReadonlyArray<Address> = []
 
-    const adopt = (layout: Layout.Layout) => {
-      current = layout
-      for (const { address, node } of layout.members) {
-        seenNodeIds.add(node)
-        seenAddresses.add(nameOf(address))
-      }
-    }
-
-    /** Forgets the nodes of the Cluster in use before a switch to another, so that a switch back is possible. */
-    const forgetCluster = () => {
-      for (const names of [seenNodeIds, seenAddresses, foreignNodes]) names.clear()
-    }
-
     /**
      * Asks a node for its layout. `CLUSTER NODES` is the far longer reply, so it is left out if `suffices` holds for
-     * the reply to `CLUSTER SLOTS`, and the current layout is then returned as the answer.
+     * the reply to `CLUSTER SLOTS`, and the current layout is then returned as the answer. For a seed, the same owners
+     * of the slots suffice (`haveSameOwners`). A query also needs the same addresses and replicas (`areEqual`).
      */
     const layoutAt = async (
       connection: Connection,
@@ -123,6 +98,7 @@ export const source =
     ): Promise<Layout.Layout> => {
       const askNodes = () => connection.ask("cluster", "NODES").then(String, () => "")
       const [slots, nodes] = await Promise.all([connection.ask("cluster", "SLOTS"), suffices ? undefined : askNodes()])
+      const { current } = cluster
       const expected = current?.members.find(({ address }) => nameOf(address) === nameOf(queriedNode))?.node
       const context = { expected, queriedNode, translate }
       if (current !== undefined && suffices?.(Layout.read(slots, "", context), current) === true) {
@@ -132,44 +108,27 @@ export const source =
       return answer.masters.length === 0 ? Promise.reject(noSlots) : answer
     }
 
-    /** Whether a foreign node has never been a member of the Cluster in use, nor has a former member's address. */
-    const isUnknownNode = ({ queriedNodeId }: Layout.Layout, endpoints: ReadonlyArray<Address>) =>
-      !seenNodeIds.has(queriedNodeId) && !endpoints.some((endpoint) => seenAddresses.has(nameOf(endpoint)))
-
     /**
-     * Finds out whether a seed leads to the Cluster in use (`Confirmed`), or to an unknown one (`Elsewhere`). Any other
+     * Finds out whether a seed leads to the Cluster in use (`Confirmed`), or to another one (`Elsewhere`). Any other
      * answer is `Unclear`, and starts a query, since slots may have moved, unless the seed is known to be foreign.
      */
     const checkSeed = async (connection: Connection, seed: Address): Promise<SeedCheck<Layout.Layout>> => {
       const answer = await layoutAt(connection, seed, Layout.haveSameOwners)
+      const { current } = cluster
       if (current === undefined) return { _tag: "Unclear" }
       const endpoints = endpointsOf(connection, seed)
       if (Layout.haveSameOwners(answer, current)) {
         confirmingSeed = endpoints
-        foreignNodes.delete(nameOf(seed))
+        cluster.foreignNodes.delete(nameOf(seed))
         return { _tag: "Confirmed" }
       }
-      if (!Vote.mayBeSameCluster(current, answer) && isUnknownNode(answer, endpoints))
-        return { _tag: "Elsewhere", servers: answer }
-      if (!foreignNodes.has(nameOf(seed))) changed(seed)
+      if (cluster.isStranger(answer, endpoints)) return { _tag: "Elsewhere", servers: answer }
+      if (!cluster.foreignNodes.has(nameOf(seed))) changed(seed)
       return { _tag: "Unclear" }
     }
 
-    const ignore = (foreignNode: Address) => {
-      if (!foreignNodes.has(nameOf(foreignNode))) warn(foreignNodeWarning(foreignNode, "another Cluster"))
-      foreignNodes.add(nameOf(foreignNode))
-    }
-
-    /** `Seeds` calls this when most seeds lead to another Cluster. While only a few do, it calls `ignore`. */
-    const follow = (layout: Layout.Layout, movedSeeds: ReadonlyArray<Address>) => {
-      // A query for the masters may have switched to this Cluster meanwhile, because the old one is gone.
-      if (current !== undefined && Vote.mayBeSameCluster(current, layout)) return
-      warn(seedsMovedWarning(movedSeeds, "another Cluster"))
-      forgetCluster()
-      adopt(layout)
-    }
-
-    const needsCheck = () => current !== undefined
+    const { follow, ignore } = cluster
+    const needsCheck = () => cluster.current !== undefined
     const seedWatch = new Seeds(
       { seeds, dial, needsCheck, checkSeed, isSameDeployment: Vote.isSameCluster, follow, ignore },
       timeouts,
@@ -185,44 +144,11 @@ export const source =
     const membersOf = (layout: Layout.Layout | undefined) =>
       inQueryOrder(layout?.members.map(({ address }) => address) ?? []).slice(0, conflictQuorum + 1)
 
-    /** Picks the answers that came from seeds, in the order of the options. */
-    const ofSeeds = (answers: Answers): Answers =>
-      distinct(seeds()).flatMap((seed) => answers.filter(({ queriedNode }) => nameOf(queriedNode) === nameOf(seed)))
-
-    /**
-     * Decides whether to switch to another Cluster when no node of the `old` one answers, as after it was set up anew.
-     * Returns the new Cluster's layout, or undefined to stay.
-     */
-    const successorOf = (old: Layout.Layout, answers: Answers, { isConnected }: QueryContext) => {
-      const next = Vote.mostCommon(ofSeeds(answers))
-      if (next === undefined) return undefined
-      lostAt ??= performance.now()
-      const sameClusterAnswers = answers.filter((answer) => Vote.isSameCluster(next, answer))
-      const masters = old.masters.map(({ address }) => address)
-      // A connection to a master shows that the old Cluster lives, unless the new one has the masters' addresses.
-      if (isConnected && !sameClusterAnswers.some(({ queriedNode }) => isAmong(masters, queriedNode))) return undefined
-      // A seed whose node was a member of the old Cluster does not count: that node was moved to the other Cluster,
-      // which says nothing about which Cluster the options mean.
-      const newcomers = ofSeeds(sameClusterAnswers).filter(({ queriedNodeId }) => !seenNodeIds.has(queriedNodeId))
-      const hasSeedMajority = 2 * newcomers.length > distinct(seeds()).length
-      if (!hasSeedMajority && performance.now() <= lostAt + lostAfter) return undefined
-      warn(switchWarning(next))
-      forgetCluster()
-      return Vote.winner(sameClusterAnswers, next)
-    }
-
     const recordUnresponsive = (answers: Answers, asked: ReadonlyArray<Address>) => {
       const now = performance.now()
       for (const queriedNode of asked) unresponsiveAt.set(nameOf(queriedNode), now)
       for (const { queriedNode } of answers) unresponsiveAt.delete(nameOf(queriedNode))
       for (const [name, at] of unresponsiveAt) if (now > at + deprioritizedFor) unresponsiveAt.delete(name)
-    }
-
-    const recordForeignNodes = (ownLayout: Layout.Layout, answers: Answers) => {
-      for (const answer of answers) {
-        if (Vote.mayBeSameCluster(ownLayout, answer)) foreignNodes.delete(nameOf(answer.queriedNode))
-        else ignore(answer.queriedNode)
-      }
     }
 
     /**
@@ -235,8 +161,8 @@ export const source =
       // The node whose report has caused the query is asked first.
       const first = queryContext.from === undefined ? [] : [queryContext.from]
       const { isConfirmed } = queryContext
-      const isStart = current === undefined
-      const [members, seedAddresses] = [membersOf(current), inQueryOrder(distinct(seeds()))]
+      const isStart = cluster.current === undefined
+      const [members, seedAddresses] = [membersOf(cluster.current), inQueryOrder(distinct(seeds()))]
       // A seed that has just confirmed the layout counts as one answer, so it is asked last, and the quorum is lower.
       const isConfirmingSeed = (member: Address) => isConfirmed && isAmong(confirmingSeed, member)
       const knownNodes = members.toSorted((a, b) => Number(isConfirmingSeed(a)) - Number(isConfirmingSeed(b)))
@@ -245,12 +171,12 @@ export const source =
       const quorum = isStart
         ? Math.min(Math.floor(seedAddresses.length / 2) + 1, startupQuorum)
         : usualQuorum - Number(isConfirmed)
-      /** Answers of unknown foreign nodes. They cause no warning, since `Seeds` decides if a seed has moved there. */
-      const unknownNodeAnswers = new Set<Layout.Layout>()
+      /** These answers cause no warning, since `Seeds` decides whether a seed has moved to their Cluster. */
+      const ofStrangers = new Set<Layout.Layout>()
       /** Further nodes to ask, which the answers have named. */
       const discovered: Array<Address> = []
       /** The layout that the answers are compared with. At the start, the seeds say which Cluster is meant. */
-      const reference = () => current ?? Vote.mostCommon(ofSeeds(answers)) ?? answers[0]
+      const reference = () => cluster.current ?? cluster.meantBySeeds(answers) ?? answers[0]
       const winner = () => {
         const ownLayout = reference()
         return ownLayout && Vote.winner(answers, ownLayout)
@@ -272,31 +198,26 @@ export const source =
           const maySkipClusterNodes = isConfirmed && answers.length === 0
           const answer = await layoutAt(connection, queriedNode, maySkipClusterNodes ? Layout.areEqual : undefined)
           answers.push(answer)
+          const { current } = cluster
           if (current === undefined) discovered.push(...(answers.length === 1 ? membersOf(answer) : []))
           else if (Vote.mayBeSameCluster(current, answer)) {
             discovered.push(
               ...distinct([...mastersOnlyIn(current, answer), ...mastersOnlyIn(answer, current)]).slice(0, usualQuorum)
             )
-          } else if (isUnknownNode(answer, endpointsOf(connection, queriedNode))) unknownNodeAnswers.add(answer)
+          } else if (cluster.isStranger(answer, endpointsOf(connection, queriedNode))) ofStrangers.add(answer)
         },
         gracePeriod: () =>
           winner() &&
           (isStart && seedAddresses.length <= 2 && answers.length === 1 ? shortGracePeriod : fullGracePeriod),
         conclude: (faults, asked) => {
           recordUnresponsive(answers, asked)
-          const found = winner() ?? (current && successorOf(current, answers, queryContext))
-          if (found !== undefined) adopt(found)
-          if (current !== undefined)
-            recordForeignNodes(
-              current,
-              answers.filter((answer) => !unknownNodeAnswers.has(answer))
-            )
+          const layout = winner() ?? cluster.successorIn(answers, queryContext.isConnected)
+          if (layout !== undefined) cluster.adopt(layout)
+          cluster.recordForeignNodes(answers.filter((answer) => !ofStrangers.has(answer)))
           // The only node that has answered may be cut off, so the others are asked while the first commands run.
-          if (isStart && answers.length === 1 && (found?.members.length ?? 0) > 1) changed()
-          if (found !== undefined || answers.length === 0) lostAt = undefined
-          if (found !== undefined) return found.masters
-          if (answers.length > 0) return onlyForeignNodes
-          return faults.find(({ reason }) => reason === "BadReply") ?? faults.at(-1) ?? notConnected
+          if (isStart && answers.length === 1 && (layout?.members.length ?? 0) > 1) changed()
+          if (layout !== undefined || answers.length === 0) cluster.onlyForeignSince = undefined
+          return layout?.masters ?? faultOf(answers, faults)
         }
       }
     }
