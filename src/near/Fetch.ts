@@ -4,8 +4,8 @@
  *
  * - `fresh` and `skipsMemory` forbid an answer from before the read began. `fresh` also asks a raft cluster's leader.
  * - `isGuess` names keys that are only prefetched, and may be left unread.
- * - `withTimeLeft` asks for each hit's TTL, except for the keys of `knowsTimeLeft`. Near caches set these two, so a
- *   read that arrives with them comes from a near cache above this one.
+ * - `withTimeLeft` asks for each hit's TTL, except for the keys of `knowsTimeLeft`. A near cache above this one
+ *   sets both, and other readers, such as a gateway, only the first.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -62,13 +62,13 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
 
   /**
    * `heldVersions` are the keys that memory has as tag versions, the small entries that show whether a tag has been
-   * expired. Most are unchanged, so their TTLs are not asked for again, unless a near cache above needs them.
+   * expired. Most are unchanged, so their TTLs are not asked for again, unless the caller needs them.
    */
   const fetchAndHold = (keys: ReadonlyArray<string>, options: ReadManyOptions, heldVersions: ReadonlySet<string>) => {
-    const isForNearCache = options.withTimeLeft === true
+    const needsTimeLeft = options.withTimeLeft === true
     const sentAt = tier.now()
     const knowsTimeLeft = (key: string) =>
-      heldVersions.has(key) && (!isForNearCache || options.knowsTimeLeft?.(key) === true)
+      heldVersions.has(key) && (!needsTimeLeft || options.knowsTimeLeft?.(key) === true)
     const results = tier.requests.get(keys, {
       variant: variantOf(backend, options),
       hold: (key, read) => tier.hold(key, read, options, sentAt, heldVersions.has(key)),
@@ -84,9 +84,9 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
         )
       }
     })
-    // A `fresh` read takes nothing from memory, and a near cache above needs the TTL, which a hit with a slot lacks. A
-    // near cache that is not consistent shares decoded values only on hits in memory.
-    const getsSlot = isConsistent && options.fresh !== true && !isForNearCache
+    // A `fresh` read takes nothing from memory, and a hit with a slot lacks the TTL. A near cache that is not
+    // consistent shares decoded values only on hits in memory.
+    const getsSlot = isConsistent && options.fresh !== true && !needsTimeLeft
     return Effect.flatMap(results, (exits) =>
       exits.every(Exit.isSuccess)
         ? Effect.succeed(
