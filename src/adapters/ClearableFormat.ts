@@ -53,10 +53,10 @@ export const keysOf = (writes: ReadonlyArray<{ readonly key: string }>) => write
 /** The generation of a placeholder. No real generation has this id, so the entry is a miss for all readers. */
 export const refusedGeneration = "refused"
 
-/** The placeholder for a refused value stays for this many milliseconds. */
+/** In milliseconds. */
 const placeholderLife = 60_000
 
-/** The placeholder for a refused value. If it replaces another placeholder, `before` has that one's refusals. */
+/** `before` has the refusals of the placeholder that this one replaces, if any. */
 export const placeholderOf = ({ key, value }: Write, before?: typeof Refusals.Type): Entry => {
   const refusals = { series: before?.series ?? crypto.randomUUID(), count: (before?.count ?? 0) + 1 }
   return {

@@ -112,10 +112,7 @@ export const make = ({
 export const layer = (options: KeyValueStoreOptions): Layer.Layer<KeyValueStore.KeyValueStore, never, GhostDB> =>
   Layer.effect(KeyValueStore.KeyValueStore, make(options))
 
-/**
- * Converts a value to its stored form. It throws if untyped code passes neither a string nor bytes, since such a value
- * could not be read back.
- */
+/** Throws if untyped code passes neither a string nor bytes, since such a value could not be read back. */
 const toStored = (value: string | Uint8Array): typeof Stored.Type => {
   if (typeof value === "string") return value
   if (ArrayBuffer.isView(value)) return { base64: Base64.encode(value) }

@@ -30,8 +30,8 @@ export class NotCounted extends Data.TaggedError("NotCounted")<{ readonly messag
 export type CountError = NoMoreServers | KeyError | NotCounted
 
 /**
- * A link (the entry that holds a version's successor) stays for at least this many milliseconds, so that the `add` of a
- * process that has just read the older version still fails.
+ * A link stays for at least this many milliseconds, so that the `add` of a process that has just read the older version
+ * still fails.
  */
 const minLinkLife = 5000
 
@@ -55,10 +55,7 @@ const pauseOf = (key: string) => `${key}:pause`
 const laterOf = (a: Version | undefined, b: unknown): Version | undefined =>
   isVersion(b) && b.number > (a?.number ?? 0) ? b : a
 
-/**
- * Reads a count's two heads, the entries that hold its recent versions, together with the keys in `others`. Returns the
- * newer version, followed by the values of the `others`.
- */
+/** Reads a count's two heads, and gives the newer version, followed by the values of the keys in `others`. */
 const read = (backend: Backend, key: string, ...others: ReadonlyArray<string>) =>
   backend.getMany([headOf(key, 0), headOf(key, 1), ...others], { fresh: true }).pipe(
     Effect.flatMap((results) => Effect.fromResult(Result.all(results))),
@@ -94,7 +91,7 @@ export interface RateCounts {
   readonly latest: (key: string) => Effect.Effect<Version | undefined, NoMoreServers | KeyError>
 }
 
-/** Makes the counts of a client. While the scope is open, a background fiber removes the links that they add. */
+/** While the scope is open, a background fiber removes the links that the counts add. */
 export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Return<RateCounts, never, Scope.Scope> {
   // An outage must not look like an empty count, so these commands fail even if the client has `failOpen`.
   const backend = FailOpen.strict(client)

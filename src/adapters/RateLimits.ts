@@ -32,7 +32,6 @@ const invalidReasonOf = ({ key, limit, refillRate, tokens }: Request): string | 
 
 type Counted = Effect.Effect<RateCount.Answer, RateCounts.CountError>
 
-/** A call that waits until the request in flight for its key is answered. */
 interface Call {
   readonly take: RateCount.Take
   readonly resume: (answer: Counted) => void
@@ -40,10 +39,7 @@ interface Call {
 
 const closed = Effect.suspend(() => new RateCounts.NotCounted({ message: "the rate limiter's scope is closed" }))
 
-/**
- * Makes the fixed-window and token-bucket functions. A limiter has one request in flight for a key, and the calls that
- * come meanwhile share the next request.
- */
+/** A limiter has one request in flight for a key, and the calls that come meanwhile share the next request. */
 export const make = Effect.fnUntraced(function* (prefix: string) {
   const backend = Service.backendOf(yield* GhostDB)
   const scope = yield* Effect.scope

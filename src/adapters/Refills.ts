@@ -8,7 +8,7 @@ import type { Target } from "../cache/flight/Fill.ts"
 
 /**
  * What a fiber got when it missed a key: a fence, which makes its later write fail if the key has changed since, and
- * the store's generation. The key and the fence are members of `Target`.
+ * the store's generation.
  */
 export interface Refill extends Target {
   /** The store's id at the miss. `clear` replaces that id, and so invalidates a value that is stored with this one. */

@@ -56,10 +56,7 @@ const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
 
 const known = new WeakMap<object, Requester>()
 
-/**
- * Describes the caller that made a request. The result of the first call is cached, so a resolver should call this
- * while the caller's fiber still runs.
- */
+/** The result of the first call is cached, so a resolver should call this while the caller's fiber still runs. */
 export const of = <Req extends Request.Any>(entry: Request.Entry<Req>): Requester => {
   const requester = known.get(entry)
   if (requester !== undefined) return requester
@@ -120,10 +117,7 @@ const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => 
   return `${role} ${CallerIdentity.nameOf(transaction?.id ?? driverTransaction)} ${write} ${services}`
 }
 
-/**
- * Copies a request's entry for the resolver inside `splitting`. Completing the copy calls `onComplete`, and then
- * completes the original. Its context names the caller's driver transaction, which the batch's async context may lack.
- */
+/** The copy's context names the caller's driver transaction, which the batch's async context may lack. */
 const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: () => void): Request.Entry<Req> => {
   const copy = Request.makeEntry<Req>({
     ...entry,
@@ -150,7 +144,6 @@ const asCallers = <Req extends Request.Any, E>(
     { ...requesters[0].namespace, loads: enteredBy },
     Effect.suspend(() => resolve(group))
   )
-  // The resolver runs in one frame that combines those of all callers.
   const inLoads = frames.length === 0 ? body : Frames.innermost.locallyWith(body, () => Frames.join(frames))
   return withContext(inLoads, group[0].context)
 }

@@ -29,7 +29,6 @@ export class ExpiryIndex {
     this.#buckets.clear()
   }
 
-  /** Removes the keys of the buckets that are due, and calls `onExpired` with each. */
   takeExpired(now: number, onExpired: (key: string) => void): void {
     if (now < this.#earliest) return
     this.#earliest = Infinity

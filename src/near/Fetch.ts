@@ -28,7 +28,6 @@ import type { Tier } from "./Tier.ts"
 /** Reads keys from the back end, even if memory has them, and counts them as misses. */
 export type Fetch = (keys: ReadonlyArray<string>, options?: ReadManyOptions) => Results<Read>
 
-/** Whether a read takes no answer from memory, nor from an earlier request. */
 export const bypassesMemory = (options: ReadOptions | undefined): boolean =>
   options?.fresh === true || options?.skipsMemory === true
 
@@ -41,7 +40,6 @@ const variantOf = ({ failsOpen }: Backend, options: ReadManyOptions): string | u
     ? undefined
     : `${options.strict === true || !failsOpen} ${options.readTimeout} ${options.isGuess !== undefined}`
 
-/** A time at which no entry has expired yet. */
 const beforeAnyExpiry = -Infinity
 
 /**
@@ -124,7 +122,6 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
   }
 }
 
-/** Turns a request's exit into a key's result. A typed error becomes a `Failure`, and any other is passed on. */
 const resultOf = <A>(exit: Exit.Exit<A, CommandError>): Effect.Effect<KeyResult<A>> =>
   Exit.match(exit, {
     onSuccess: (value) => Effect.succeed(Result.succeed(value)),

@@ -14,7 +14,6 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as PendingRemovals from "../cache/flight/PendingRemovals.ts"
 import * as LocalPath from "../cache/load/LocalPath.ts"
-import type { Backend } from "../core/backend/Backend.ts"
 import type { Invalidation, Invalidations, Timed } from "../core/backend/Channel.ts"
 import * as ClientContext from "../core/backend/ClientContext.ts"
 import { withMiddleware } from "../core/backend/Middleware.ts"
@@ -109,17 +108,7 @@ export class NearCache extends Context.Service<NearCache, NearCacheService>()("e
   /** Makes the layer of a near cache with a `ttl`, which may set `consistent: false`. Invalid options are a defect. */
   static layer(options: NearCacheLayerOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB>
   static layer(options: NearOptions.AnyOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB> {
-    return Layer.effectContext(
-      Effect.gen(function* () {
-        const backend = Service.backendOf(yield* GhostDB)
-        const { near, nearCache } = yield* make(
-          backend,
-          yield* Clock.Clock,
-          yield* NearOptions.resolve(options, backend)
-        )
-        return Context.make(GhostDB, Service.make(near)).pipe(Context.add(NearCache, nearCache))
-      })
-    )
+    return Layer.effectContext(make(options))
   }
 
   /**
@@ -158,8 +147,10 @@ const serviceOf = (tier: Tier): NearCacheService => {
   }
 }
 
-/** The near cache is middleware: it answers reads where it can, and drops what is written through it. */
-const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, settings: NearOptions.Settings) {
+const make = Effect.fnUntraced(function* (options: NearOptions.AnyOptions) {
+  const backend = Service.backendOf(yield* GhostDB)
+  const clock = yield* Clock.Clock
+  const settings = yield* NearOptions.resolve(options, backend)
   const { admin, context } = backend
   const confirm = settings.consistent ? settings.invalidations?.confirm : undefined
   const tier = new Tier(context, clock, settings, confirm && (yield* NearConfirmations.make(context, confirm)))
@@ -189,7 +180,7 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     // are dropped: another process may have expired the tag, and the channel may not have reported that yet.
     yield* PendingRemovals.onRelease(context, local.written)
   }
-  return { near, nearCache: serviceOf(tier) }
+  return Context.make(GhostDB, Service.make(near)).pipe(Context.add(NearCache, serviceOf(tier)))
 })
 
 /** Tells other processes of this process's writes. */

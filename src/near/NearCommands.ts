@@ -17,7 +17,6 @@ export type NearCommands = Commands & NearReads.Reads
 export const make = (client: Backend, tier: Tier, publish: Publish): NearCommands =>
   of(withConfirmationBesidePut(client, tier), NearReads.make(client, tier), dropping(tier, publish))
 
-/** Puts commands together from the given reads, and the back end's writes with `around` around each. */
 export const of = (
   backend: Backend,
   { get, getMany, memory, peek }: NearReads.Reads,
@@ -71,7 +70,6 @@ export const dropping =
       )
     })
 
-/** Drops the keys of a write that has ended, and publishes them. */
 export const dropWritten = (
   tier: Tier,
   publish: Publish,

@@ -70,7 +70,6 @@ export interface Confirmations {
   readonly count: () => number
   /** Takes each message of the channel, after the near cache has dropped what the message names. */
   readonly receive: (message: Timed) => void
-  /** Says that the channel has ended. */
   readonly end: () => void
 }
 
@@ -126,7 +125,6 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Clock.Clock
   const rounds = new Rounds({
     send,
-    // Whether a read still waits for a round that has been sent.
     isAwaited: () => waiting.some(({ isReading, since }) => isReading && since < asked),
     now: () => Fibers.now(clock),
     usesEventLoop: context.isInProcess !== true

@@ -71,7 +71,6 @@ interface Held {
   readonly onLeave: Extras["onLeave"] | undefined
 }
 
-/** Records the use of a record by a watch, and says whether memory still has it. */
 const useWatched = (record: Held | undefined): boolean => {
   if (record?.value === undefined) return false
   record.isWatched = true

@@ -95,7 +95,6 @@ const known: { readonly [Name in keyof NearCacheOptions]-?: true } = {
   invalidations: true
 }
 
-/** Whether the option is a channel or absent, and not an effect that makes a channel. */
 const isMade = (channel: AnyOptions["invalidations"]): channel is Invalidations | undefined => !Effect.isEffect(channel)
 
 /** The options but the channel, with times in milliseconds. Throws on an invalid option. */

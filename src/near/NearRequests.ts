@@ -29,17 +29,13 @@ interface NearRequest {
    */
   readonly variant: string | undefined
   readonly batch: RequestBatch
-  /** Called with the request when it has its result. */
   readonly listeners: Set<(request: NearRequest) => void>
-  /** True if the key was written while this request was in flight, so that its result is not held. */
   detached: boolean
   found: GetResult | undefined
 }
 
-/** How to read keys from nodes. */
 interface NearQuery {
   readonly variant: string | undefined
-  /** Stores a request's result in the near cache. It is not called if the key was written meanwhile. */
   readonly hold: (key: string, read: Read) => void
   /** Reads keys from nodes and reports each result, possibly more than once. */
   readonly ask: (keys: ReadonlyArray<string>, onFound: (index: number, found: GetResult) => void) => Effect.Effect<void>
@@ -136,7 +132,6 @@ export class NearRequests {
   }
 }
 
-/** Waits until all requests have a result. */
 const settled = (requests: ReadonlyArray<NearRequest>): Effect.Effect<ReadonlyArray<GetResult>> =>
   Effect.callback((resume) => {
     const open = new Set(requests.filter(({ found }) => found === undefined))

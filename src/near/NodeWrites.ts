@@ -39,9 +39,7 @@ export type Report =
       readonly keys: ReadonlyArray<string> | null
       /** Near caches may answer without a further report until this time, in milliseconds of the monotonic clock. */
       readonly until: number
-      /**
-       * The nodes for which this one has taken writes while they were unreachable, and which have not learned of them.
-       */
+      /** The nodes whose writes this one has taken while they were unreachable, and has not handed over. */
       readonly owed: ReadonlyArray<string>
     }
   | { readonly _tag: "Silent" }
@@ -67,9 +65,7 @@ export interface Lines {
 }
 
 export interface NodeWrites {
-  /** Asks the node for its writes in an endless loop. */
   readonly listen: Effect.Effect<never>
-  /** Asks the node for all its writes up to now, without waiting for news. */
   readonly confirm: Effect.Effect<Confirmation>
   /** Ends a long gap between two polls, since somebody needs the next one. */
   readonly hurry: () => void
@@ -129,7 +125,6 @@ export const make = (
     return Effect.andThen(polls.release(node), confirmations.release(node))
   })
 
-  /** Waits for the next poll after one that was sent at `sentAt`. */
   const pauseBeforePoll = Effect.fnUntraced(function* (sentAt: number) {
     const leftOf = (gap: number) => sentAt + gap - Fibers.now(clock)
     hurried = yield* Deferred.make<void>()

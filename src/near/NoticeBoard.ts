@@ -67,7 +67,6 @@ export class NoticeBoard {
     else for (const key of keys) this.#unposted?.add(key)
   }
 
-  /** Reads and writes the board from now on. */
   run(): Effect.Effect<never> {
     // The pause is random, so that two processes do not overwrite each other every time.
     const pause = Effect.flatMap(Random.next, (chance) => Effect.sleep(interval * (0.5 + chance)))

@@ -11,7 +11,6 @@ import * as ReadGroups from "../core/backend/ReadGroups.ts"
 import * as AsyncContext from "../core/runtime/AsyncContext.ts"
 import * as EventLoop from "../core/runtime/EventLoop.ts"
 
-/** What the rounds need of their near cache. */
 export interface Sender {
   readonly send: (sequenceNumber: number) => void
   /** Whether a read waits for a round in flight. Only such a round holds the next one back. */
@@ -81,7 +80,6 @@ export class Rounds {
     AsyncContext.outside(() => EventLoop.inMicrotask(this.#send))
   }
 
-  /** Says that the round with this sequence number is confirmed. */
   confirmed(sequenceNumber: number): void {
     if (this.#timed !== undefined && this.#timed.sequenceNumber <= sequenceNumber) {
       this.#roundTime = this.sender.now() - this.#timed.sentAt

@@ -43,7 +43,6 @@ export class SweepTimer {
     this.timers = timers
   }
 
-  /** Starts the timer if it is needed and does not run. */
   start(): void {
     if (this.#timer !== undefined || this.#isClosed || this.entries.size === 0 || areFake(this.timers)) return
     this.#timer = AsyncContext.outside(() => this.timers.set.call(globalThis, () => this.#tick(), resolution))

@@ -36,8 +36,7 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Invalidations, never, Scope.Scope> {
   const { admin, connect } = backend
   const limits = { attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }
-  // Confirmations have their own connections, since they would end a long poll ahead of them. A back end without
-  // `connect` cannot poll at all, so all its nodes count as `Unable`.
+  // A back end without `connect` cannot poll at all, so all its nodes count as `Unable`.
   const connections = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
   const clock = yield* Clock.Clock
   const pollers = new Map<string, NodeWrites.NodeWrites>()

@@ -67,7 +67,6 @@ export class Tier {
   /** The monotonic clock, in milliseconds. */
   readonly now = (): number => Fibers.now(this.#clock)
 
-  /** Counts keys that memory has answered. */
   readonly served = (count: number): void => {
     this.hits += count
     ClientMetrics.nearCacheHits.updateUnsafe(count, this.#context.registry)

@@ -58,7 +58,6 @@ export class WriteReports {
     if (isCovered || wasCovered) this.tell(this.message(wasCovered ? keys : null))
   }
 
-  /** The message that drops these keys (`null` for all). */
   message(keys: ReadonlyArray<string> | null): Timed {
     const { isPartial, until } = this
     if (until === undefined) return { _tag: "All", silent: true }

@@ -20,7 +20,7 @@ export const expected = 'url must name a server, as "redis://localhost:6379" or 
 const unescaped =
   "the user or the password in url has a character that must be escaped, as %25 for %: or use the option password"
 
-/** Decodes the escapes of a URL. The result is undefined if a `%` does not begin a valid escape. */
+/** Gives undefined if a `%` does not begin a valid escape. */
 const decode = (text: string): string | undefined => {
   try {
     return decodeURIComponent(text)

@@ -29,7 +29,6 @@ import { FlushMarker } from "./FlushMarker.ts"
 import { type IndexedTags, TagIndex } from "./TagIndex.ts"
 import { TagWatches } from "./TagWatches.ts"
 
-/** What local values need of their near cache. */
 export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
   readonly context: ClientContext
   readonly now: Memory["now"]
@@ -37,7 +36,6 @@ export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
   readonly slotFor: NearEntries["slotFor"] | undefined
   /** False while the channel may miss another process's write on any server, even on one that counts as dead. */
   readonly isLossless: () => boolean
-  /** Counts misses for the near cache's statistics. */
   readonly missed: (count: number) => void
 }
 

@@ -52,7 +52,6 @@ export class TagWatches {
     }
   }
 
-  /** Records a report that a tag was written. `isOwn` says that this process wrote it. */
   written(tagKey: string, isOwn: boolean): void {
     if (this.#running.size === 0) return
     this.#reports.set(tagKey, ++this.#count)

@@ -70,7 +70,6 @@ export class IdempotentWrites {
     this.#env = env
   }
 
-  /** Sends one attempt of a write. */
   once(attempt: Attempt, ...[script, args, onReply, withoutScript]: Parameters<Once>): void {
     const { leases, now, servers } = this.#env
     const { key, kind, route, version } = attempt

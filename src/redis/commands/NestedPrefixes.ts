@@ -69,7 +69,6 @@ export class Markers {
     )
   }
 
-  /** Sends the markers ahead of the write of a key. */
   beforeWrite(key: string, master: Server, now: number): void {
     const own = key.slice(this.#prefix.length)
     if (this.#sampleKeys.size < maxSamples) this.#sampleKeys.set(own.slice(0, own.search(separator) + 1), key)

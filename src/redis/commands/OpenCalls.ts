@@ -13,7 +13,6 @@ export abstract class OpenCall {
   abstract expire(): void
 }
 
-/** The sentinel node, at which the circular list begins and ends. */
 class ListHead extends OpenCall {
   readonly deadline = Infinity
   expire(): void {}

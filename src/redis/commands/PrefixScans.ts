@@ -38,7 +38,7 @@ const ownEntriesOf = Effect.fnUntraced(function* (env: CallEnvironment, keys: Re
   for (const key of keys) {
     const prefix = prefixMarkedBy(key)
     if (prefix === undefined || markers.has(key)) continue
-    // An entry's key may look like a marker, so the value decides. Without a server, `MGET` goes to the key's master.
+    // An entry's key may look like a marker, so the value decides.
     const [values] = yield* askWithDeadline(env, undefined, [["mget", key]])
     if (!Array.isArray(values) || values[0] !== markerValue) continue
     markers.add(key)

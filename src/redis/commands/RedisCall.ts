@@ -59,12 +59,11 @@ export interface CallEnvironment {
    * Redis may evict them, so `beforeRead` and `beforeWrite` renew them.
    */
   readonly markers: Markers
-  /** The registry of the client's metrics; undefined if metrics are off. */
+  /** Undefined if metrics are off. */
   readonly registry: Registry | undefined
   readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean
 }
 
-/** The request that a command sends for its key, and how the reply is read. */
 export interface RedisRequest<A> {
   /**
    * The checksum of the key's value after this write, or `deletedChecksum`. It is undefined if there is no value to
@@ -114,10 +113,7 @@ const notJson: Fault = { reason: "BadReply", detail: "the reply is not JSON" }
 export const makeRetries = (env: CallEnvironment, startedAt: number): Retries =>
   new Retries(env, () => now(env), startedAt)
 
-/**
- * Tells the circuit breaker of a read timeout how to observe and probe a master. The probe is a `PING`, which is
- * retried as a command would be.
- */
+/** How the circuit breaker of a read timeout observes a master. Its `PING` is retried as a command would be. */
 export const breakerProbes = (env: CallEnvironment): CircuitBreaker.Servers<Server> => ({
   progress: (server) => server.connection?.socket?.bytesRead,
   probe: (server) =>
@@ -278,10 +274,7 @@ export class KeyCall<A> extends OpenCall {
   }
 }
 
-/**
- * A function that starts a command on a key, and adds the client's prefix to the key. The commands of a batch have the
- * same `batch`, by which the circuit breaker counts them as one.
- */
+/** Takes a key without the client's prefix. The circuit breaker counts commands with the same `batch` as one. */
 export type Start<A> = typeof start<A>
 
 export const start = <A>(

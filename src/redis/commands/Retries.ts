@@ -21,7 +21,6 @@ export class Retries {
   private readonly now: () => number
   /** `spent` is counted up to this moment: the start of the command, and later its last failure. */
   private countedUntil: number
-  /** The pause before the latest attempt. */
   private pause = 0
   private spent = 0
 

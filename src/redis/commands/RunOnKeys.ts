@@ -17,7 +17,6 @@ export const spanAttributesOf = ({ servers }: CallEnvironment) => ({
   "server.address": servers.name
 })
 
-/** An invalid key fails without a request. */
 export const runOnKey = <A>(
   env: CallEnvironment,
   recorder: Telemetry.Recorder,
@@ -56,7 +55,7 @@ interface ManyOptions<A> {
   readonly startKey?: Start<A> | undefined
 }
 
-/** Runs a command on many keys as one operation, which never fails. `requestOf` gives the request for each key. */
+/** Runs a command on many keys as one operation, which never fails. */
 export const runOnKeys = <A>(
   env: CallEnvironment,
   recorder: Telemetry.Recorder,

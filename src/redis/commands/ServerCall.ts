@@ -9,7 +9,6 @@ import type { OnReply } from "../connection/Connection.ts"
 import type { Route, Server } from "../servers/Server.ts"
 import { type CallEnvironment, deadlineExceeded, makeRetries, now } from "./RedisCall.ts"
 
-/** A command and its arguments. */
 type RawCommand = readonly [name: string, ...args: ReadonlyArray<string>]
 
 /**
@@ -61,7 +60,6 @@ export const ask = (
         const onReply: OnReply = (fault, reply) => {
           if (pending === 0) return
           if (fault !== undefined) {
-            // This calls `send` again after a pause, or the last argument if the server will not answer soon.
             retries.after(fault, route.server, send, (fault) => fail(fault, route.server))
             return
           }
@@ -75,7 +73,6 @@ export const ask = (
     })
   )
 
-/** {@link ask}, with a deadline of its own. */
 export const askWithDeadline = (
   env: CallEnvironment,
   server: Server | undefined,

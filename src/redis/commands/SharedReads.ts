@@ -19,7 +19,6 @@ const readersThisTick = new Map<CallEnvironment, Map<string, Array<Reader>>>()
 
 const endTick = () => readersThisTick.clear()
 
-/** Starts the read of a key, or joins the read of the same tag version that this turn has started. */
 export const start: Start<Read> = (env, key, request, startedAt, caller, reader, batch) => {
   if (!ReservedKeys.isTagVersion(key)) return startAlone(env, key, request, startedAt, caller, reader, batch)
   if (readersThisTick.size === 0) process.nextTick(endTick)

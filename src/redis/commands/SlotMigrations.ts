@@ -15,7 +15,6 @@ const nodeLine = /^(?<id>\w+) (?<ip>\S*?):(?<port>\d+)@\d+(?:,(?<hostname>[^, ]*
 /** Matches `[slot->-id]`, a slot that is moving to the node with that id. */
 const movingSlot = /\[\d+->-(\w+)\]/g
 
-/** What a master says of the slots. */
 export interface SlotView {
   /** Its own slots, as a text to compare. */
   readonly ownSlots: string

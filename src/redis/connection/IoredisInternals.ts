@@ -17,7 +17,6 @@ const startupNodes = (client: Cluster): ReadonlyArray<ClusterNode> | undefined =
 export const startupNodesOf = (client: Cluster): ReadonlyArray<ClusterNode> =>
   startupNodes(client) ?? client.nodes().map(({ options: { host, port } }) => ({ host, port }))
 
-/** The database that a program's client has selected, if that is known. */
 export const selectedBy = (client: Redis): number | undefined => {
   const condition: unknown = Reflect.get(client, "condition")
   return Predicate.hasProperty(condition, "select") ? Number(condition.select) : undefined

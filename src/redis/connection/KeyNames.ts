@@ -13,7 +13,6 @@ export const ofVersion = (name: string): string => KeyVersion.of(name) + (/[{}]/
 export const of = (prefix: string, key: string): string =>
   KeyVersion.is(key) ? ofVersion(`${prefix}${KeyVersion.versionedKeyOf(key)}`) : `${prefix}${key}`
 
-/** The key that has this name. */
 export const keyOf = (prefix: string, name: string): string => {
   const end = name.lastIndexOf(KeyVersion.suffix)
   const isVersion = end >= 0 && ofVersion(name.slice(0, end)) === name

@@ -7,8 +7,6 @@
  * - On an entry, a lease is random white space after the JSON, which readers ignore. Any write replaces it, even one
  *   of the same value. It stays until then, for all later loads.
  *
- * In Lua, `c and a or b` stands for `c ? a : b`, and `redis.pcall` gives a table for an error.
- *
  * During a deploy, two releases run their scripts on the same keys, so {@link content} must be the same in both.
  */
 import { createHash } from "node:crypto"
@@ -137,12 +135,9 @@ redis.pcall('LREM', watches, 1, ARGV[1])`)
 /** The Lua condition that an entry ends with the six characters of `loaded`, and perhaps a lease after them. */
 const isMarkedLoaded = `string.find(string.sub(text, -${6 + leaseLength}), loaded .. '[ \\t]*$')`
 
-/** The Lua condition that the key has neither a lease nor an entry. */
-const hasNeither = "not (found or text)"
-
 /** Takes the id of a watch and ends it. Removes the key if it has a lease, or a value loaded under a watch. */
 export const removeLoaded = new Script(`${unwatch.text}${inspectKey}
-if ${hasNeither} or text and not ${isMarkedLoaded} then return 0 end
+if not (found or text) or text and not ${isMarkedLoaded} then return 0 end
 redis.call('UNLINK', key)
 return 1`)
 
@@ -172,13 +167,10 @@ export const noLease = ""
 export const put = new Script(`
 local key = KEYS[1]${store}`)
 
-/** The Lua condition that the key has a lease and no entry. */
-const hasOnlyLease = "kind == 'list' and found"
-
 /** Removes the key, and replies with 1 if it held more than a lease. */
 export const unlink = new Script(`${inspectKey}
 local count = redis.call('UNLINK', key)
-return ${hasOnlyLease} and 0 or count`)
+return kind == 'list' and found and 0 or count`)
 
 /** Takes the reply of `lease` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
 export const check = new Script(`${inspectKey}

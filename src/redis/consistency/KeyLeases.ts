@@ -73,7 +73,6 @@ const isId = (keyContent: string | undefined): boolean => keyContent?.startsWith
 /** The fence for an `add`, which may replace a lease but no entry. */
 export const forAdd = (fence: Fence): Fence => (isId(leaseOf(fence).keyContent) ? fence : broken)
 
-/** The script that stores a value under a fence. */
 export const fillScriptFor = (fence: Fence): Scripts.Script =>
   leaseOf(fence).isPlainJson ? Scripts.fillPlain : Scripts.fill
 
@@ -181,7 +180,6 @@ export class Leases {
     return broken
   }
 
-  /** Logs the warnings that have come up, each once. */
   logNewWarnings(): Effect.Effect<void> {
     if (this.warnings.size === 0) return Effect.void
     return Effect.suspend(() => {

@@ -14,7 +14,7 @@ import { faultOf, LoginError } from "../connection/Faults.ts"
 import { later, laterIf } from "../connection/Timers.ts"
 import type { Renewed, Text } from "../RedisOptions.ts"
 
-/** Runs an Effect, such as one that the user has given as `username` or `password`, and returns its promise. */
+/** Runs an Effect, such as one that the user has given as `username` or `password`. */
 export type Run = <A>(effect: Effect.Effect<A, unknown>, options?: { readonly signal: AbortSignal }) => Promise<A>
 
 type Source = Text | Renewed | undefined
@@ -129,7 +129,6 @@ class RenewedLogin implements Login {
     return this.error !== undefined && this.isCoolingDown ? Promise.reject(this.error) : this.joinCall().result.promise
   }
 
-  /** Gives the call that is under way, or begins one. */
   private joinCall(): Call {
     if (this.call !== undefined) return this.call
     const { attemptTimeout, deadline } = this.timeouts
@@ -147,7 +146,6 @@ class RenewedLogin implements Login {
     return call
   }
 
-  /** Runs the user's function or Effect for credentials once. */
   private runSource(fail: (detail: string) => void): void {
     const [askedAt, interruption] = [performance.now(), new AbortController()]
     const cancel = later(this.timeouts.deadline + interruptGrace, () => interruption.abort())

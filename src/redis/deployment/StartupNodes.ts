@@ -31,10 +31,7 @@ const read = (node: ClusterNode): StartupNode => {
   }
 }
 
-/**
- * Turns a call with a callback into a promise. Unlike `promisify`, it gives the same result for `dns.lookup` as for a
- * program's own function.
- */
+/** Unlike `promisify`, this gives the same result for `dns.lookup` as for a program's own function. */
 const answerOf = <A>(ask: (onAnswer: (error: unknown, answer?: A) => void) => void): Promise<A> =>
   new Promise((resolve, reject) =>
     ask((error, answer) => (error || answer === undefined ? reject(error) : resolve(answer)))

@@ -29,7 +29,6 @@ import { Seeds } from "./Seeds.ts"
 import * as Vote from "./Vote.ts"
 
 export interface ClusterOptions {
-  /** The addresses in the options. */
   readonly seeds: () => ReadonlyArray<Address>
   readonly dial: Source["dial"]
   /** Gives the address at which a node is reached, from the one that it announces. */
@@ -54,7 +53,6 @@ const noSlots: Fault = { reason: "BadReply", detail: "CLUSTERDOWN: some hash slo
 
 const onlyForeignNodes: Fault = { reason: "Reset", detail: "the nodes that answer belong to another Cluster" }
 
-/** Why a query has found no layout. */
 const faultOf = (answers: Answers, faults: ReadonlyArray<Fault>): Fault =>
   answers.length > 0
     ? onlyForeignNodes
@@ -74,8 +72,8 @@ const endpointsOf = ({ socket }: Connection, queriedNode: Address): ReadonlyArra
 ]
 
 /**
- * Makes the discovery for one client. It calls `changed` to ask for a new query, which begins with the given node, if
- * any. `moved` says that the seeds lead to another Cluster, so that a query under way is about the wrong one.
+ * The discovery calls `changed` to ask for a new query, which begins with the given node, if any. `moved` says that the
+ * seeds lead to another Cluster, so that a query under way is about the wrong one.
  */
 export const source =
   ({ dial, seeds, translate }: ClusterOptions): MakeSource =>
@@ -152,9 +150,8 @@ export const source =
     }
 
     /**
-     * Makes one query. Its runner calls `ask` for the `candidates` in their order, for as long as answers are
-     * `missing`. Once the answers would do, `gracePeriod` says how long to wait for further ones, and `conclude` gives
-     * the result.
+     * A query's runner calls `ask` for the `candidates` in their order, for as long as answers are `missing`. Once the
+     * answers would do, `gracePeriod` says how long to wait for further ones, and `conclude` gives the result.
      */
     const createQuery = (queryContext: QueryContext): MasterQuery => {
       const answers: Array<Layout.Layout> = []

@@ -32,7 +32,6 @@ export class MasterPoller {
   private requested: { readonly from: Address | undefined } | undefined
   /** The callbacks that wait for the query under way, or for the next one. */
   private readonly waiting: Array<(hasAnswer: boolean) => void> = []
-  /** Cancels the query that is under way. */
   private cancelQuery: (() => void) | undefined
   private hasFound = false
   private failures = 0

@@ -6,7 +6,6 @@ import { Connection, type Timeouts } from "../connection/Connection.ts"
 import { replyTimedOut } from "../connection/Faults.ts"
 import { type Address, nameOf, type Source, type SourceEvents } from "./MasterSource.ts"
 
-/** A process subscribes to at most this many Sentinels. */
 const maxListeners = 10
 
 const noSubscription =
@@ -65,9 +64,8 @@ export const make = (
     listeners.set(nameOf(sentinel), listener)
   }
   /**
-   * Subscribes to the Sentinels' announcements. It runs after each answer, to try again with the Sentinels that are
-   * unreachable or have refused, and to probe the subscribed ones: a firewall may have forgotten a connection that is
-   * always idle.
+   * Runs after each answer, to try again with the Sentinels that are unreachable or have refused, and to probe the
+   * subscribed ones: a firewall may have forgotten a connection that is always idle.
    */
   const listen = (sentinels: ReadonlyArray<Address>) => {
     for (const sentinel of isClosed ? [] : sentinels) {

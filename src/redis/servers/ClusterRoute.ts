@@ -75,7 +75,7 @@ export class ClusterRoute implements Route {
     this.server = master
   }
 
-  /** Reads one key by itself. Reads are not batched, since several keys would need a request for each slot. */
+  /** Reads are not batched, since several keys would need a request for each slot. */
   get(key: string, onReply: OnReply): void {
     mget(this, [key], [onReply])
   }

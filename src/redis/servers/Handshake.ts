@@ -16,7 +16,6 @@ export const foreignNode: Fault = { reason: "Reset", detail: "a server of anothe
 const lacksInfo = (fault: Fault): boolean =>
   isForbidden(fault.detail) || (fault.detail.startsWith("ERR") && !isTransient(fault))
 
-/** What a new connection learns about its server. */
 export interface Handshake {
   /** The `run_id` from `INFO`, or "" if that is not available. */
   readonly runId: string
@@ -29,7 +28,6 @@ export interface Handshake {
 
 export interface HandshakeEnvironment {
   readonly deployment: Deployment
-  /** Called with a warning when a setting has no effect on this server. */
   readonly onIgnoredSetting: (warning: string) => void
 }
 

@@ -18,7 +18,7 @@ const emptyTopology: Topology = { live: [], dead: [], placement: "ring", leader:
 
 const names = (nodes: ReadonlyArray<{ readonly node: string }>) => nodes.map(({ node }) => node).join()
 
-/** The topology for the masters' state. It is `before` if the live and the dead servers are the same. */
+/** Gives `before` if the live and the dead servers are the same. */
 const topologyOf = (before: Topology, masters: ReadonlyArray<Server>, now: DateTime.Utc): Topology => {
   const live: Array<LiveNode> = []
   const dead: Array<DeadNode> = []
@@ -34,7 +34,6 @@ const topologyOf = (before: Topology, masters: ReadonlyArray<Server>, now: DateT
   return isSame ? before : { ...emptyTopology, live, dead }
 }
 
-/** Logs which servers do not answer any more, and which do again. */
 const log = (before: Topology, after: Topology): Effect.Effect<void> =>
   Effect.forEach(
     [

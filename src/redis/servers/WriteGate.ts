@@ -38,7 +38,6 @@ export class WriteGate {
   failsFast = false
   /** The probe uses the last written key, since the server's slots and the user's ACL permissions cover it. */
   private lastKey: string | Buffer | undefined
-  /** Whether a write was attempted since the last probe. */
   private hasWriteSinceProbe = false
   private cancelProbe = () => {}
   private cancelTimeout = () => {}
@@ -47,7 +46,6 @@ export class WriteGate {
     this.env = env
   }
 
-  /** Gives the reason why a command must not be sent, if there is any. */
   refusalOf(name: string, args: ReadonlyArray<string | Buffer>): Fault | undefined {
     const key = keyOfWrite(name, args)
     if (key === undefined) return undefined
@@ -61,10 +59,7 @@ export class WriteGate {
     if (this.lastKey !== undefined) this.fault = fault
   }
 
-  /**
-   * Called when the server has a new connection. If writes are held back, it starts a probe. They wait up to `maxWait`
-   * milliseconds for the probe to succeed, and then fail at once.
-   */
+  /** Starts a probe if writes are held back. They wait up to `maxWait` milliseconds for it, and then fail at once. */
   onConnection(maxWait: number): void {
     this.stop()
     this.failsFast = false

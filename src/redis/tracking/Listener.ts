@@ -29,7 +29,6 @@ const maxSilence = 5000
 /** If a server refuses tracking for a permanent reason, it is asked again after this many milliseconds. */
 const refusalPause = 30_000
 
-/** The settings and callbacks that the listeners of all servers share. */
 export interface ListenerContext {
   readonly prefix: string
   readonly now: () => number
