@@ -16,13 +16,16 @@ import type { Keyspace } from "../node/Keyspace.ts"
 import type { KeyVersions } from "../node/KeyVersionRemoval.ts"
 import type { RecentWrites } from "../node/RecentWrites.ts"
 import { isTagVersion } from "../node/StoredTagVersions.ts"
-import { type FallbackKey, fallbackPrefix, Terms } from "./FallbackTerms.ts"
+import { allFallbackKeys, type FallbackKey, Terms } from "./FallbackTerms.ts"
 import { HintStore } from "./HintStore.ts"
 import type { Past } from "./StartState.ts"
 import type { Link } from "./Witnesses.ts"
 
 /** The limit of `ownersWithHints`. That list is kept short, because it is sent to near caches repeatedly. */
 const maxAnnounced = 50
+
+/** The time of a hint that spares every value that was put. It is finite, because it is sent as JSON. */
+const beforeAnyPut = -Number.MAX_SAFE_INTEGER
 
 /**
  * The node's entries, and three things that must learn of each change of them: the `fences`, which stop a load from
@@ -39,7 +42,7 @@ interface Parts {
 
 export class Fallback {
   private readonly node: Parts
-  readonly #terms = new Terms(() => this.#endedServing())
+  readonly #terms = new Terms(() => this.#forgetEntries())
   readonly #hints = new HintStore()
   /** The time from which this node's hints are complete. */
   readonly #hintsSince: number
@@ -65,10 +68,9 @@ export class Fallback {
   }
 
   /**
-   * Finds the prefixed key under which this node stores a key of an unreachable owner. `absent` is the request's
-   * encoded list of the owners that its client cannot reach, and `seen` says when the client last heard from each.
-   * `link` is the client's connection, which shows later whether that client still runs. Returns a redirect if the
-   * client has not noticed that the owner has returned.
+   * Finds the prefixed key under which this node stores a key of an unreachable owner. `absent` lists the owners that
+   * the request's client cannot reach, and `seen` says when it last heard from each. While its connection `link` stays
+   * open, the node assumes that the outage goes on. Returns a redirect if the client has missed the owner's return.
    */
   fallbackKeyOf(
     key: string,
@@ -91,13 +93,13 @@ export class Fallback {
   /**
    * Records a hint that a key of the `absent` owners was written here. Without a key, all their keys count as written.
    *
-   * The hint has the time of the write, and the owner keeps a value that was put later. `isSparing` marks a removal
-   * that must end a value which a load has computed, but spare a value which a user has put. Its hint gets the earliest
-   * possible time, so that every `put` counts as later.
+   * The hint has the time of the write, and the owner keeps a value that was put later. `endsOnlyLoaded` is for a
+   * removal that a client repeats seconds after the first: it must end what was loaded meanwhile, but not a session
+   * that was put in between.
    */
-  written(absent: string, key: string | undefined, now: number, isSparing = false): void {
+  written(absent: string, key: string | undefined, now: number, endsOnlyLoaded = false): void {
     const owners = decodeAbsent(absent).map(({ owner }) => owner)
-    this.#addHint(owners, key, now, isSparing ? -Number.MAX_SAFE_INTEGER : this.node.monotonic())
+    this.#addHint(owners, key, now, endsOnlyLoaded ? beforeAnyPut : this.node.monotonic())
   }
 
   /**
@@ -112,14 +114,15 @@ export class Fallback {
   }
 
   /**
-   * Drops this node's copies of a key that another client began to write on the key's owner at the time `at`. A copy
-   * that was written here since then stays.
+   * Drops this node's copies of a key that was written on its owner at the time `at`. Say that one client is cut off
+   * from the owner and has put a session here, and another deletes it on the owner. The second client then reports its
+   * write to this node. A copy that was written here after `at` stays.
    */
   writtenOnOwner(key: string, at: number, now: number): void {
     const { fences, writes } = this.node
     for (const [storedKey] of this.#terms.storedKeysOf(key)) {
-      // A fence that dates from `at` still holds if nobody has written the key here since then.
-      if (fences.holds(storedKey, fences.at(at)) && this.#drop(key, storedKey, now)) writes.written(key, now)
+      const isOutdated = fences.holds(storedKey, fences.at(at))
+      if (isOutdated && this.#drop(key, storedKey, now)) writes.written(key, now)
     }
   }
 
@@ -128,11 +131,11 @@ export class Fallback {
    * Returns `busy` if another client holds the lease. With `isBack`, the owner's term ends: this node stops serving its
    * keys for this outage, so that no key is served in two places.
    */
-  collect(owner: string, isBack: boolean, now: number): Omit<Hints, "awaits"> | typeof busy {
+  collect(owner: string, isBack: boolean, now: number): Omit<Hints, "awaits" | "incarnation"> | typeof busy {
     const lease = this.#hints.lease(owner, now)
     if (lease === undefined) return busy
     // Without `isBack`, the term goes on, and `reached` only notes that some client can reach the owner.
-    if (isBack) this.#endedServing()
+    if (isBack) this.#forgetEntries()
     else this.#terms.reached(owner)
     // `listed` maps keys to the times of their writes, and is null if all keys count as written. `filter` is a Bloom
     // filter of the keys that were too many to list.
@@ -169,7 +172,7 @@ export class Fallback {
   /** Stops using all entries that this node holds for other nodes. The hints for those nodes stay. */
   dropAll(now: number): void {
     this.#terms.endAll(now)
-    this.#endedServing()
+    this.#forgetEntries()
   }
 
   /** Deletes the copy of `key` that is held for another node, and says whether there was one. */
@@ -193,17 +196,15 @@ export class Fallback {
     // Records on disk that the saved hints are now incomplete, in case the node crashes.
     this.node.fences.log?.hinted()
     for (const [at, owner] of owners.entries()) {
-      this.#hints.add(owner, key === undefined || at === 0 ? key : fallbackPrefix, now, time)
+      this.#hints.add(owner, key === undefined || at === 0 ? key : allFallbackKeys, now, time)
     }
   }
 
   /**
-   * Called when entries that are held for other nodes go out of use. Loads in progress for such keys can then not store
-   * their values, and near caches are told to drop their copies.
+   * Follows when entries go out of use: running loads of such keys may not store, and near caches drop their copies.
    */
-  #endedServing(): void {
-    // As a written key, the prefix alone stands for all keys that are held for other nodes.
-    this.node.fences.written(fallbackPrefix)
+  #forgetEntries(): void {
+    this.node.fences.written(allFallbackKeys)
     this.node.writes.allWritten()
   }
 }

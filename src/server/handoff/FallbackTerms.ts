@@ -22,11 +22,11 @@ import {
 import { Lru } from "../../core/runtime/Lru.ts"
 import { type Link, Witnesses } from "./Witnesses.ts"
 
-/**
- * The prefix of the keys of all entries that are held for other owners. In a list of written keys, the prefix alone
- * stands for all those entries.
- */
+/** The prefix of the keys of all entries that are held for other owners. */
 export const fallbackPrefix = "\u0001absent:"
+
+/** As a written key or a hint, the prefix alone stands for all those entries. */
+export const allFallbackKeys = fallbackPrefix
 
 export const maxOwners = 10_000
 

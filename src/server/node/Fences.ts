@@ -1,16 +1,25 @@
 /**
  * Hands out fences, and tells whether a key was written since a fence was handed out. A fence is a token that comes
  * with a miss, and that the client sends back with the value that it has loaded. If the key was written in between,
- * that value may be outdated, and the fence is said to be broken.
+ * that value may be outdated, and the fence is **broken**.
  *
  * The node numbers its writes, and a fence holds the number of the last one: `1700000000000-9f0c11aa-42` is broken by
  * any write of its key from number 43 on. The middle part names this run of the node, so that a restart breaks all
  * fences. The first part is the time since which the node has lost no **tag version**, the small entry that records a
  * tag's expiry. By that time, a load that finds no version can tell whether the tag may have been expired while it ran.
+ *
+ * A client may flag a fence as a **watch**, to learn whether a value was put since:
+ *
+ * | write of the key                                  | breaks a fence | breaks a watch |
+ * | ------------------------------------------------- | -------------- | -------------- |
+ * | a `put` or an `add` of a value, without a fence   | yes            | yes            |
+ * | a removal, or an explicit write that has a fence  | yes            | no             |
+ * | the storing of a value that was loaded at a miss  | no             | no             |
  */
 import { isWatch } from "../../core/model/Fence.ts"
 import { KeyHash, utf8Of } from "./KeyHash.ts"
 import type { NodeReply } from "./ServerDialect.ts"
+import { isTagVersion } from "./StoredTagVersions.ts"
 import { TagLosses } from "./TagLosses.ts"
 import { WriteHistory } from "./WriteHistory.ts"
 import { Receipts } from "./WriteReceipts.ts"
@@ -35,6 +44,13 @@ export interface WriteLog {
   readonly behind: (since: number | undefined) => void
 }
 
+/** A time in which the node stands in for another node, or hides its own older entries. */
+export interface Outage {
+  /** When it began. The node knows of no tag version from before then. */
+  readonly since: number
+  readonly name: string
+}
+
 export class Fences {
   readonly log: WriteLog | undefined
   readonly tagLosses: TagLosses
@@ -50,8 +66,8 @@ export class Fences {
   /**
    * `since` is the time since which the node has lost no tag version.
    *
-   * COMPAT(0.2.0, data): `epoch` was saved by the node's last run. The node makes names for missing versions from it,
-   * and entries of that release are valid while those stay the same.
+   * COMPAT(0.2.0, data): Entries of that release record a name for each missing tag version, its **epoch**, and are
+   * valid while that stays the same. `epoch` is the start of all those names, as the node's last run has saved it.
    */
   constructor(since: number, log?: WriteLog | undefined, epoch?: string | undefined) {
     this.log = log
@@ -59,13 +75,20 @@ export class Fences {
     this.tagLosses = new TagLosses(this.#hash, { since, epoch }, () => log?.tagVersionChanged())
   }
 
+  /** Makes a fence for a load that begins now. */
+  next(since = this.tagLosses.noLossSince()): string {
+    return `${since}-${this.#run}-${this.#history.count}`
+  }
+
   /**
-   * Makes a fence for a load that begins now. Its first part is `since` or later, which is given if this node stands in
-   * for another or hides its older entries. With `storedKey`, the key of one tag's version, that part ignores most
-   * losses of other tags' versions.
+   * Makes the fence for a miss of `key`, which this node would store as `storedKey`. For a tag version, the time is
+   * that of this one tag, and the fence ends with the tag's epoch, which differs in each `outage`.
    */
-  next(since?: number, storedKey?: string): string {
-    return `${this.tagLosses.since(since, storedKey)}-${this.#run}-${this.#history.count}`
+  forMiss(key: string, storedKey: string, outage: Outage | undefined): string {
+    const { tagLosses } = this
+    if (!isTagVersion(key)) return this.next(tagLosses.noLossSince(outage?.since))
+    const fence = this.next(tagLosses.noLossSince(outage?.since, storedKey))
+    return `${fence}-${tagLosses.epochs.of(storedKey)}${outage?.name ?? ""}`
   }
 
   /** Tells the time before each request, for {@link at}. */
@@ -75,7 +98,7 @@ export class Fences {
 
   /** The fence that the node would have handed out at a past time, or a broken one if that is too long ago. */
   at(time: number): string {
-    return `0-${this.#run}-${this.#times.countAt(time)}`
+    return `0-${this.#run}-${this.#times.countAt(time) ?? "broken"}`
   }
 
   hasWritesSince(time: number): boolean {
@@ -83,11 +106,8 @@ export class Fences {
   }
 
   /**
-   * Breaks the fences of a key, because it was written or deleted. Storing a loaded value does not count as a write.
-   *
-   * A **watch** is a fence that only a `put` or an `add` of a value without a fence breaks, so a removal with it ends a
-   * loaded value, but not one that was put since. Any other write `sparesWatches`, and is recorded under the key's hash
-   * with its lowest bit flipped, which `holds` does not look up for a watch.
+   * Breaks the fences of a key. A write that `sparesWatches` is recorded under the key's hash with its lowest bit
+   * flipped, which {@link holds} does not look up for a watch.
    */
   written(key: string, sparesWatches = false): void {
     const { bytes, length } = utf8Of(key)
@@ -106,16 +126,16 @@ export class Fences {
     this.log?.allWritten()
   }
 
-  /** Breaks all fences after a flush, and records that all tag versions are gone too. */
+  /** Breaks all fences after a flush, and gives all tags new epochs, since their versions are gone too. */
   flushed(): void {
     this.unlistedWritten()
-    this.tagLosses.renew()
+    this.tagLosses.epochs.renew()
   }
 
   /** Breaks all earlier fences after a restart, because the node may have missed writes until `since`. */
   restarted(since: number): void {
     this.#run = randomName()
-    this.tagLosses.renew(since)
+    this.tagLosses.restarted(since)
   }
 
   /** Whether nobody has written the key since the fence was handed out here. */

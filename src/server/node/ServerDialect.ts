@@ -218,6 +218,10 @@ export const extensionMembers = (): Pick<NodeRequest, "absent" | "fence" | "left
   }
 }
 
+/** Reads a body that has no key, and gives its {@link extensionMembers}. A malformed body has none. */
+export const extensionMembersOf = (body: JsonText): ReturnType<typeof extensionMembers> =>
+  problemOf(body) === undefined ? extensionMembers() : {}
+
 /** A whole number as Go parses it. */
 export const decimal = /^-?\d+$/
 

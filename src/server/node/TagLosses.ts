@@ -1,8 +1,12 @@
 /**
- * Expiring a tag writes a small entry, its version. This file remembers when a node may have lost such a version, as by
- * eviction or a crash. A load whose tags depend on its value can read their versions only after it has run. If a
- * version is missing, the node sends the time of the last possible loss with the miss, so that the load can tell
- * whether the tag may have been expired while it ran.
+ * Remembers when a node may have lost a **tag version**, the small entry that expiring a tag writes. A load whose tags
+ * depend on its value can read their versions only after it has run, and must not take a lost version for a tag that
+ * was never expired:
+ *
+ * 1. A load begins at the time 100.
+ * 2. Its tag is expired at 110, and the node evicts the new version. It records the loss of an expiry from 110.
+ * 3. The load misses the version, and is told that there has been no loss since 111. That is later than its start, so
+ *    it knows that the tag may have been expired while it ran.
  */
 import { Epochs } from "./EpochsCompat.ts"
 import type { KeyHash } from "./KeyHash.ts"
@@ -11,7 +15,10 @@ import { isTagVersion } from "./StoredTagVersions.ts"
 /** Tags are put into this many groups by their hashes, so that a loss leaves the loads of most other tags valid. */
 const groups = 65_536
 
-/** Times are in milliseconds since 1970. A `storedKey` is the key that a tag's version has on this node. */
+/**
+ * Times are in milliseconds since 1970. A `key` is as clients name it. A `storedKey` is the same key on this node,
+ * where it has a prefix if the entry is held for an unreachable node.
+ */
 export class TagLosses {
   private readonly hash: KeyHash
   private readonly onChange: () => void
@@ -20,13 +27,10 @@ export class TagLosses {
    * release have recorded such a name, and are valid while it stays the same.
    */
   readonly epochs: Epochs
-  /** The node has lost no tag version since this time, except for the individual losses recorded in `#lostInGroup`. */
-  #since: number
-  /**
-   * The time up to which the node may have lost any tag's version. Unlike `#since`, it also binds a caller of {@link
-   * since} that gives its own start time.
-   */
-  #lostAt = -Infinity
+  /** The time from which the node knows of all versions of its own tags, except for the losses in `#lostInGroup`. */
+  #knownSince: number
+  /** The time up to which any version may be lost, even one that is held for another node. */
+  #allLostUpTo = -Infinity
   /** For each group of tags, the time of the latest invalidation that was lost with an individual version. */
   #lostInGroup: Float64Array | undefined
   /** The latest time in `#lostInGroup`. */
@@ -43,27 +47,23 @@ export class TagLosses {
   ) {
     this.hash = hash
     this.onChange = onChange
-    this.#since = since
+    this.#knownSince = since
     this.epochs = new Epochs(hash, epoch)
   }
 
-  /**
-   * The state to save for the node's next run: since when it has lost no tag version, and the prefix of its epochs,
-   * which are names for missing versions.
-   */
+  /** The state to save for the node's next run. */
   get saved(): { readonly since: number; readonly epoch: string | undefined } {
-    return { since: Math.max(this.#since, this.#lostInAny + 1), epoch: this.epochs.saved }
+    return { since: Math.max(this.#knownSince, this.#lostInAny + 1), epoch: this.epochs.saved }
   }
 
   /**
-   * The time since which the node has lost no version of the tag at `storedKey`, or of any tag if that is not given.
-   * The result is `from` or later. A caller gives `from` if the node knows the tag only since then, as when it has
-   * begun to stand in for an unreachable node.
+   * The time since which the node has lost no version of the tag at `storedKey`, or of any tag if that is not given. A
+   * node that stands in for an unreachable one passes the time at which it began to do so as `knownSince`.
    */
-  since(from = this.#since, storedKey?: string): number {
-    const single =
+  noLossSince(knownSince = this.#knownSince, storedKey?: string): number {
+    const lostAt =
       storedKey === undefined ? this.#lostInAny : this.#lostInGroup?.[this.hash.ofText(storedKey) & (groups - 1)]
-    return Math.max(from, this.#lostAt + 1, (single ?? -Infinity) + 1)
+    return Math.max(knownSince, this.#allLostUpTo + 1, (lostAt ?? -Infinity) + 1)
   }
 
   /** Records that a key is about to be written, if it is that of a tag version. */
@@ -72,11 +72,13 @@ export class TagLosses {
   }
 
   /**
-   * If `key` is that of a tag version, records that the version was deleted or hidden. A new version follows, so the
-   * time that {@link since} gives does not change.
+   * If `key` is that of a tag version, records that the node has stopped serving the version. A new version follows, so
+   * no time of loss is recorded.
    */
   removed(key: string, storedKey = key): void {
-    if (isTagVersion(key)) this.lost(storedKey, -Infinity)
+    if (!isTagVersion(key)) return
+    this.epochs.lost(this.hash.ofText(storedKey))
+    this.onChange()
   }
 
   /** Records the loss of a tag version, which had invalidated the values that were loaded until `at`. */
@@ -90,15 +92,15 @@ export class TagLosses {
     this.onChange()
   }
 
-  /** Records that the node may have lost invalidations that were made up to `at`. */
-  lostUpTo(at: number): void {
-    this.#since = Math.max(this.#since, at + 1)
-    this.#lostAt = Math.max(this.#lostAt, at)
+  /** Records that the node may have lost any version that was made up to `at`. */
+  allLostUpTo(at: number): void {
+    this.#knownSince = Math.max(this.#knownSince, at + 1)
+    this.#allLostUpTo = Math.max(this.#allLostUpTo, at)
   }
 
-  /** Records that all tag versions are gone. After a restart, the node knows nothing before `since`. */
-  renew(since = this.#since): void {
-    this.#since = since
+  /** Records a restart without entries. The node knows nothing from before `at`. */
+  restarted(at: number): void {
+    this.#knownSince = at
     this.epochs.renew()
   }
 }
