@@ -1,13 +1,25 @@
 /**
- * Tracks the nodes that a client cannot reach. A key's **owner** is its node on the ring, and a **fallback node**
- * serves the key while the owner is dead. Each request to a fallback node names the absent owners, each with its
- * **term**: the number that the fallback node has given to this absence. An owner's return begins a new term. So if a
- * client sends an outdated term, it has missed a return, and the fallback node redirects it (`NewTerm`) to try the
- * owner again. Times are milliseconds of the monotonic clock.
+ * Tracks the nodes that a client cannot reach, which it counts as **dead**. A dead node is **down** if it refuses
+ * connections, and so serves nobody. Otherwise it is **silent**, and may still serve other clients.
+ *
+ * A key's **owner** is its node on the ring, and a **fallback node** serves the key while the owner is dead. Each
+ * request to a fallback node names the dead owners, each with its **term**: the number that the fallback node has given
+ * to this absence. The term shows whether the client has missed a return:
+ *
+ * 1. The owner dies, and this client sends its keys to a fallback node, with term 5.
+ * 2. The owner returns. Another client tells the fallback node, which begins term 6.
+ * 3. This client's next request still has term 5, and gets the redirect `NewTerm`.
+ * 4. The client tries the owner again. Only after that try does it send term 6, so that a key is not served in two
+ *    places.
+ *
+ * Times are milliseconds of the monotonic clock.
  */
+
 import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
 import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../../core/model/FallbackFields.ts"
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 import { onFallback } from "../protocol/HandoffRequests.ts"
 import type { Protocol } from "../protocol/Protocol.ts"
@@ -25,14 +37,13 @@ export interface Absence {
   /** Since when the owner has refused connections; undefined while it is live or silent. */
   downAt?: number | undefined
   /**
-   * True if the owner may be running again, even if it was found dead by a refused connection. The client then stops
-   * telling fallback nodes that the owner is down for everybody. It is set when a fallback node has reported a new
-   * term, and the client's next try of the owner has failed without being refused.
+   * True if a fallback node has reported a new term, and the next try of the owner has failed without being refused.
+   * The client then stops telling fallback nodes that the owner is down.
    *
-   * A new term alone does not set it, since a fallback node's own return also begins a term. That node would needlessly
-   * drop the entries that it holds for the owner, as it does when told that the owner may be running.
+   * A new term alone does not set it, since a fallback node's own return also begins a term. Told that the owner may be
+   * running, that node would needlessly drop the entries that it holds for the owner.
    */
-  mayBeBack?: boolean
+  mayBeRunning?: boolean
   /** The terms that this client sends with its requests to the fallback nodes. */
   readonly terms: Terms
   /** Terms that began while the owner counted as dead. They move to `terms` after the next try to reach the owner. */
@@ -45,7 +56,12 @@ export interface Absences {
   readonly of: (owner: string) => Absence
   /** For how long a node has counted as dead; undefined if it is live. */
   readonly deadFor: (node: string) => number | undefined
-  /** The time since which a dead node is assumed to have accepted no writes; undefined if it may still accept some. */
+  /**
+   * Since when a dead node is assumed to have taken no writes; undefined if it may still take some. A returning owner
+   * hides its older entries while a node that may have stood in for it is missing. With `failover: "whenDown"`, only a
+   * node that is down is assumed to take none. By default any dead node is, so that a lost machine does not keep those
+   * entries hidden.
+   */
   readonly idleSince: (node: string) => number | undefined
   /** Records that the node has answered a command that began at `startedAt`. */
   readonly answered: (node: string, startedAt: number) => void
@@ -54,6 +70,8 @@ export interface Absences {
    * owner that counts as dead may be back, in which case the client must try to reach it.
    */
   readonly recordNewTerm: (node: string, redirect: Extract<Redirect, { _tag: "NewTerm" }>) => boolean
+  /** Runs a try to reach an owner, which may add terms to `next`. Requests carry those once the try has ended. */
+  readonly trying: (owner: string, attempt: (next: Terms) => Effect.Effect<void, Fault>) => Effect.Effect<void, Fault>
   /**
    * Extends `protocol` so that its requests tell the node `to` which dead owners it stands in for: the owners of `key`,
    * or all dead nodes if there is no key. Returns `protocol` unchanged if there are none, or if the node does not
@@ -89,7 +107,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
       if (ClusterState.refusesConnections(state)) of(node).downAt ??= Fibers.now(clock)
       else if (absences.has(node)) of(node).downAt = undefined
       if (death !== undefined) of(node).diedAt ??= Fibers.now(clock)
-      else if (absences.has(node)) Object.assign(of(node), { diedAt: undefined, mayBeBack: false })
+      else if (absences.has(node)) Object.assign(of(node), { diedAt: undefined, mayBeRunning: false })
     }
     for (const node of nodes.removedSince(before)) {
       absences.delete(node)
@@ -113,7 +131,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     return {
       sinceHeard: Math.min(maxAge, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity)),
       sinceLost: (deadFor(owner) ?? 0) + waited,
-      isDown: ClusterState.refusesConnections(state) && of(owner).mayBeBack !== true
+      isDown: ClusterState.refusesConnections(state) && of(owner).mayBeRunning !== true
     }
   }
 
@@ -126,10 +144,6 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     of,
     inPlaceOf,
     deadFor,
-    // An owner that returns hides its older entries while a dead peer may hold writes that were made in its place. A
-    // peer that has timed out may still serve other clients, so with `failover: "whenDown"` it counts as idle only from
-    // a refused connection. By default it does from any death, so that a lost machine does not keep those entries
-    // hidden.
     idleSince: (node) => absences.get(node)?.[failover === "whenDown" ? "downAt" : "diedAt"],
     answered: (node, startedAt) => {
       if (startedAt > (answeredAt.get(node) ?? -Infinity)) answeredAt.set(node, startedAt)
@@ -137,14 +151,30 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     recordNewTerm: (node, { age, owner, term }) => {
       if (!ref.current.nodes.has(owner)) return false
       const absence = of(owner)
-      const away = deadFor(owner)
+      const lostFor = deadFor(owner)
       // The owner has returned `age` ms ago, which is news only if that was after this client lost it. The attempt that
       // found the owner dead began up to `attemptTimeout` before its death was recorded.
-      const mayBeBack = away !== undefined && age <= away + attemptTimeout && absence.terms.get(node) !== term
-      const terms = mayBeBack ? absence.newTerms : absence.terms
+      const hasMissedReturn =
+        lostFor !== undefined && age <= lostFor + attemptTimeout && absence.terms.get(node) !== term
+      const terms = hasMissedReturn ? absence.newTerms : absence.terms
       terms.set(node, term)
-      return mayBeBack
+      return hasMissedReturn
     },
+    trying: (owner, attempt) =>
+      Effect.suspend(() => {
+        const absence = of(owner)
+        const next = new Map(absence.newTerms)
+        const seemedBack = absence.mayBeRunning === true || next.size > 0
+        absence.newTerms.clear()
+        const onFault = ({ reason }: Fault) =>
+          Effect.sync(() => {
+            absence.mayBeRunning = seemedBack && reason !== "Refused" && absence.diedAt !== undefined
+          })
+        const adoptTerms = Effect.sync(() => {
+          for (const [node, term] of next) absence.terms.set(node, term)
+        })
+        return Effect.ensuring(Effect.tapError(attempt(next), onFault), adoptTerms)
+      }),
     withAbsentOwners: (protocol, { fences, node }, key) => {
       const state = ref.current
       // A node without fences (conditional writes) records no writes for absent owners, and raft members hold all keys.

@@ -1,6 +1,13 @@
 /**
  * The handshake: a ping that finds out a node's dialect, which is the version of GhostDB's protocol that it speaks. It
- * is sent at first use, and whenever the node may have been replaced.
+ * is sent at first use, and whenever the node may have been replaced. The ping also names the client's hash ring, and
+ * the reply names that of the node's other clients, so that `RingCheck` can warn if they differ.
+ *
+ * Three limits end an unanswered ping, each in case the one before does not:
+ *
+ * 1. The transport's `attemptTimeout`. It does not run out while replies to earlier requests still arrive.
+ * 2. The request's own deadline, which is `grace` before the last limit, so that the transport's fault comes first.
+ * 3. `pingTimeout`, at which the client stops waiting for the transport.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -46,7 +53,7 @@ export const make = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<Handshake, never, Scope.Scope> {
   const { attemptTimeout, dialect: configured } = settings
-  const grace = attemptTimeout * (headroom - 1)
+  const grace = graceOf(attemptTimeout)
   const timeout = pingTimeout(settings)
   const replies = repliesOf(connections)
   const pingFault = (node: string, before: number, fault: Fault): PingFault => ({
@@ -66,20 +73,18 @@ export const make = Effect.fnUntraced(function* (
     }),
     closed: Exit.fail<PingFault>({ ...closed, isSilence: false })
   }
+  const greet = (node: string, deadline: number) =>
+    ringCheck.exchange(
+      node,
+      (ownRing) => request(connections, node, Dialects.greetWith(ownRing), deadline, { urgent: true }),
+      (greeting) => greeting.ring
+    )
   const pings = yield* SharedWork.make<Dialect, PingFault>({
-    // The transport's attempt timeout normally ends an unanswered ping. If the deadline `endsAt - grace` ends it
-    // instead, replies to earlier requests were still arriving.
     work: (node, endsAt) =>
       Effect.suspend(() => {
         const count = replies(node)
         repliesBeforePing.set(node, count)
-        const greeted = ringCheck.exchange(
-          node,
-          (announcement) =>
-            request(connections, node, Dialects.greetWith(announcement), endsAt - grace, { urgent: true }),
-          ({ ring }) => ring
-        )
-        return Effect.matchEffect(greeted, {
+        return Effect.matchEffect(greet(node, endsAt - grace), {
           onFailure: (fault) => Effect.fail(pingFault(node, count, fault)),
           onSuccess: (greeting) =>
             Effect.as(
@@ -128,12 +133,14 @@ export const repliesOf =
 /** The client ends an attempt itself after `attemptTimeout` times this factor, in case the transport does not. */
 export const headroom = 1.25
 
+const graceOf = (attemptTimeout: number): number => attemptTimeout * (headroom - 1)
+
 /**
  * The maximum duration of a ping, in milliseconds. It allows for at least two attempts, because the ping may have to
- * wait behind an earlier request that also times out. Normally the transport ends the ping before this limit.
+ * wait behind an earlier request that also times out.
  */
 export const pingTimeout = ({ attemptTimeout, deadline }: Settings): number =>
-  Math.max(attemptTimeout * headroom * 2, deadline) + attemptTimeout * (headroom - 1)
+  Math.max(attemptTimeout * headroom * 2, deadline) + graceOf(attemptTimeout)
 
 const noReply = (attemptTimeout: number): Fault => ({
   reason: "AttemptTimeout",

@@ -1,7 +1,9 @@
 /**
- * While a node is dead, fallback nodes serve its keys. They keep those entries only as long as some client says that it
- * still cannot reach the node, since the node may otherwise have taken writes meanwhile. This file sends that heartbeat
- * to each fallback node that the client has used. It is an ordinary `get` that names the absent node.
+ * While a node is dead, fallback nodes serve its keys. They may keep those entries only while the outage goes on
+ * without a gap, since the node could have taken writes in a gap. A fallback node sees no gap if a client that has
+ * asked it in the node's place within 30 seconds is still connected, or if a new client had lost the node by the time
+ * of the latest such request. So an idle client sends a heartbeat, which is such a request, to each fallback node that
+ * it has used.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -18,9 +20,9 @@ import * as Routing from "./Routing.ts"
 import type { StateRef } from "./StateRef.ts"
 
 /**
- * The milliseconds between heartbeats. For a `silent` node, that is less than a new client takes to find the node dead,
- * so the outages that two clients report overlap, even through a proxy that keeps no connections. For a node that
- * refuses connections, heartbeats need only come within the 30 seconds for which a fallback node counts a connection.
+ * The milliseconds between heartbeats. For a node that is `down`, and refuses connections, they need only come within
+ * those 30 seconds. For a `silent` one, they come sooner than a new client can find it dead, so that there is no gap
+ * even behind a proxy that keeps no connections.
  */
 const intervals = { silent: 500, down: 10_000 }
 
@@ -31,6 +33,7 @@ export const start = Effect.fnUntraced(function* (
   connections: Connections,
   { attemptTimeout, failover }: Settings
 ): Effect.fn.Return<void, never, Scope.Scope> {
+  // Such a transport, as on Cloudflare Workers, allows no work in the background.
   if (connections.isolatesCallers === true || failover === "none") return
   const clock = yield* Clock.Clock
   /** The dead nodes whose keys this client takes to fallback nodes. */
@@ -43,6 +46,7 @@ export const start = Effect.fnUntraced(function* (
       // Only this package's nodes track absences. Go servers (no `fences`) and gateways (`fencesByKey`) do not.
       const tracksAbsences = fences !== false && fencesByKey !== true && dialect !== undefined && dialect !== "raft"
       if (death !== undefined || !tracksAbsences) return Effect.void
+      // Any key would do. Nodes leave the reads of this one out of their hit rates.
       const beat = absences.inPlaceOf([owner], protocolOf(dialect, fences), node).get(gossipKey)
       return Effect.ignore(request(connections, node, beat, Fibers.now(clock) + attemptTimeout))
     })

@@ -3,8 +3,11 @@
  * client's own. An interruption says nothing about a node, so without this file the node would never be found dead.
  *
  * The client lets an abandoned request run to its own time limit. If it fails, a probe (a `get` of a reserved key)
- * makes the retries that the caller would have made, and the node is judged as usual. One request and one probe for
- * each node are enough, so other abandoned requests are withdrawn.
+ * makes the retries that the caller would have made, until the node is **judged**: found to be dead or alive. One
+ * request and one probe for each node are enough, so other abandoned requests are withdrawn.
+ *
+ * A read may also have a timer in a circuit breaker (`Waiting`), which makes later reads skip a node that is silent for
+ * too long. If that timer ended with its caller, it would never run out, so it is kept too.
  */
 
 import * as Clock from "effect/Clock"
@@ -35,7 +38,7 @@ export interface Abandoned {
   readonly waitFor: <A, E extends Fault>(node: string, shared: Effect.Effect<A, E>) => Effect.Effect<A, E>
   /** Judges the outcome of an attempt that its caller will not follow up. */
   readonly report: (node: string, outcome: Reply | Fault) => void
-  /** Takes over the read timeout (`waiting`) of an abandoned read, and ends it once the node answers or is judged. */
+  /** Takes over the timer of an abandoned read, and ends it once the node answers or is judged. */
   readonly takeOverReadTimeout: (node: string, breaker: object, waiting: Waiting) => void
 }
 
@@ -59,7 +62,7 @@ export interface Options {
   readonly keepsWrites: boolean
 }
 
-/** The fault that an outcome holds against its node, judged without a reply's body. A `withheld` one was not sent. */
+/** The fault that an outcome holds against its node, going by a reply's status alone. A `withheld` one was not sent. */
 const faultOf = (outcome: Reply | Fault): Fault | undefined => {
   if ("reason" in outcome) return outcome
   if (outcome.status === 200 || outcome.status === withheld.status) return undefined
@@ -121,12 +124,14 @@ export const make = Effect.fnUntraced(function* ({
     if (fault !== undefined) return startProbe(node, fault)
     if ("reason" in outcome || outcome.status !== 200) return
     endReadTimeouts(node)
-    // A body that answers no command may be a redirect or a proxy's page, which the probe then gets too.
+    // A body that answers no command may be a redirect or a proxy's page, which the probe then gets too. A real answer
+    // clears the failures that are counted against the node, if it has any.
     if (!answersKey(parse(outcome.body))) startProbe(node)
     else if (cluster.suspects.has(node)) runFork(cluster.succeeded(node))
   }
 
-  const keep = (node: string, withdraw: () => void): OnOutcome | undefined => {
+  /** Keeps a request, unless one is already kept for its node. */
+  const keepIfFirst = (node: string, withdraw: () => void): OnOutcome | undefined => {
     if (isClosed || checks.get(node)?.withdraw !== undefined) return undefined
     const check = checkOf(node)
     check.withdraw = withdraw
@@ -141,14 +146,14 @@ export const make = Effect.fnUntraced(function* ({
 
   const takeOver = (node: string, shared: Effect.Effect<unknown, Fault>) => {
     // The wait ends with the scope, so there is nothing to withdraw.
-    const onOutcome = keep(node, () => {})
+    const onOutcome = keepIfFirst(node, () => {})
     if (onOutcome === undefined) return
     fork(Effect.ensuring(Effect.match(shared, { onFailure: onOutcome, onSuccess: () => {} }), Effect.sync(onOutcome)))
   }
 
   return {
     keep: (node, command, withdraw) => {
-      if (keepsWrites || command === "get" || command === "ping") return keep(node, withdraw)
+      if (keepsWrites || command === "get" || command === "ping") return keepIfFirst(node, withdraw)
       startProbe(node)
       return undefined
     },

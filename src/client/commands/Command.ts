@@ -1,6 +1,11 @@
 /**
- * What all stages of a command share: its environment, its request, and how a reply becomes an answer. A node's
- * **dialect** is the version of GhostDB's protocol that it speaks, which a first ping, the **handshake**, finds out.
+ * What the stages of a command share: its environment, its description, and its errors.
+ *
+ * 1. `Execute` routes the command, and makes one attempt if the node is known and live. That is the **fast path**.
+ * 2. In any other case, or if that attempt fails, `Failover` takes over, with retries and other nodes.
+ *
+ * In both, `Outgoing` makes the request and reads its reply. A node's **dialect** is the version of GhostDB's protocol
+ * that it speaks, which a first ping, the **handshake**, finds out.
  */
 
 import type * as Clock from "effect/Clock"
@@ -12,11 +17,9 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import type { Dialect } from "../../core/model/Dialect.ts"
 import type * as GhostDBConfig from "../../core/model/GhostDBConfig.ts"
 import { type Fault, type KeyError, type NodeFailure, NoMoreServers } from "../../core/model/GhostDBError.ts"
-import { oversizeBytes } from "../../core/model/JsonCodec.ts"
 import * as RequestSizeLimit from "../../core/model/RequestSizeLimit.ts"
 import { escaped, shorten } from "../../core/model/shown.ts"
 import { shownKey } from "../../core/model/shownKey.ts"
-import { type JsonText, type Reply, withheld } from "../../core/model/Wire.ts"
 import type { Deadlines } from "../../core/runtime/DeadlineTimers.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
@@ -25,18 +28,18 @@ import type * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import type * as Cluster from "../cluster/Cluster.ts"
 import type * as ClusterState from "../cluster/ClusterState.ts"
 import * as Routing from "../cluster/Routing.ts"
-import { protocolOf } from "../protocol/Dialects.ts"
 import type * as Protocol from "../protocol/Protocol.ts"
-import type { Connections, EarlierRequest } from "../transport/Transport.ts"
+import type { Connections } from "../transport/Transport.ts"
 import type { Abandoned } from "./Abandoned.ts"
 import type * as FailoverState from "./FailoverState.ts"
-import * as NodeLimit from "./NodeLimit.ts"
 
 export interface Environment {
   readonly cluster: Cluster.Cluster
   /** Follows up the requests of interrupted callers, so that a dead node is still noticed. */
   readonly abandoned: Abandoned
+  /** Sends a request, and gives its reply. */
   readonly post: Connections["post"]
+  /** Like `post`, but continues with callbacks where the reply is read, which saves steps of the fiber. */
   readonly exchange: NonNullable<Connections["exchange"]>
   readonly postMany: NonNullable<Connections["postMany"]>
   readonly settings: GhostDBConfig.Settings
@@ -111,124 +114,11 @@ export const handshake = (
 ): Effect.Effect<Protocol.Protocol, Fault> => cluster.handshake(node, deadline, abandoned.takeOverHandshake)
 
 /**
- * The last step before a command goes to the node `to`. Gives the protocol to use, or undefined if the node's dialect
- * refuses the key. `write` makes the request of a write, and is undefined for a read. There are two side effects:
- *
- * - A read from the raft leader renews the leader's lease.
- * - A write to a node that stands in for the key's dead owner is remembered, so that the key is deleted there later.
- *   That is skipped if the write is too large to be sent, or if the node drops the key by itself, as the nodes of this
- *   package do. They are recognized by `fences`, their support for conditional writes.
+ * The node for which a command on a key waits. If the route gives only a reason why there is none, such as "no leader",
+ * it is the key's node on the ring.
  */
-export const prepare = (
-  { cluster, settings }: Environment,
-  dialect: Dialect,
-  key: string,
-  to: ClusterState.NodeState | undefined,
-  now: number,
-  write: ToRequest<unknown> | undefined
-): Protocol.Protocol | undefined => {
-  const protocol = protocolOf(dialect, to?.fences)
-  if (key === "" && !protocol.allowsEmptyKey) return undefined
-  if (to === undefined) return protocol
-  if (dialect === "raft") {
-    if (write === undefined && settings.readFrom !== "any") cluster.renewLease(now)
-    return protocol
-  }
-  if (cluster.state.current.counts.dead === 0) return protocol
-  if (
-    to.fences !== true &&
-    write !== undefined &&
-    Routing.isFallback(cluster.state.current, key, to) &&
-    oversizeBytes(write(protocol).encode(), settings.maxRequestBytes) === undefined
-  ) {
-    cluster.recordFallbackWrite(key, to.node)
-  }
-  // A node that stands in for the key's dead owner (its node on the hash ring) is told whose key this is.
-  return cluster.withAbsentOwners(protocol, to, key)
-}
-
-/** The node that the circuit breaker judges for a command on a key: `to` or, if that is no node, the key's owner. */
 export const awaitedNode = (state: ClusterState.ClusterState, to: Routing.Route, key: string): string =>
   typeof to === "string" ? (Routing.ownerOf(state, key) ?? "") : to.node
-
-/**
- * The requests that a node must carry out before `request`, such as the `delete` before a `put`. There are none if the
- * node replaces entries by itself, or if the setting `overwrites` is off. That setting does not apply to this package's
- * own keys, such as those that record tags' expiries, which are always overwritten.
- */
-export const earlierRequests = (
-  { settings }: Environment,
-  request: Pick<Protocol.Request<unknown>, "earlier">,
-  key: string | undefined,
-  to: ClusterState.NodeState | undefined
-): ReadonlyArray<EarlierRequest> | undefined => {
-  if (to?.replaces === true) return undefined
-  return settings.overwrites || key === undefined || ReservedKeys.isOverwritten(key) ? request.earlier : undefined
-}
-
-/** A request on its way to one node. It is encoded only when the transport can write it. */
-export class Outgoing<A> {
-  protected readonly env: Environment
-  protected readonly request: Protocol.Request<A>
-  protected readonly key: string | undefined
-  /** The request's size, if it was found to exceed `maxRequestBytes`. */
-  #oversize: number | undefined
-  #wasRefused = false
-  #isOverNodeLimit = false
-
-  constructor(env: Environment, request: Protocol.Request<A>, key: string | undefined) {
-    this.env = env
-    this.request = request
-    this.key = key
-  }
-
-  /** Encodes the request. Gives undefined if it is too large. */
-  body(): JsonText | undefined {
-    const body = this.request.encode()
-    this.#oversize = oversizeBytes(body, this.env.settings.maxRequestBytes)
-    if (this.#oversize !== undefined) return undefined
-    this.#isOverNodeLimit = NodeLimit.isExceeded(this.env.settings, body)
-    return body
-  }
-
-  /**
-   * A node breaks the connection of a request over 4 MiB, which is no sign that the node is dead. So for such a
-   * request, a reset or status 400 becomes the fault `cutOff`, which says that the size may be the cause.
-   */
-  blamingSize(fault: Fault | Protocol.Redirected): Fault | Protocol.Redirected {
-    return this.#isOverNodeLimit ? NodeLimit.blamingSize(fault) : fault
-  }
-
-  /** One attempt on one node. */
-  post(node: string, deadline: number): Effect.Effect<Reply, Fault> {
-    const { env, request } = this
-    env.attempts.attempted(node, 1)
-    const earlier = earlierRequests(env, request, this.key, env.cluster.state.current.nodes.get(node))
-    if (earlier === undefined) return env.post(node, request.command, () => this.body(), deadline)
-    const exchange = { body: () => this.body(), earlier, onReply: Effect.succeed<Reply>, onFault: Effect.fail<Fault> }
-    return Fibers.withCaller((_, caller) => env.exchange(node, request.command, exchange, deadline, caller))
-  }
-
-  /** Decodes a reply. A request too large to be sent (`withheld`), or for the node, gets the answer `whenTooLarge`. */
-  read(reply: Reply): Protocol.Decoded<A> {
-    if (reply.status === 200) return this.request.decode(reply)
-    this.#wasRefused = reply.status === tooLarge
-    return reply.status === withheld.status || this.#wasRefused
-      ? { ok: true, answer: this.request.whenTooLarge }
-      : this.request.decode(reply)
-  }
-
-  /** Whether to warn that the request was too large. */
-  get isOversized(): boolean {
-    return this.#oversize !== undefined || this.#wasRefused
-  }
-
-  get warnOversized(): Effect.Effect<void> {
-    return this.#wasRefused
-      ? warnRefused(this.env, this.request, this.key)
-      : warnOversized(this.env, this.request.command, this.key, this.#oversize)
-  }
-}
 
 /** Warns of a request that is not sent. */
 export const warnOversized = (
@@ -247,18 +137,6 @@ export const warnOversized = (
       ...(requestLimit?.annotations ?? { maxRequestBytes })
     })
   )
-
-/** The HTTP status with which a node, or a proxy in front of it, refuses a request that is too large for it. */
-export const tooLarge = 413
-
-/** Warns of a request that a node has refused for its size, by default with the status {@link tooLarge}. */
-export const warnRefused = (
-  env: Environment,
-  request: Pick<Protocol.Request<unknown>, "command" | "encode">,
-  key: string | undefined,
-  what = "refused (HTTP 413): it is too large for the node, which takes 4 MiB, or for a proxy; set maxRequestBytes to their limit"
-): Effect.Effect<void> =>
-  Effect.suspend(() => warnOversized(env, request.command, key, oversizeBytes(request.encode(), 0), what))
 
 /** Milliseconds of the monotonic clock. */
 export const now = ({ clock }: Environment): number => Fibers.now(clock)

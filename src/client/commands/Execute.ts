@@ -2,6 +2,7 @@
  * Runs commands: on the fast path as long as nothing fails, with failover when something does. A node's **dialect** is
  * its version of GhostDB's protocol, which is unknown until a first ping, the **handshake**.
  */
+
 import * as Effect from "effect/Effect"
 import type * as Tracer from "effect/Tracer"
 import { type Fault, KeyError, type NoMoreServers } from "../../core/model/GhostDBError.ts"
@@ -20,18 +21,16 @@ import {
   type Command,
   type CommandResult,
   type Environment,
-  earlierRequests,
   elapsed,
   type FirstAttempt,
   handshake,
   now,
-  Outgoing,
-  prepare,
   refuse,
   type ToRequest
 } from "./Command.ts"
 import { runWithFailover } from "./Failover.ts"
 import * as NodeLimit from "./NodeLimit.ts"
+import { earlierRequests, Outgoing, prepare } from "./Outgoing.ts"
 
 /** Makes the function that adds the steps of a command to its span, as events. */
 export const eventsOf =
@@ -138,8 +137,6 @@ class FastPath<A> implements Keyed<A> {
         onSuccess: () => this.run(now(env))
       })
     }
-    // `prepare` gives the dialect's protocol, unless that refuses an empty key. It also renews a raft leader's lease
-    // for a read, and records a write to a node that stands in for a dead one, to delete the key there later.
     const protocol = prepare(env, dialect, key, to, at, access === "write" ? this.toRequest : undefined)
     if (protocol === undefined) return refuse(this.recorder, new KeyError({ key, reason: "Empty" }))
     const request = this.toRequest(protocol)
@@ -188,7 +185,6 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
   }
 
   onFault(fault: Fault | Protocol.Redirected): CommandResult<A> {
-    // If the request is over the nodes' size limit, `blamingSize` marks the fault as possibly caused by that.
     return this.command.takeSlowPath({ node: this.to.node, dialect: this.to.dialect, fault: this.blamingSize(fault) })
   }
 }
@@ -208,6 +204,12 @@ export const routeKey = (
   access === "read"
     ? Routing.route(state, key, readFrom !== "any", now, failover)
     : Routing.route(state, key, true, undefined, failover)
+
+/** The node to which a write of the key would go now, if there is one. */
+export const nodeForWrite = (env: Environment, key: string): ClusterState.NodeState | undefined => {
+  const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
+  return typeof to === "string" ? undefined : to
+}
 
 /** A command on a key, for the path with failover. */
 export const keyCommand = <A>(env: Environment, keyed: Keyed<A>): Command<A> => {

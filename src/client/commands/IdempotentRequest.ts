@@ -1,6 +1,9 @@
 /**
  * Adds an idempotency key, the JSON member `Stamp`, to each write that goes to a node. By it the node applies a retried
  * write only once, and refuses one that arrives so late that it could undo a newer write.
+ *
+ * Besides this package's nodes, a client may meet GhostDB's Go servers, which know no idempotency keys, and
+ * **gateways**, which pass commands on to a server such as Redis.
  */
 import * as Effect from "effect/Effect"
 import { IdempotentWrite } from "../../core/backend/IdempotentWrite.ts"
@@ -8,9 +11,13 @@ import * as IdempotencyKey from "../../core/model/IdempotencyKey.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import type { NodeState } from "../cluster/ClusterState.ts"
 import { type Decoded, type Request, withMembers } from "../protocol/Protocol.ts"
-import { type Environment, now } from "./Command.ts"
-import { routeKey } from "./Execute.ts"
+import type { Environment } from "./Command.ts"
+import { nodeForWrite } from "./Execute.ts"
 import type { ManyCommand } from "./MultiKeyCommand.ts"
+
+const isGoServer = (node: NodeState | undefined): boolean => node?.fences === false
+
+const isGateway = (node: NodeState | undefined): boolean => node?.fencesByKey === true
 
 const tooLate: Decoded<never> = {
   ok: false,
@@ -19,11 +26,10 @@ const tooLate: Decoded<never> = {
 
 /**
  * The milliseconds after which a write counts as late. A node refuses a late write only if its key was written
- * meanwhile, so the limit can be short. The server behind a gateway (`fencesByKey`) cannot tell, and would refuse too
- * many.
+ * meanwhile, so the limit can be short. The server behind a gateway cannot tell, and would refuse too many.
  */
 const lateAfter = ({ settings: { attemptTimeout, deadline } }: Environment, to: NodeState | undefined): number =>
-  Math.min(attemptTimeout, deadline) / (to?.fencesByKey === true ? 1 : 10)
+  Math.min(attemptTimeout, deadline) / (isGateway(to) ? 1 : 10)
 
 /** The request of a write with its idempotency key. `nodeOf` gives the node that it goes to. */
 export class IdempotentRequest<A> implements Request<A> {
@@ -37,10 +43,10 @@ export class IdempotentRequest<A> implements Request<A> {
     this.command = request.command
     this.whenTooLarge = request.whenTooLarge
     this.#request = request
+    // `shortLived` only keeps V8 from allocating these closures in the old generation.
     this.encode = shortLived(() => {
       const [body, to] = [request.encode(), nodeOf()]
-      // A node without fences is one of GhostDB's Go servers, which know no idempotency keys.
-      if (to?.fences === false) return body
+      if (isGoServer(to)) return body
       return withMembers(body, `"Stamp":"${IdempotencyKey.encode(write.attempt(to?.node ?? "", lateAfter(env, to)))}"`)
     })
     this.decode = shortLived((reply) => {
@@ -55,8 +61,9 @@ export class IdempotentRequest<A> implements Request<A> {
   }
 
   /**
-   * Marks the `delete` before a `put`, so that this package's nodes skip it. In a retry it would remove the value,
-   * which the repeated `put` does not store again.
+   * A `put` is preceded by a `delete`, since a Go server would keep the old entry too. This marks that `delete`, so
+   * that this package's nodes skip it. In a retry it would remove the value, which the repeated `put` does not store
+   * again.
    */
   get earlier(): Request<A>["earlier"] {
     return this.#request.earlier?.map(({ command, decode, encode }) => ({
@@ -77,10 +84,7 @@ export const withIdempotencyKeys = <A, B>(
   Effect.suspend(() => {
     const writes: Array<IdempotentWrite> = []
     const toRequest: ManyCommand<A>["toRequest"] = (protocol, index) => {
-      const nodeOf = () => {
-        const to = routeKey(env, env.cluster.state.current, command.keys[index] ?? "", "write", now(env))
-        return typeof to === "string" ? undefined : to
-      }
+      const nodeOf = () => nodeForWrite(env, command.keys[index] ?? "")
       writes[index] ??= new IdempotentWrite(env.writeSequence, relayed)
       return new IdempotentRequest(env, writes[index], nodeOf, command.toRequest(protocol, index))
     }

@@ -1,6 +1,9 @@
 /**
  * Sends single requests so that they can outlive a caller who is interrupted. Their outcome then goes to `Abandoned`,
  * which still needs it to find out whether the node is dead.
+ *
+ * A transport has two ways to send: `post` gives the reply, and `exchange` passes it to the request's callbacks. An
+ * exchange may have `earlier` requests, which the node must carry out first, such as the `delete` before a `put`.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -13,7 +16,10 @@ import type { Connections } from "../transport/Transport.ts"
 import type { Abandoned, OnOutcome } from "./Abandoned.ts"
 import type { Environment } from "./Command.ts"
 
-/** The transport's own way to report abandoned requests, unless a wrapper around it has replaced its `exchange`. */
+/**
+ * The transport's own way to report abandoned exchanges, which saves a fiber for each. It bypasses any code around
+ * `exchange`, so it is not used if a wrapper has replaced that, or if the client has to send the `earlier` requests.
+ */
 export const reportingOf = ({ exchange, handlesEarlier, reporting }: Connections): Connections["reporting"] =>
   handlesEarlier === true && reporting?.replaces === exchange ? reporting : undefined
 
@@ -45,6 +51,7 @@ export const make = (connections: Connections, abandoned: Abandoned): Pick<Envir
         return Effect.suspend(() => {
           isAbandoned = true
           onOutcome = abandoned.keep(node, command, () => Later.interruptUnsafe(fiber))
+          // `keep` declines if it has a request of this node already, or if this is a write that might be sent late.
           if (onOutcome === undefined) return Effect.asVoid(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
           // The request may have ended already, or may end in a defect.
           fiber.addObserver(() => onOutcome?.())
@@ -53,15 +60,15 @@ export const make = (connections: Connections, abandoned: Abandoned): Pick<Envir
       })
     )
 
-  const detachedExchange: Environment["exchange"] = (node, command, one, deadline, caller) => {
-    if (answersAtOnce?.() === true) return exchange(node, command, one, deadline, caller)
+  const detachedExchange: Environment["exchange"] = (node, command, request, deadline, caller) => {
+    if (answersAtOnce?.() === true) return exchange(node, command, request, deadline, caller)
     const send = (body: () => JsonText | undefined) => {
-      const plain = { body, earlier: one.earlier, onReply: Effect.succeed<Reply>, onFault: Effect.fail<Fault> }
+      const plain = { body, earlier: request.earlier, onReply: Effect.succeed<Reply>, onFault: Effect.fail<Fault> }
       return Fibers.withCaller((_, own) => exchange(node, command, plain, deadline, own))
     }
     return Effect.matchEffect(
-      detached(node, command, () => one.body(), send),
-      { onFailure: (fault) => one.onFault(fault), onSuccess: (reply) => one.onReply(reply) }
+      detached(node, command, () => request.body(), send),
+      { onFailure: (fault) => request.onFault(fault), onSuccess: (reply) => request.onReply(reply) }
     )
   }
 

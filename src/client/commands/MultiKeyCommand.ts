@@ -1,19 +1,18 @@
 /**
  * Runs one command on many keys, in rounds. A round routes the pending keys, and sends each node's keys as a group, in
- * few writes. Replies are read as they come, without a fiber for each. Where a node is unknown or has failed, a few
- * keys go ahead as single commands (**singles**), which find out which nodes are live, and the other keys follow in the
- * next round. That round begins at the first failure, so that no key waits for another key's slow node.
+ * few writes. Replies are read as they come, without a fiber for each. A key whose attempt fails is pending again.
  *
- * `env.cluster` decides when a node is dead: `failed` adds to the node's run of failures and may ping it, and
- * `succeeded` ends that run. `attemptFailed` only records a failure in metrics and spans.
+ * Where a node is unknown or has failed, a few keys go ahead as single commands (**singles**), with retries and
+ * failover. They find out which nodes are live, and the other keys follow in the next round. That round begins at the
+ * first failure, so that no key waits for another key's slow node.
  */
 
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Semaphore from "effect/Semaphore"
 import type { KeyResult } from "../../core/backend/Backend.ts"
-import * as Congestion from "../../core/backend/Congestion.ts"
 import { Grace, type Guesses } from "../../core/backend/Guesses.ts"
+import type { Dialect } from "../../core/model/Dialect.ts"
 import { KeyError, type NoMoreServers } from "../../core/model/GhostDBError.ts"
 import type { DataCommands } from "../../core/model/GhostDBService.ts"
 import { oversizeBytes } from "../../core/model/JsonCodec.ts"
@@ -22,29 +21,26 @@ import type { Reply } from "../../core/model/Wire.ts"
 import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as CommandSpan from "../../core/telemetry/CommandSpan.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
-import * as ClusterState from "../cluster/ClusterState.ts"
+import type * as ClusterState from "../cluster/ClusterState.ts"
+import type * as Routing from "../cluster/Routing.ts"
 import type * as Protocol from "../protocol/Protocol.ts"
+import { BatchErrors, breakerFault, type Failed, failureOf, indexOf, type PendingKey } from "./BatchErrors.ts"
 import {
   type AddEvent,
   attemptFailed,
   awaitedNode,
   type Environment,
-  earlierRequests,
   elapsed,
   type FirstAttempt,
-  noMoreServers,
   now,
-  prepare,
   type ToRequest,
-  tooLarge,
-  warnOversized,
-  warnRefused
+  warnOversized
 } from "./Command.ts"
 import { eventsOf, keyCommand, routeKey } from "./Execute.ts"
-import { lateFailure, runWithFailover } from "./Failover.ts"
-import { lateHandoff } from "./FailoverState.ts"
+import { runWithFailover } from "./Failover.ts"
 import { Group, type GroupOwner } from "./Group.ts"
 import * as NodeLimit from "./NodeLimit.ts"
+import { earlierRequests, prepare, tooLarge, warnRefused } from "./Outgoing.ts"
 
 export interface ManyCommand<A> {
   readonly operation: keyof DataCommands
@@ -83,16 +79,8 @@ export const runMany = <A>(env: Environment, command: ManyCommand<A>): Effect.Ef
     })
   })
 
-interface Failed extends FirstAttempt {
-  readonly index: number
-  /** The number of this failure among the failures of the batch, from 1. */
-  readonly ordinal: number
-  /** When the node had last died or returned, as of the failure. If that differs later, it has done so again. */
-  readonly nodeSince: number | undefined
-}
-
-/** A key without a result that is not in flight: its index, or its attempt if that has failed. */
-type PendingKey = number | Failed
+/** The keys that run as singles in one round, each under its own index or under the route that it stands for. */
+type Singles = Map<number | Routing.Route, PendingKey>
 
 /** One batch in flight. The members that only failures need are made at the first failure. */
 class Batch<A> implements GroupOwner {
@@ -106,13 +94,13 @@ class Batch<A> implements GroupOwner {
   #pending: Array<PendingKey> = []
   #inFlight = 0
   #failures = 0
-  /** Effects that reply handlers leave to the batch's fiber. A later one replaces an earlier one with the same key. */
-  #deferred: Map<unknown, Effect.Effect<void>> | undefined
   /**
-   * Errors by their cause, so that all keys that fail for one cause share an error object. The cause `"last"` has the
-   * latest error, for keys that were never tried, and `"no node <deaths>"` holds until another node dies.
+   * Effects that reply handlers leave to the batch's fiber, each under what it concerns, such as a key's index or a
+   * group. Only the latest for each is run.
    */
-  #errors: Map<string, NoMoreServers> | undefined
+  #deferred: Map<unknown, Effect.Effect<void>> | undefined
+  /** Set once a key has failed for lack of an answer. */
+  #errors: BatchErrors | undefined
   /** The indices of the keys whose requests are over the nodes' limit. */
   #overNodeLimit: Set<number> | undefined
   #wake: ((next: Effect.Effect<void>) => void) | undefined
@@ -133,7 +121,7 @@ class Batch<A> implements GroupOwner {
     for (let index = 0; index < command.keys.length; index++) {
       const error = keyError(this.#key(index))
       if (error === undefined) this.#pending.push(index)
-      else this.#settle(index, Result.fail(error))
+      else this.#fail(index, error)
     }
   }
 
@@ -153,8 +141,8 @@ class Batch<A> implements GroupOwner {
       Telemetry.recordBatch(this.command.operation, this.env.registry, results, elapsed(this.env, this.#startedAt))
       // The results are dropped here, since Effect keeps the batch reachable until the next full garbage collection.
       this.#results = []
-      // Only a key that has failed for lack of an answer leaves an error here. That can happen without any I/O, so
-      // `beforeFailing` yields to the event loop, which a caller that retries in a loop would otherwise starve.
+      // Keys can fail without any I/O, so `beforeFailing` yields to the event loop, which a caller that retries in a
+      // loop would otherwise starve.
       return this.#errors === undefined ? Effect.succeed(results) : Effect.as(this.env.beforeFailing, results)
     })
     return Effect.catchCause(proceed, (cause) => {
@@ -169,61 +157,78 @@ class Batch<A> implements GroupOwner {
     const [pending, time, state] = [this.#pending, now(env), env.cluster.state.current]
     const deadline = this.#startedAt + env.settings.deadline
     const groups = new Map<string, Group>()
-    const singles = new Map<unknown, PendingKey>()
+    const singles: Singles = new Map()
     this.#pending = []
     for (const one of pending) {
       const index = indexOf(one)
       if (time >= deadline) {
-        this.#settle(index, Result.fail(this.#deadlineError(one, state)))
+        this.#fail(index, this.#sharedErrors().ofDeadline(one, state))
         continue
       }
-      const key = this.#key(index)
       const failed = failureOf(one, state)
-      const to = routeKey(env, state, key, command.access, time)
-      const breakerError = this.#breakerError(awaitedNode(state, to, key), failed)
-      if (breakerError !== undefined) {
-        this.#settle(index, Result.fail(breakerError))
-        continue
+      const to = routeKey(env, state, this.#key(index), command.access, time)
+      const node = awaitedNode(state, to, this.#key(index))
+      const givenUp = breakerFault(env, node, failed)
+      if (givenUp !== undefined) this.#fail(index, this.#sharedErrors().ofBreaker(node, givenUp))
+      // A string says why there is no node. A node has no `dialect` until it has answered its first ping.
+      else if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node)
+        this.#addSingle(singles, one, to, state)
+      else {
+        if (failed !== undefined) this.#recordFailover(failed)
+        this.#addToGroup(groups, index, to, to.dialect, time)
       }
-      // A string says why there is no node: "no leader" of a raft cluster, "no node", or "gone" if the key's only
-      // possible node is dead. A node has no `dialect` until a ping has shown which protocol it speaks.
-      if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
-        const noNodeError = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
-        // These keys need the slow path of a single command. Of the keys with the same route only one takes it, and the
-        // others wait for the next round, when the node's state is known. But each key whose attempt has failed, or
-        // whose node is gone, takes the slow path itself.
-        const singleId = to === "gone" || (typeof to !== "string" && failed !== undefined) ? index : to
-        if (noNodeError !== undefined) this.#settle(index, Result.fail(noNodeError))
-        else if (command.guesses?.has(key) === true) this.#settle(index, command.guesses.unread)
-        else if (singles.has(singleId) || singles.size === maxSingles) this.#pending.push(one)
-        else singles.set(singleId, one)
-        continue
-      }
-      if (failed !== undefined && failed.fault.reason !== "Redirected") {
-        // Other commands have found that the node of the failed attempt is dead, or is not the raft leader.
-        attemptFailed(env, failed.node, failed.fault, this.addEvent)
-        env.attempts.failedOver()
-        this.addEvent?.("failover", failed.node, failed.fault.reason)
-      }
-      const write: ToRequest<A> | undefined =
-        command.access === "write" ? (protocol) => command.toRequest(protocol, index) : undefined
-      // `prepare` gives undefined for an empty key that the node's protocol forbids. It also does the attempt's
-      // bookkeeping, such as noting a write to a node that stands in for a dead one.
-      const protocol = prepare(env, to.dialect, key, to, time, write)
-      if (protocol === undefined) {
-        this.#settle(index, Result.fail(new KeyError({ key, reason: "Empty" })))
-        continue
-      }
-      // Keys that a node serves for different dead owners form separate groups, since requests name those owners.
-      const groupId = protocol.absent === undefined ? to.node : `${to.node} ${protocol.absent}`
-      const group = groups.get(groupId) ?? new Group(this, to, protocol)
-      group.size = group.indices.push(index)
-      if (group.size === 1) groups.set(groupId, group)
     }
     let next =
       singles.size === 0 ? proceed : Effect.andThen(this.restore(this.#runSingles(singles.values(), state)), proceed)
     for (const group of groups.values()) next = Effect.andThen(this.#post(group, deadline), next)
     return next
+  }
+
+  /**
+   * Handles a key that cannot be sent in a group. One single for each route is enough to learn the node's state, so the
+   * other keys wait for the next round. But a key goes itself if its node is gone, or it has an attempt to continue.
+   */
+  #addSingle(singles: Singles, one: PendingKey, to: Routing.Route, state: ClusterState.ClusterState): void {
+    const { guesses } = this.command
+    const index = indexOf(one)
+    const known = to === "no node" ? this.#errors?.withoutNodes(state) : undefined
+    const goesItself = to === "gone" || (typeof to !== "string" && failureOf(one, state) !== undefined)
+    const id = goesItself ? index : to
+    if (known !== undefined) this.#fail(index, known)
+    else if (guesses?.has(this.#key(index)) === true) this.#settle(index, guesses.unread)
+    else if (singles.has(id) || singles.size === maxSingles) this.#pending.push(one)
+    else singles.set(id, one)
+  }
+
+  /** Records in metrics and spans that a key has left the node of its failed attempt, which is dead or no leader. */
+  #recordFailover({ fault, node }: Failed): void {
+    if (fault.reason === "Redirected") return
+    attemptFailed(this.env, node, fault, this.addEvent)
+    this.env.attempts.failedOver()
+    this.addEvent?.("failover", node, fault.reason)
+  }
+
+  #addToGroup(
+    groups: Map<string, Group>,
+    index: number,
+    to: ClusterState.NodeState,
+    dialect: Dialect,
+    time: number
+  ): void {
+    const { command } = this
+    const key = this.#key(index)
+    const write: ToRequest<A> | undefined =
+      command.access === "write" ? (protocol) => command.toRequest(protocol, index) : undefined
+    const protocol = prepare(this.env, dialect, key, to, time, write)
+    if (protocol === undefined) {
+      this.#fail(index, new KeyError({ key, reason: "Empty" }))
+      return
+    }
+    // Requests to a node that stands in for dead ones name those as `absent`, so each such list has its own group.
+    const id = protocol.absent === undefined ? to.node : `${to.node} ${protocol.absent}`
+    const group = groups.get(id) ?? new Group(this, to, protocol)
+    group.size = group.indices.push(index)
+    if (group.size === 1) groups.set(id, group)
   }
 
   #post(group: Group, deadline: number): Effect.Effect<void> {
@@ -349,64 +354,38 @@ class Batch<A> implements GroupOwner {
         toRequest: (protocol) => toRequest(protocol, index),
         startedAt: this.#startedAt
       })
-      // As with commands that run one by one, two failures are not consecutive if a reply came between them. If the
-      // node has replied since this key's attempt failed, its run of failures is ended before this failure is counted.
+      // A node is dead after several failures in a row. So if it has replied since this key's attempt failed, the
+      // cluster hears of that success before it counts the failure.
       const report: FirstAttempt["report"] = (node, ...failure) =>
-        node === failed?.node &&
-        this.#groups.some(({ failuresAtLastReply, to }) => to.node === node && failuresAtLastReply >= failed.ordinal)
+        node === failed?.node && this.#hasRepliedSince(failed)
           ? oneByOne(Effect.andThen(env.cluster.succeeded(node), env.cluster.failed(node, ...failure)))
           : env.cluster.failed(node, ...failure)
       const hadNode = env.cluster.state.current.counts.live > 0
       const ended = Effect.result(runWithFailover(env, command, failed && { ...failed, report }, this.addEvent))
       return Effect.map(ended, (result) => {
         this.#settle(index, result)
-        if (Result.isSuccess(result) || result.failure._tag === "KeyError") return
-        const { counts, deaths } = env.cluster.state.current
-        this.#rememberError("last", result.failure)
-        if (!hadNode && counts.live === 0) this.#rememberError(`no node ${deaths}`, result.failure)
+        if (Result.isFailure(result) && result.failure._tag !== "KeyError")
+          this.#sharedErrors().recordSingle(result.failure, hadNode)
       })
     }
     return Effect.forEach(singles, run, { concurrency: "unbounded", discard: true })
   }
 
-  /** The error of a key whose deadline has passed. Keys with the same failure count once against their node. */
-  #deadlineError(one: PendingKey, state: ClusterState.ClusterState): NoMoreServers {
-    if (typeof one === "number") {
-      return this.#errors?.get("last") ?? this.#rememberError("last", noMoreServers(ClusterState.deaths(state)))
-    }
-    const { env } = this
-    const { fault, node } = one
-    const cause = `${node} ${fault.reason}`
-    const known = this.#errors?.get(cause)
-    // The node has referred the key to another node, which is no failure of its own.
-    if (fault.reason === "Redirected") return known ?? this.#rememberError(cause, noMoreServers([lateHandoff(node)]))
-    attemptFailed(env, node, fault)
-    // No time is left to wait for a ping. `attemptTimedOut` sends one in the background, to find a hung node.
-    if (known === undefined && failureOf(one, state) !== undefined) {
-      if (fault.reason === "Deadline" || fault.reason === "AttemptTimeout")
-        this.#defer(node, env.cluster.attemptTimedOut(node))
-      this.#defer(cause, env.cluster.failedWithoutPing(node, fault))
-    }
-    return known ?? this.#rememberError(cause, noMoreServers([lateFailure(env, node, fault)]))
+  #hasRepliedSince({ node, ordinal }: Failed): boolean {
+    return this.#groups.some(({ failuresAtLastReply, to }) => to.node === node && failuresAtLastReply >= ordinal)
   }
 
-  /** The error for a key whose read the circuit breaker gives up, since its node is silent or congested. */
-  #breakerError(node: string, failed: Failed | undefined): NoMoreServers | undefined {
-    const { breaker } = this.env
-    const isShed = failed?.fault === Congestion.fault
-    const fault = isShed ? Congestion.fault : breaker?.isSilent(node) === true ? breaker.fault : undefined
-    if (fault === undefined) return undefined
-    const cause = `${node} ${fault.detail}`
-    return this.#errors?.get(cause) ?? this.#rememberError(cause, noMoreServers([{ node, ...fault }]))
+  #sharedErrors(): BatchErrors {
+    this.#errors ??= new BatchErrors(this.env, (subject, effect) => this.#defer(subject, effect))
+    return this.#errors
   }
 
-  #rememberError(cause: string, error: NoMoreServers): NoMoreServers {
-    this.#errors = (this.#errors ?? new Map()).set(cause, error)
-    return error
+  #fail(index: number, error: NoMoreServers | KeyError): void {
+    this.#settle(index, Result.fail(error))
   }
 
-  #defer(name: unknown, effect: Effect.Effect<void>): void {
-    this.#deferred = (this.#deferred ?? new Map()).set(name, effect)
+  #defer(subject: unknown, effect: Effect.Effect<void>): void {
+    this.#deferred = (this.#deferred ?? new Map()).set(subject, effect)
   }
 
   #settle(index: number, result: KeyResult<A>): void {
@@ -419,12 +398,3 @@ class Batch<A> implements GroupOwner {
     return this.command.keys[index] as string
   }
 }
-
-const indexOf = (one: PendingKey): number => (typeof one === "number" ? one : one.index)
-
-/** A key's failed attempt; undefined if its node has died and come back since, which makes the failure obsolete. */
-const failureOf = (one: PendingKey, state: ClusterState.ClusterState): Failed | undefined =>
-  typeof one === "number" ||
-  (ClusterState.isLive(state, one.node) && state.nodes.get(one.node)?.since !== one.nodeSince)
-    ? undefined
-    : one

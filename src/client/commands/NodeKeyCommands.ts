@@ -1,14 +1,14 @@
 /**
- * `get`, `put`, `add` and `delete` on GhostDB's nodes. Each makes its request, and `runKeyed` or `runMany` sends it.
+ * The commands on keys, on GhostDB's nodes. Each makes its request, and `runKeyed` or `runMany` sends it.
  *
  * A **fence** is a token that is taken before a load. A write of the key **voids** it, and the node then refuses the
- * loaded value. GhostDB's Go servers have none, and a **gateway** (`fencesByKey`) passes on those of the server behind
- * it. A fence's text also carries flags for the write. A **fill** stores a loaded value: after a miss (`"load"`), or at
- * a user's request (`"replace"`). A write on a node with fences also removes the **key's version**: a small entry
- * beside the key, whose removal ends the cached values that were computed from it.
+ * loaded value. `NodeFences` takes and releases them. GhostDB's Go servers have none.
+ *
+ * A write on a node with fences also removes the **key's version**: a small entry beside the key, whose removal ends
+ * the cached values that were computed from it. The option `keepsVersions` prevents that.
  */
+
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
 import type { Backend, Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
@@ -20,15 +20,11 @@ import { Ttl } from "../../core/model/Ttl.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import type { ForkWrite } from "../../core/runtime/BackgroundWrites.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
-import * as ClusterState from "../cluster/ClusterState.ts"
-import { request } from "../cluster/ownRequest.ts"
-import * as Routing from "../cluster/Routing.ts"
-import * as Dialects from "../protocol/Dialects.ts"
-import { type OwnRequest, send, takeFences } from "../protocol/HandoffRequests.ts"
-import { type Environment, now } from "./Command.ts"
-import { routeKey, runKeyed } from "./Execute.ts"
+import type { Environment } from "./Command.ts"
+import { nodeForWrite, runKeyed } from "./Execute.ts"
 import { withIdempotencyKeys } from "./IdempotentRequest.ts"
 import { type ManyCommand, runMany } from "./MultiKeyCommand.ts"
+import * as NodeFences from "./NodeFences.ts"
 import { leavingHints } from "./UnreachableOwners.ts"
 
 /** Makes the function that gives an entry's value for each attempt. From the second on, `valueForRetry` maps it. */
@@ -65,6 +61,8 @@ export const commands = (
   const readEnvOf = (options: ReadOptions | undefined) =>
     options?.fresh === true ? onLeader(envOf(options)) : envOf(options)
 
+  const mayLackFences = (key: string) => nodeForWrite(env, key)?.fences !== true
+
   /** Runs a command on any number of keys. With one key, it is a single command, in metrics and spans too. */
   const run = <A>(env: Environment, command: ManyCommand<A>): Results<A> => {
     const { access, keys, operation, toRequest } = command
@@ -83,22 +81,9 @@ export const commands = (
     if ((isLoaded || env.isMemory) && options?.idempotencyKey === undefined) return run(env, command)
     const idempotent = (env: Environment) =>
       withIdempotencyKeys(env, command, options?.idempotencyKey, (own) => run(env, own))
-    // If the key's node is unreachable, `leavingHints` has the next node record that the key's value there is outdated.
-    // An `add`, or the storing of a loaded value, outdates nothing, and so needs no such hint.
+    // If the key's node cannot be reached, `leavingHints` has another node record that the value there is outdated. An
+    // `add`, or the storing of a loaded value, outdates nothing.
     return isLoaded || command.operation === "add" ? idempotent(env) : leavingHints(env, command.keys, idempotent)
-  }
-
-  /**
-   * Flags the fence of an explicit write, such as a `refresh`, which voids other loads' fences, unlike a load after a
-   * miss. A `purpose` says whether the write stores a user's value or removes a loaded one. A node needs that to
-   * compare the write with those that another node took in an outage. It is left out for a gateway, which takes none,
-   * and for a server of which the client does not know yet whether it is a gateway.
-   */
-  const flaggedAsWrite = (key: string, fence: Fence.Fence, purpose: Fence.Purpose | undefined) => {
-    if (purpose === undefined) return Fence.forWrite(fence)
-    const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
-    const isNode = typeof to !== "string" && to.fencesByKey === false
-    return Fence.forWrite(isNode ? Fence.withPurpose(fence, purpose) : fence)
   }
 
   const send = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
@@ -114,21 +99,20 @@ export const commands = (
         toRequest: (protocol, index) => {
           // Every index belongs to an entry.
           const entry = entries[index] as Entry
-          const own = options?.keepsVersions === true ? entry.fence && Fence.keepingVersion(entry.fence) : entry.fence
-          const fence = options?.fill === "replace" ? own && flaggedAsWrite(entry.key, own, options.purpose) : own
+          const fence = NodeFences.flagged(env, entry, options)
           return protocol[operation](entry.key, () => text(entry), lifetimes[index] ?? Ttl.forever, fence)
         }
       }
       return write(envOf(options), command, options)
     })
 
-  /**
-   * {@link send}, for all puts and adds. `keepsVersions` asks the node not to remove the keys' versions. That flag
-   * travels in a fence, so entries without a fence get one that carries nothing else.
-   */
-  const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) => {
-    if (options?.keepsVersions !== true || entries.some(({ fence }) => fence !== undefined))
-      return send(operation, entries, options)
+  const store = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions | undefined) =>
+    options?.keepsVersions === true && entries.every(({ fence }) => fence === undefined)
+      ? sendKeepingVersions(operation, entries, options)
+      : send(operation, entries, options)
+
+  /** The request to keep a key's version travels in a fence, so these entries get one that carries nothing else. */
+  const sendKeepingVersions = (operation: "put" | "add", entries: ReadonlyArray<Entry>, options: WriteOptions) => {
     const plain = { ...options, keepsVersions: false }
     const keeping = entries.map((entry) => ({ ...entry, fence: Fence.onlyKeepingVersion }))
     return Effect.flatMap(send(operation, keeping, plain), (answers) => {
@@ -144,17 +128,15 @@ export const commands = (
   }
 
   /**
-   * An `add` with a TTL of 0 stores nothing. Removals use it to keep the running loads of keys without an entry from
-   * storing, since it voids their fences, and to learn which keys have an entry. A server without fences would keep the
-   * expired entry for minutes, so there the keys are only read. If the client does not know that the node has fences,
-   * it finds out by taking some.
+   * An `add` with a TTL of 0 stores nothing, but voids the fences of a key without an entry, and tells which keys have
+   * one. A removal that is repeated, and must spare values that were put since, uses it to stop the running loads.
+   *
+   * A server without fences would keep the expired entry for minutes, so there the keys are only read. If the client
+   * does not know that the node has fences, it finds out by taking some.
    */
   const addNothing: Commands["add"] = Effect.fnUntraced(function* (entries, options) {
-    const [state, keys] = [env.cluster.state.current, entries.map(({ key }) => key)]
-    const isFenced = keys.some((key) => {
-      const to = routeKey(env, state, key, "write", now(env))
-      return typeof to !== "string" && to.fences === true
-    })
+    const keys = entries.map(({ key }) => key)
+    const isFenced = keys.some((key) => !mayLackFences(key))
     const taken = isFenced ? [] : yield* all.fences(entries, /* isExact */ true, options)
     yield* all.release(taken.flatMap((fence, at) => (fence === undefined ? [] : { key: keys[at] ?? "", fence })))
     if (isFenced || taken.some((fence) => fence !== undefined)) return yield* store("add", entries, options)
@@ -189,8 +171,8 @@ export const commands = (
         },
         options
       ),
-    fences: (keys, isExact, options) => fences(envOf(options), forkWrite)(keys, isExact, options),
-    release: release(env, forkWrite),
+    fences: (keys, isExact, options) => NodeFences.take(envOf(options), forkWrite, keys, isExact, options),
+    release: (unused) => NodeFences.release(env, forkWrite, unused),
     // Whether each key is still unwritten since its fence was taken. A `get` that carries the fence asks only that.
     holds: (fenced, options) =>
       Effect.map(
@@ -200,111 +182,9 @@ export const commands = (
           keys: fenced.map(({ key }) => key),
           toRequest: (protocol, index) => protocol.get(fenced[index]?.key ?? "", fenced[index])
         }),
-        (results) =>
-          results.map(
-            (result) =>
-              Result.isSuccess(result) &&
-              result.success._tag === "Miss" &&
-              result.success.fence?.text === Fence.stillHolds
-          )
+        (results) => results.map(NodeFences.stillHolds)
       )
-  }
-  const mayLackFences = (key: string) => {
-    const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
-    return typeof to === "string" || to.fences !== true
   }
   // A node without fences also leaves a written key's version in place, so one test answers both questions.
   return { ...all, leavesVersion: mayLackFences, mayLackFences }
 }
-
-/**
- * Gets the fences of keys, asking each node for all its keys together. A key whose node does not answer gets
- * `Fence.broken`, which no write passes. With `isWatch`, only a `put` or an `add` without a fence voids a fence. With
- * `isExact`, entries carry their own expiry, so the server may keep an old entry until the load is over.
- */
-const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
-  const { cluster, settings } = env
-  const ask = <A>(node: string, own: OwnRequest<A>) =>
-    env.unlessSilent(node, request(env, node, own, now(env) + settings.attemptTimeout), Effect.fail)
-  const fenceTextsOn = Effect.fnUntraced(function* (
-    to: ClusterState.NodeState,
-    keys: ReadonlyArray<string>,
-    isExact: boolean,
-    isWatch: boolean
-  ) {
-    if (to.fences === false) return []
-    if (to.fencesByKey !== true) {
-      const greeting = yield* ask(to.node, Dialects.greet)
-      // The answer is recorded, because with a configured `dialect` no first ping may have told the client whether the
-      // node has fences.
-      yield* cluster.state.update((self) => ClusterState.capabilitiesKnown(self, to.node, greeting))
-      // A node's fence serves all its keys. A gateway answers `byKey` instead, and is asked for a fence for each key.
-      if (greeting.fence !== Fence.byKey)
-        return keys.map(() => (isWatch && greeting.fence ? Fence.asWatch(greeting.fence) : greeting.fence))
-    }
-    return yield* ask(to.node, takeFences(keys, isExact, isWatch))
-  })
-  return (located, isExact, options) =>
-    Effect.suspend(() => {
-      const keys = located.map(({ key }) => key)
-      const [state, time] = [cluster.state.current, now(env)]
-      const groups = new Map<ClusterState.NodeState, Array<string>>()
-      for (const key of keys) {
-        // The members of a raft cluster share their fences.
-        const leader = routeKey(env, state, key, "write", time)
-        const to = leader === "no leader" ? Routing.firstLiveOwner(state, key) : leader
-        if (typeof to !== "string" && groups.get(to)?.push(key) === undefined) groups.set(to, [key])
-      }
-      const found = new Map<string, Fence.Fence | undefined>()
-      const asked = Effect.forEach(
-        groups,
-        ([to, keys]) =>
-          Effect.ignore(
-            Effect.map(fenceTextsOn(to, keys, isExact, options?.isWatch === true), (texts: ReadonlyArray<unknown>) => {
-              for (const [at, key] of keys.entries()) {
-                const text = texts[at]
-                found.set(key, typeof text === "string" ? { text } : undefined)
-              }
-            })
-          ),
-        { concurrency: "unbounded", discard: true }
-      )
-      const releaseAll = Effect.suspend(() =>
-        release(env, forkWrite)([...found].flatMap(([key, fence]) => (fence === undefined ? [] : { key, fence })))
-      )
-      // The server behind a gateway stores something for each fence, which an interrupted caller must still release.
-      const hasGateway = [...groups.keys()].some(({ fencesByKey }) => fencesByKey === true)
-      return Effect.map(hasGateway ? outlivingCaller(asked, releaseAll, forkWrite) : asked, () =>
-        keys.map((key) => (found.has(key) ? found.get(key) : Fence.broken))
-      )
-    })
-}
-
-/** Runs a request to its end even if the caller is interrupted, and then runs `undo` in the background. */
-const outlivingCaller = (request: Effect.Effect<void>, undo: Effect.Effect<void>, forkWrite: ForkWrite) =>
-  Effect.uninterruptibleMask((restore) =>
-    Effect.flatMap(Effect.forkDetach(Effect.interruptible(request)), (fiber) =>
-      Effect.onInterrupt(restore(Fiber.join(fiber)), () => forkWrite(Effect.andThen(Fiber.await(fiber), undo)))
-    )
-  )
-
-/** Releases unused fences in the background. Only the server behind a gateway stores something for each fence. */
-const release =
-  (env: Environment, forkWrite: ForkWrite): Commands["release"] =>
-  (unused) =>
-    Effect.suspend(() => {
-      const groups = new Map<string, Array<readonly [key: string, fence: string]>>()
-      for (const { fence, key } of unused) {
-        const to = Routing.firstLiveOwner(env.cluster.state.current, key)
-        if (typeof to === "string" || to.fencesByKey !== true) continue
-        const one = [key, fence.text] as const
-        if (groups.get(to.node)?.push(one) === undefined) groups.set(to.node, [one])
-      }
-      const deadline = now(env) + env.settings.attemptTimeout
-      return Effect.forEach(
-        groups,
-        ([node, unused]) =>
-          forkWrite(Effect.ignore(request(env, node, send({ _tag: "ReleaseFences", unused }), deadline))),
-        { discard: true }
-      )
-    }).pipe(Effect.uninterruptible)

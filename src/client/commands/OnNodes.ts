@@ -1,7 +1,11 @@
 /**
  * Reads and writes an entry on one given node, bypassing the hash ring. That is for the records that every node holds,
  * such as the gossip about unreachable nodes. No metric or span shows these requests.
+ *
+ * After an outage, a node may answer with a redirect. That asks the client to carry **hints**, the keys that were
+ * written on one node in another's place, to their owner, and then to send the request again.
  */
+
 import * as Effect from "effect/Effect"
 import type { Nodes } from "../../core/backend/NodeAccess.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
@@ -10,9 +14,14 @@ import { Ttl } from "../../core/model/Ttl.ts"
 import * as ClusterState from "../cluster/ClusterState.ts"
 import { protocolOf } from "../protocol/Dialects.ts"
 import { inOrder } from "../transport/PostOnly.ts"
-import { type Environment, earlierRequests, now, type ToRequest } from "./Command.ts"
+import { type Environment, now, type ToRequest } from "./Command.ts"
 import { lateHandoff } from "./FailoverState.ts"
+import { earlierRequests } from "./Outgoing.ts"
 
+/** A node has several kinds of redirects, and may send one after the other. */
+const maxRequests = 4
+
+/** Sends a request, and follows its redirects. */
 const ask = Effect.fnUntraced(function* <A>(
   env: Environment,
   node: string,
@@ -21,11 +30,11 @@ const ask = Effect.fnUntraced(function* <A>(
 ): Effect.fn.Return<A, Fault> {
   const { cluster } = env
   const deadline = now(env) + env.settings.deadline
-  // A node that catches up after an outage redirects the request once for each step that the client must take.
-  for (let left = 4; left > 0; left--) {
+  for (let left = maxRequests; left > 0; left--) {
     const { dialect } = yield* cluster.handshake(node, deadline)
     const to = cluster.state.current.nodes.get(node)
     const request = toRequest(protocolOf(dialect, to?.fences))
+    // A Go server needs a `delete` before a `put`.
     const earlier = earlierRequests(env, request, key, to)
     const reply = yield* inOrder((...one) => env.post(node, ...one, deadline), request.command, request.encode, earlier)
     const decoded = request.decode(reply)
@@ -33,7 +42,7 @@ const ask = Effect.fnUntraced(function* <A>(
     const { fault } = decoded
     if (fault.reason !== "Redirected") return yield* Effect.fail(fault)
     const { redirect } = fault
-    // Unlike a command, this waits until the owner has learned which of its keys were written on this node.
+    // If this node holds hints for a live owner, a command only starts their delivery. This waits for it.
     yield* redirect._tag === "HasHints" && ClusterState.isLive(cluster.state.current, redirect.owner)
       ? cluster.deliverHints(node, redirect.owner)
       : cluster.followRedirect(node, redirect, deadline)
@@ -41,6 +50,7 @@ const ask = Effect.fnUntraced(function* <A>(
   return yield* Effect.fail(lateHandoff(node))
 })
 
+/** There are no retries here, so a fault goes to `abandoned`, whose probe finds out whether the node is dead. */
 export const get = (env: Environment, node: string, key: string): ReturnType<Nodes["get"]> =>
   Effect.tapError(
     ask(env, node, key, (protocol) => protocol.get(key)),

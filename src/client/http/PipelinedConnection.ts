@@ -101,6 +101,7 @@ export class Connection {
   /** Requests written, and replies read. */
   private requests = 0
   private replies = 0
+  /** Measures the node's speed, so that no more requests are written than it can answer in time. */
   private readonly replyRate: ReplyRate
   /** For how long this process had been paused when the latest replies were read. */
   private pausedAtLastReply = 0
@@ -208,6 +209,7 @@ export class Connection {
       if (this.inFlight.length === 0) this.replyRate.resume(writtenAt)
       const room = Math.min(this.room, this.replyRate.window - this.inFlight.length)
       const maxRequests = Math.min(left, room, half)
+      // The queue fails a request whose reply would come too late, at `delay` milliseconds for each one before it.
       const batch = this.pool.queue.take(maxRequests, now, this.inFlight, this.replyRate.delay, room, writtenAt)
       if (batch === undefined) return
       left -= batch.requests
@@ -245,12 +247,14 @@ export class Connection {
   }
 
   /**
-   * Ends requests that have taken too long, and returns the earliest deadline in flight. An attempt times out after
-   * `attemptTimeout` without progress: no reply to it or to an earlier request, no {@link progressBytes} of a reply
-   * that someone waits for, no requests accepted by the socket. The connection then takes no more requests.
+   * Ends requests that have taken too long, and returns the earliest deadline in flight. A request is **overdue** if
+   * `attemptTimeout` has passed since it was written, since the last whole reply, and since the socket last took bytes.
    *
-   * So a long reply may take until its request's deadline. If it is not complete by then, it was no progress after all:
-   * its attempt has timed out, and so have the attempts that waited behind it.
+   * | the request                           | ends                                                                    |
+   * | ------------------------------------- | ----------------------------------------------------------------------- |
+   * | is not overdue                        | at its deadline (`expire`)                                              |
+   * | is overdue, but a long reply arrives  | at its deadline. If that reply misses its own, the next row applies     |
+   * | is overdue otherwise                  | now, as a timeout (`settle`). The connection takes no more requests     |
    */
   expire(tick: Tick): number {
     const { attemptTimeout } = this.endpoint
@@ -266,13 +270,15 @@ export class Connection {
     let timedOutCount = 0
     const { oldest } = this.inFlight
     const timeout: Failure = { reason: "AttemptTimeout", detail: `no reply in ${attemptTimeout} ms` }
-    const isStuck = () => this.progressAt <= overdueBefore || oldest?.isWanted !== true
     for (const request of this.inFlight) {
       const isOverdue = request.writtenAt <= overdueBefore && this.repliedAt <= overdueBefore
-      if (!isOverdue || !isStuck()) request.expire(tick, isOverdue && request === oldest ? timeout : deadlinePassed)
-      if (isOverdue && isStuck()) {
+      if (!isOverdue) request.expire(tick, deadlinePassed)
+      else if (this.isReceiving(oldest, overdueBefore))
+        request.expire(tick, request === oldest ? timeout : deadlinePassed)
+      // This is asked again, since nobody waits for `oldest` any more if it has just reached its deadline.
+      if (isOverdue && !this.isReceiving(oldest, overdueBefore)) {
         timedOutCount += 1
-        // A node that still sends an abandoned reply is not to blame for that reply being given up.
+        // A node that still sends an abandoned reply is not to blame for it, so that request ends without a failure.
         if (this.skippedAt > overdueBefore && !request.isWanted) request.drop()
         else request.settle(timeout)
       }
@@ -284,6 +290,11 @@ export class Connection {
     else if (Number.isFinite(this.connectionsMadeAtLimit)) this.hasLingeredOneTick = true
     else if (this.draining) this.closeIfUnused()
     return nextDeadline
+  }
+
+  /** Whether the reply to the `oldest` request has made progress since that time, and its caller still waits for it. */
+  private isReceiving(oldest: PendingRequest | undefined, since: number): boolean {
+    return this.progressAt > since && oldest?.isWanted === true
   }
 
   /**
@@ -366,8 +377,8 @@ export class Connection {
     if (isLast) this.onLastReply(request)
     else if (this.draining) {
       this.closeIfUnused()
-      // The empty list only wakes the pool. This reply may have put the rest of a group of requests back in the queue,
-      // and that needs another connection.
+      // The empty list only wakes the pool. A request may wait for an earlier one, as a `put` does for its `delete`.
+      // This reply may have put it back in the queue, and it then needs another connection.
       this.pool.onUnprocessed([])
     } else {
       const { limit } = this.pool

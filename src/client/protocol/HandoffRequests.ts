@@ -46,20 +46,34 @@ const requestOf = <A>(message: HandoffMessages.Message, read: (document: unknown
 /** The messages that a node answers with its status. */
 export type WithStatus = Exclude<HandoffMessages.Message, { _tag: "Collect" | "Overtake" | "TakeFences" }>
 
-// `HandoffMessages.Message` says what each of the following requests does.
-
+/** Sends a step of a handoff. The answer says whether the node still lacks hints. */
 export const send = (message: WithStatus): OwnRequest<HandoffMessages.Status> =>
   requestOf(message, HandoffMessages.decodeStatus)
 
+/**
+ * Asks a fallback node for its hints for `owner`. With `isBack`, the node also stops serving the owner's keys. The
+ * answer is `busy` while another client is passing the hints on.
+ */
 export const collect = (
   owner: string,
   isBack: boolean
 ): OwnRequest<HandoffMessages.Hints | typeof HandoffMessages.busy> =>
   requestOf({ _tag: "Collect", owner, isBack }, HandoffMessages.decodeHints)
 
+/**
+ * Has a fallback node drop its older copies of keys that this client has written on their owner, which other clients
+ * cannot reach. The answer is whether the node may hold entries for any owner.
+ */
 export const overtake = (writes: HandoffMessages.AgedWrites): OwnRequest<boolean> =>
   requestOf({ _tag: "Overtake", writes }, HandoffMessages.decodeStandsIn)
 
+/**
+ * Asks a gateway, a node in front of a store such as Redis, for a **fence** for each key: a token by which the store
+ * refuses a loaded value if the key was written since. This only shares the handoff's route.
+ *
+ * With `isExact`, entries carry their own expiry, so the store may keep an old one until the load is over. With
+ * `isWatch`, only an unconditional `put` or `add` of the key counts as a write.
+ */
 export const takeFences = (
   keys: ReadonlyArray<string>,
   isExact: boolean,

@@ -65,19 +65,58 @@ const ownThreads = (): number => Math.max(Math.ceil((Number(process.env.UV_THREA
 const after = (millis: number, f: () => void) => AsyncContext.outside(() => setTimeout(f, millis).unref())
 
 interface Waiter extends AddressUser {
-  /** The callback for the addresses. Undefined once it has been called, perhaps with the name's previous addresses. */
+  /**
+   * Gets the addresses, and is undefined after that. If those were the previous ones, `onCorrection` gets the lookup's
+   * answer later, and the attempt closes its connections to the addresses that are not in it.
+   */
   onAnswer: OnAnswer | undefined
 }
 
+/** The attempts to connect that wait for one name, and the addresses on which they can fall back. */
+class Waiters {
+  private all: Array<Waiter> = []
+  /** The addresses from the last successful lookup. They are forgotten when the name turns out not to exist. */
+  private cached: ReadonlyArray<LookupAddress> | undefined
+
+  get isAnyWaiting(): boolean {
+    return this.all.some(({ isWaiting }) => isWaiting())
+  }
+
+  /** Adds a waiter, which gets the previous addresses if it has no answer after `patience` milliseconds. */
+  add(waiter: Waiter, patience: number): void {
+    this.all = [...this.all.filter(({ isWaiting }) => isWaiting()), waiter]
+    // An answer that has arrived while the process was blocked is read first.
+    after(patience, () => setImmediate(() => this.answerFromCache(waiter)))
+  }
+
+  private answerFromCache(waiter: Waiter): void {
+    const { onAnswer } = waiter
+    if (this.cached === undefined || onAnswer === undefined) return
+    waiter.onAnswer = undefined
+    onAnswer(null, this.cached, true)
+  }
+
+  answer(...[error, addresses]: Parameters<OnAnswer>): void {
+    if (error === null) this.cached = addresses
+    else if (error.code === "ENOTFOUND") this.cached = undefined
+    for (const waiter of this.all.splice(0)) {
+      if (error !== null) this.answerFromCache(waiter)
+      const { onAnswer } = waiter
+      waiter.onAnswer = undefined
+      if (onAnswer !== undefined) onAnswer(error, addresses)
+      else if (error === null) waiter.onCorrection(addresses.map(({ address }) => address))
+    }
+  }
+}
+
+/** The state of one name's lookups. Times are those of `performance.now()`. */
 class Name {
   readonly host: string
   readonly options: Options
-  /** The addresses from the last successful lookup. They are forgotten when the name turns out not to exist. */
-  cached: ReadonlyArray<LookupAddress> | undefined
-  waiters: Array<Waiter> = []
-  /** When the pending lookup was first asked for (`since`), and when last (`askedAt`). */
-  since = 0
-  askedAt = 0
+  readonly waiters = new Waiters()
+  /** When the pending lookup was asked for. */
+  firstAskedAt = 0
+  lastAskedAt = 0
   /** How many lookups of this name are running. */
   running = 0
   /** When the last lookup has ended, and whether it was slow. */
@@ -96,27 +135,9 @@ class Name {
     this.host = host
     this.options = options
   }
-
-  answerFromCache(waiter: Waiter): void {
-    const { onAnswer } = waiter
-    if (this.cached === undefined || onAnswer === undefined) return
-    waiter.onAnswer = undefined
-    onAnswer(null, this.cached, true)
-  }
-
-  answer(...[error, addresses]: Parameters<OnAnswer>): void {
-    if (error === null) this.cached = addresses
-    else if (error.code === "ENOTFOUND") this.cached = undefined
-    for (const waiter of this.waiters.splice(0)) {
-      if (error !== null) this.answerFromCache(waiter)
-      const { onAnswer } = waiter
-      waiter.onAnswer = undefined
-      if (onAnswer !== undefined) onAnswer(error, addresses)
-      else if (error === null) waiter.onCorrection(addresses.map(({ address }) => address))
-    }
-  }
 }
 
+/** Decides which name's lookup gets a thread. */
 class Lookups {
   private readonly names = new Map<string, Name>()
   /** The names whose lookup waits or runs, in the order in which they were asked for. */
@@ -126,15 +147,12 @@ class Lookups {
   lookUp(host: string, options: Options, onAnswer: OnAnswer, user: AddressUser): void {
     const name = this.nameOf(host, options)
     const now = performance.now()
-    const waiter: Waiter = { ...user, onAnswer }
-    if (!this.pending.has(name)) name.since = now
-    name.askedAt = now
-    name.waiters = [...name.waiters.filter(({ isWaiting }) => isWaiting()), waiter]
+    if (!this.pending.has(name)) name.firstAskedAt = now
+    name.lastAskedAt = now
     this.pending.add(name)
     const followsSlow = name.wasSlow && now < name.endedAt + nextAttemptWithin
     const wait = followsSlow ? waitAfterSlow : Math.min(awaitedShare * user.attemptTimeout, lostAfter)
-    // An answer that has arrived while the process was blocked is read first.
-    after(Math.max(name.since + wait - now, 0), () => setImmediate(() => name.answerFromCache(waiter)))
+    name.waiters.add({ ...user, onAnswer }, Math.max(name.firstAskedAt + wait - now, 0))
     after(borrowAfter, () => this.predictSpeed(name))
     this.startPending()
   }
@@ -154,7 +172,7 @@ class Lookups {
    */
   private predictSpeed(name: Name): void {
     const now = performance.now()
-    const isHeldUp = name.running === 0 || (name.running === 1 && now >= name.since + repeatAfter)
+    const isHeldUp = name.running === 0 || (name.running === 1 && now >= name.firstAskedAt + repeatAfter)
     if (!this.pending.has(name) || !isHeldUp || name.wasMispredicted || now < name.nextPredictionAt) return
     name.nextPredictionAt = now + repeatAfter
     NameServers.resolvesQuickly(name.host).then(
@@ -170,19 +188,27 @@ class Lookups {
     const now = performance.now()
     for (const name of this.pending) {
       // The next attempt will need the answer, even if the attempt that has asked is over.
-      const isWanted = now < name.askedAt + nextAttemptWithin || name.waiters.some(({ isWaiting }) => isWaiting())
+      const isWanted = now < name.lastAskedAt + nextAttemptWithin || name.waiters.isAnyWaiting
       if (!isWanted && name.running === 0) this.pending.delete(name)
     }
     while (this.running <= ownThreads()) {
       const isBorrowed = this.running === ownThreads()
-      const waiting = isBorrowed ? [] : [...this.pending].filter(({ running }) => running === 0)
-      const next =
-        [...this.pending].find(({ isPredictedQuick }) => isPredictedQuick) ??
-        waiting.find(({ wasSlow }) => !wasSlow) ??
-        waiting[0]
+      const next = this.nextName(isBorrowed)
       if (next === undefined) return
       AsyncContext.outside(() => this.start(next, isBorrowed))
     }
+  }
+
+  /**
+   * Names that are predicted to be quick come first, and only they may use the borrowed thread. Then come those whose
+   * last lookup was not slow, and then the rest, each in the order in which they were asked for.
+   */
+  private nextName(isBorrowed: boolean): Name | undefined {
+    const pending = [...this.pending]
+    const quick = pending.find(({ isPredictedQuick }) => isPredictedQuick)
+    if (quick !== undefined || isBorrowed) return quick
+    const waiting = pending.filter(({ running }) => running === 0)
+    return waiting.find(({ wasSlow }) => !wasSlow) ?? waiting[0]
   }
 
   private start(name: Name, isBorrowed: boolean): void {
@@ -195,12 +221,12 @@ class Lookups {
       this.running--
       name.running--
       // If a second lookup of the name has answered before this one, this answer is the older one, and is ignored.
-      if (name.since <= startedAt && this.pending.delete(name)) {
+      if (name.firstAskedAt <= startedAt && this.pending.delete(name)) {
         name.endedAt = performance.now()
         name.wasSlow = name.endedAt > startedAt + slowAfter
         name.wasMispredicted = name.wasSlow && (isBorrowed || name.wasMispredicted)
         name.isPredictedQuick = false
-        name.answer(error, addresses)
+        name.waiters.answer(error, addresses)
       }
       this.startPending()
     }
