@@ -1,11 +1,15 @@
 /**
- * The interface between the cache layer and whatever stores its entries. Nodes and Redis implement it, middleware such
- * as the near cache turns one back end into another, and `Service.ts` derives the public service from it.
+ * The interface between the cache layer and whatever holds its entries. Nodes and Redis implement it, middleware turns
+ * one back end into another, and `Service.ts` derives the public service from it. Its main callers are **stores**, the
+ * typed caches that users define, which load missing values.
  *
- * Three words recur. A **fence** is a token that is taken before a value is loaded from its source, so that the server
- * can refuse the value if its key was written meanwhile. A **tag version** is a small entry that is replaced when its
- * tag expires, which ends all entries that have recorded the old one. A **wrapper** is a service that a user has
- * written around a client, as in `{ ...client, get }`.
+ * - A **fence** is a token that is taken before a load, so that the server can refuse the value if its key was written
+ *   meanwhile.
+ * - A **tag version** is a small entry that is replaced when its tag expires, which ends all entries that have recorded
+ *   the old one.
+ * - A **near cache** is middleware that answers from this process's memory. A **consistent** one first has the servers
+ *   confirm that they have reported all earlier writes.
+ * - A **wrapper** is a service that a user has written around a client, as in `{ ...client, get }`.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -40,10 +44,9 @@ export interface Commands {
   readonly add: (entries: ReadonlyArray<Entry>, options?: WriteOptions) => Results<Answer.Written>
   readonly delete: (keys: ReadonlyArray<string>, options?: WriteOptions) => Results<DeleteResult>
   /**
-   * Takes a fence for each key that is about to be loaded: a token by which the server refuses the loaded value if the
-   * key is written meanwhile. A server without fences gives undefined, and a server that does not answer gives
-   * `Fence.broken`, which no put passes. With `isExact`, entries carry their own expiry, so the server may keep an old
-   * entry until the load is over.
+   * Takes a fence for each key that is about to be loaded. A server without fences gives undefined, and one that does
+   * not answer gives `Fence.broken`, which no put passes. With `isExact`, entries carry their own expiry, so the server
+   * may keep an old entry until the load is over.
    */
   readonly fences: (
     keys: ReadonlyArray<Located>,
@@ -61,10 +64,7 @@ export interface Commands {
    * their fences.
    */
   readonly release: (unused: ReadonlyArray<Fenced>) => Effect.Effect<void>
-  /**
-   * Counts a rate limit on the server. An outage is always an error. The back end of a user's wrapper around the
-   * service lacks this command, since the wrapper may rename keys.
-   */
+  /** Counts a rate limit on the server. An outage is always an error. A wrapper lacks this: it may rename keys. */
   readonly count: Counter | undefined
 }
 
@@ -80,26 +80,53 @@ export interface Backend extends Commands {
   readonly admin: Admin
   /** True if an outage is answered with a miss or a dropped write, unless a command is `strict`. */
   readonly failsOpen: boolean
+  /** The back end without the middleware that a store has added, such as a read timeout. */
+  readonly base?: Backend | undefined
+  /** Names the server of a key, and says for how many milliseconds the server keeps the entry, if it knows. */
+  readonly locate?:
+    | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
+    | undefined
+  /** Opens more connections to the nodes for long polls, since commands must not queue behind a long poll. */
+  readonly connect?:
+    | ((limits: {
+        attemptTimeout: number
+        maxReplyBytes: number
+      }) => Effect.Effect<LongPollConnections, never, Scope.Scope>)
+    | undefined
+
+  // Near caches
+
   /** True if a read may be answered from this process, unless it is `fresh`. */
   readonly isNear: boolean
   /** True if the outermost near cache has `shareValues`. */
   readonly sharesValues?: boolean | undefined
+  /** The entry that the near cache holds for a key. It is synchronous, which saves the reader a step of its fiber. */
+  readonly peek?: ((key: string, caller?: Fiber.Fiber<unknown, unknown>) => Read | undefined) | undefined
+  /** The memory of the outermost near cache. */
+  readonly memory?: Memory | undefined
+
+  // Wrappers
+
   /** Whether a user's wrapper has been seen to replace a value, as by encrypting it. Such values are not shared. */
   readonly rewritesValues?: (() => boolean) | undefined
   /**
-   * Set if the commands go through a wrapper. `spreads` is the back end of the client that the wrapper has copied, as
-   * in `{ ...client, get }`. A near cache above the wrapper may answer differently from that client, so it gives the
-   * client's back end as `beneath` instead.
+   * Set if the commands go through a wrapper, and leads to the back end of the client that it has copied:
+   *
+   * - In wrapper → client, that is `spreads`, after the spread in `{ ...client, get }`.
+   * - In near cache → wrapper → client, it is `beneath`, since the near cache may answer differently from that client.
    */
   readonly wrapper?: { readonly spreads: Backend | undefined; readonly beneath?: Backend | undefined } | undefined
+
+  // What the servers can do
+
   /**
    * Whether a load currently needs a separate round trip to get its fence, and the server is known to give one. This is
    * the case on Redis, where a fence is a lease.
    */
   readonly takesLeases?: (() => boolean) | undefined
   /**
-   * Whether a `put` of so many tag versions should currently have the option `inheritsUntil`, which saves reading the
-   * old versions first. The back end of a user's wrapper lacks this, since the wrapper may replace values.
+   * Whether the server can currently derive so many new tag versions from the old ones (see `inheritsUntil`), which
+   * saves reading those first. A wrapper lacks this, since it may replace values.
    */
   readonly derivesVersions?: ((count: number) => boolean) | undefined
   /**
@@ -114,28 +141,11 @@ export interface Backend extends Commands {
    * from the key record. Redis and this package's nodes remove that themselves.
    */
   readonly leavesVersion?: ((key: string) => boolean) | undefined
-  /** The back end without the middleware that a store has added, such as a read timeout. */
-  readonly base?: Backend | undefined
-  /** The entry that the near cache holds for a key. It is synchronous, which saves the reader a step of its fiber. */
-  readonly peek?: ((key: string, caller?: Fiber.Fiber<unknown, unknown>) => Read | undefined) | undefined
-  /** The memory of the outermost near cache. */
-  readonly memory?: Memory | undefined
-  /** Names the server of a key, and says for how many milliseconds the server keeps the entry, if it knows. */
-  readonly locate?:
-    | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
-    | undefined
-  /** Opens more connections to the nodes for long polls, since commands must not queue behind a long poll. */
-  readonly connect?:
-    | ((limits: {
-        attemptTimeout: number
-        maxReplyBytes: number
-      }) => Effect.Effect<LongPollConnections, never, Scope.Scope>)
-    | undefined
 }
 
 /** A near cache's memory, in which a store finds an entry and the versions of its tags in one synchronous step. */
 export interface Memory {
-  /** True if the near cache is consistent, and heeds the option `trustsMemory`. */
+  /** Only a consistent near cache heeds the option `trustsMemory`. */
   readonly isConsistent: boolean
   /** Whether memory may answer the running fiber now, only after {@link confirm}, or not at all, as inside a load. */
   readonly accessOf: (caller: Fiber.Fiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
@@ -148,7 +158,7 @@ export interface Memory {
   readonly now: () => number
   /** What is held for a key at that time. A held answer is never changed, only replaced. */
   readonly find: (key: string, now: number) => HeldRead | undefined
-  /** Watches keys that {@link find} has just found. */
+  /** Gives a quick check of whether keys that {@link find} has just found are still held unchanged. */
   readonly watch: (keys: ReadonlyArray<string>) => Watch
   /** Attaches a store's own data to a held entry, as its member `kept`, if there is room for so many bytes. */
   readonly keep: (key: string, kept: object, bytes: number) => void
@@ -174,17 +184,16 @@ export interface Options {
   /** The command is part of a read, and fails once its server has been silent for this many milliseconds. */
   readonly readTimeout?: number | undefined
   /**
-   * Chooses the back end that runs the command when a user's wrapper around the service passes it on to a client. It
-   * gets that client's back end. In this way, a near cache above the wrapper can answer in the client's place.
+   * In near cache → wrapper → client, this maps the client's back end to the one that gets the wrapper's commands. In
+   * this way, the near cache can answer in the client's place.
    */
   readonly beneathWrapper?: ((client: Backend) => Backend) | undefined
 }
 
 export interface FenceOptions extends Options {
   /**
-   * Asks for a **watch**: a fence on an empty key that survives the loads of the key. Only a `put` or an `add` without
-   * a fence voids it, so a later removal with it ends a loaded value, but not a written one. It leaves nothing under
-   * the key.
+   * Asks for a fence on an empty key that only an unconditional `put` or `add` voids. A later removal with it thus ends
+   * a value that was loaded, but not one that was put. It leaves nothing under the key.
    */
   readonly isWatch?: boolean | undefined
 }
@@ -211,8 +220,9 @@ export interface ReadManyOptions extends ReadOptions {
    */
   readonly isGuess?: ((key: string) => boolean) | undefined
   /**
-   * The caller will compare an entry with these tag versions, and may load under them. So each answer of a consistent
-   * near cache either comes from confirmed memory and has `isHeld`, or comes from a request of this very read.
+   * The keys are tag versions, which the caller compares with an entry, and records in the next one if it has to load.
+   * They must be current, so a consistent near cache answers only from confirmed memory (`isHeld`), or from a request
+   * of this very read.
    */
   readonly trustsMemory?: boolean | undefined
   /** Says for which keys the caller can do without `withTimeLeft`, which costs Redis a command for each. */
@@ -227,7 +237,10 @@ export interface WriteOptions extends Options {
   readonly fill?: FillKind | undefined
   /** The write does not remove its keys' versions (see `leavesVersion`), since its caller changes those itself. */
   readonly keepsVersions?: boolean | undefined
-  /** What a fill of the kind `replace` does, for nodes. Default: it stores a loaded value. */
+  /**
+   * Tells nodes that a `replace` stores a user's value, or removes only a loaded one. Default: it stores a loaded
+   * value.
+   */
   readonly purpose?: Purpose | undefined
   /** The time of the monotonic clock from which the deadline counts. It is set if the caller has already waited. */
   readonly startedAt?: number | undefined
@@ -246,9 +259,9 @@ export interface WriteOptions extends Options {
    */
   readonly valueForRetry?: ((value: unknown) => unknown) | undefined
   /**
-   * Tells a back end that `derivesVersions` that the values of a `put` are the tag versions of an expiry. The server
-   * makes each later than the one that it replaces, and lets it inherit that one's lifetime up to this time, in
-   * milliseconds since 1970. If the server cannot do so, it stores nothing, and the answer is `REFUSED`.
+   * Tells a back end that `derivesVersions` that a `put` replaces tag versions. The server dates each after the old
+   * one, and keeps it at least as long as it would have kept the old one, up to this time in milliseconds since 1970.
+   * If it cannot do so, it stores nothing, and the answer is `REFUSED`.
    */
   readonly inheritsUntil?: number | undefined
 }
@@ -273,10 +286,7 @@ export interface Entry {
   readonly fence?: Fence | undefined
 }
 
-/**
- * The clients and keys that a read has really reached. They may differ from what the caller asked for, since a user's
- * wrapper around the service may rename a key or send it to another client.
- */
+/** The clients and keys that a read has really reached. A wrapper may rename a key, or send it to another client. */
 export interface Origin {
   /**
    * A text that identifies the origin: two reads of one key concern the same entry if their origins have the same name.
@@ -290,8 +300,8 @@ export interface Origin {
 }
 
 /**
- * Why a read through a user's wrapper does not show which entry its key stands for. An `"unknown"` entry is kept where
- * this package cannot see it, so only another read can tell whether somebody's load has filled it. A `"bypassed"` entry
+ * Why a read through a wrapper does not show which entry its key stands for. An `"unknown"` entry is kept where this
+ * package cannot see it, so only another read can tell whether somebody's load has filled it. A `"bypassed"` entry
  * belongs to a wrapper that has not asked its client, so no load will fill it.
  */
 export type Doubt = "unknown" | "bypassed"

@@ -66,35 +66,50 @@ export const hooksOf: (context: ClientContext) => { afterWrite?: AfterWrite | un
 )
 
 /**
- * Tells the write listeners of each write and flush, so that they cancel the loads in flight of those keys, except the
- * ones that `spares` accepts. Every client has this middleware, beneath all others. It also runs the hook `afterWrite`,
- * unless the option `keepsVersions` says that the caller itself deals with the values computed from those keys.
+ * Sends a write, and tells two parties which keys it concerns:
  *
- * A write with the option `fill` stores a computed value, after a miss (`"load"`) or for a `refresh` (`"replace"`). It
- * ends a load, and so cancels none.
+ * - Listeners hear of a `put` or `delete` that is no load, so that they can have other nodes drop their copies. They
+ *   need the final keys, so a user's `wrapper` of a client, which may rename keys, leaves that to the client.
+ * - `LaterPuts` remembers puts, so that an earlier removal spares their values if it is sent a second time.
+ */
+const sendRecorded = <A extends string>(
+  { context, wrapper }: Backend,
+  command: "put" | "add" | "delete",
+  targets: ReadonlyArray<Target>,
+  options: WriteOptions | undefined,
+  send: (options: WriteOptions | undefined) => Results<A>
+): Results<A> => {
+  const fill = options?.fill
+  if (command !== "add" && fill !== "load" && wrapper === undefined)
+    for (const listener of context.writeListeners) listener.beforeReplace?.(targets, fill === "replace")
+  return LaterPuts.recording(context, targets, fill !== undefined, send(options))
+}
+
+/**
+ * Tells the write listeners of each write and flush, so that they cancel the loads in flight of those keys, except the
+ * ones that `spares` accepts. Every client has this middleware, beneath all others.
+ *
+ * | option `fill` | the write                        | cancels loads | runs `afterWrite` |
+ * | ------------- | -------------------------------- | ------------- | ----------------- |
+ * | none          | is a user's own                  | yes           | yes               |
+ * | `"replace"`   | ends the load of a `refresh`     | no            | yes               |
+ * | `"load"`      | ends the load after a miss       | no            | no                |
+ *
+ * With `keepsVersions`, the caller itself deals with the values computed from the keys, so `afterWrite` does not run.
  */
 export const announcingWrites = (backend: Backend, spares?: IsUnaffected): Backend =>
   withMiddleware(backend, {
     get: backend.get,
     getMany: backend.getMany,
     ...aroundWrites(backend, (targets, options, send, command) => {
-      const { afterWrite } = hooksOf(backend.context)
-      const recorded: typeof send = (sentOptions) => {
-        // `beforeReplace` lets listeners pass a `put` or `delete` on to other nodes, and needs the final keys. A user's
-        // `wrapper` of a client may still rename keys, so its writes are reported by the client beneath it.
-        if (command !== "add" && sentOptions?.fill !== "load" && backend.wrapper === undefined)
-          for (const listener of backend.context.writeListeners)
-            listener.beforeReplace?.(targets, sentOptions?.fill === "replace")
-        // Remembers which keys were put, so that a removal that is repeated after a commit spares their new values.
-        return LaterPuts.recording(backend.context, targets, sentOptions?.fill !== undefined, send(sentOptions))
-      }
-      if (options?.fill === "load") return recorded(options)
+      if (options?.fill === "load") return sendRecorded(backend, command, targets, options, send)
       const keys = targets.map(({ key }) => key)
-      const write: typeof send =
-        afterWrite === undefined || options?.keepsVersions === true
-          ? recorded
-          : (sentOptions) =>
-              Effect.flatMap(recorded(sentOptions), (results) => afterWrite(backend, keys, sentOptions, results))
+      const afterWrite = options?.keepsVersions === true ? undefined : hooksOf(backend.context).afterWrite
+      const write: typeof send = (options) => {
+        const sent = sendRecorded(backend, command, targets, options, send)
+        if (afterWrite === undefined) return sent
+        return Effect.flatMap(sent, (results) => afterWrite(backend, keys, options, results))
+      }
       if (options?.fill === "replace") return Effect.withFiber((fiber) => ReadGroups.writing(fiber, write(options)))
       return announce(backend.context, keys, options, write, spares)
     }),
@@ -115,8 +130,8 @@ export const announcingWrites = (backend: Backend, spares?: IsUnaffected): Backe
  * Runs a write after the listeners have heard of it. They make it wait while a load is storing an older value of one of
  * its keys, which could otherwise land after the write. That time counts towards the write's deadline.
  *
- * `ReadGroups.writing` makes later reads in the caller's `NearCache.together` ask the servers for changes again, since
- * the write may have gone around the near cache.
+ * The caller's reads may share one check of a near cache against the servers. `ReadGroups.writing` makes its later
+ * reads check again, since the write may have gone around the near cache.
  */
 export const announce = <A, E, R>(
   { deadline, writeListeners }: ClientContext,

@@ -1,11 +1,14 @@
 /**
  * A consistent near cache answers from memory only after a **confirmation**: a round trip, begun after the read, that
  * reports all earlier writes. A **read group**, the effect inside `NearCache.together`, saves round trips. Its reads
- * count as begun when the group began, so one confirmation serves them all.
+ * count as begun when the group began, so one confirmation serves them all. A group usually wraps an HTTP request.
  *
  * The group begins afresh after each of its own writes, and whenever its fiber has waited for anything but the near
- * cache, since that may have included a write. Times here are ticks of a counter, since only their order matters, and a
- * clock may stand still.
+ * cache, since that may have included a write. A read notices such a wait in two ways: it runs in another **turn** than
+ * the last read, which means that a microtask lay between them, or one of the fiber's forks has ended.
+ *
+ * Beginnings are **ticks** of a counter, since only their order matters, and a clock may stand still. The clock only
+ * limits a group's age.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -28,14 +31,6 @@ export const tick = (): number => ++ticks.last
 let turn: object | undefined
 
 /**
- * Ends the turn early. It is called between resuming two readers: if the second then wakes the first from another wait
- * before the next microtask, the first must still count as having waited.
- */
-export const endTurn = (): void => {
-  turn = undefined
-}
-
-/**
  * A token for the present turn, which lasts until the next microtask. A fiber that waits goes on in a later turn,
  * unless something that has already arrived in this process ends its wait at once.
  */
@@ -45,6 +40,14 @@ const thisTurn = (): object => {
     void Promise.resolve().then(endTurn)
   }
   return turn
+}
+
+/**
+ * Ends the turn. Code that resumes several fibers in one loop calls it after each, in the place of a microtask.
+ * Otherwise a fiber that began to wait, and was woken again within that loop, would seem not to have waited.
+ */
+export const endTurn = (): void => {
+  turn = undefined
 }
 
 export class Group {
@@ -85,19 +88,18 @@ export class Group {
 }
 
 /**
- * The innermost group that each fiber has entered itself, which its reads use. It is not part of the fiber's context: a
- * fork may also work for later callers, as a resolver does, and a captured context could bring an older group back.
+ * The group for each fiber's **reads**: the innermost one that it has entered itself. It is not in the fiber's context:
+ * a fork may also work for later callers, as a resolver does, and a captured context could bring an older group back.
  */
 const entered = perProcess("ReadGroups/entered", () => new WeakMap<AnyFiber, Group | undefined>())
 
-/** The innermost group that a fiber has entered or inherited, which its writes concern. */
+/** The group for a fiber's **writes**, which forks inherit, so that their writes restart it too. */
 const inherited = Fibers.inherited<Group | undefined>("effect-ghostdb/ReadGroups/1", undefined)
-
-const innermostOf = (fiber: AnyFiber) => entered.get(fiber) ?? inherited.of(fiber)
 
 /** Runs an effect as a read group. */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
+    // Looking up the HTTP request must not count as a service that a cached query has read.
     const hasResponded = EffectInternals.watchResponse(Fibers.withoutRecording(fiber.context))
     const before = entered.get(fiber)
     const group = new Group(fiber, before ?? inherited.of(fiber), hasResponded)
@@ -156,7 +158,7 @@ export const readingInForks = <A, E>(read: Effect.Effect<A, E>): Effect.Effect<A
 
 /** Runs a fiber's write. Its groups then begin afresh, since the write may have gone around their near cache. */
 export const writing = <A, E, R>(fiber: AnyFiber, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
-  const innermost = innermostOf(fiber)
+  const innermost = entered.get(fiber) ?? inherited.of(fiber)
   if (innermost === undefined) return write
   return Effect.onExit(write, () => {
     for (let group: Group | undefined = innermost; group !== undefined; group = group.outer) {

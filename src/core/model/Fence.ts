@@ -3,9 +3,15 @@
  * back with the loaded value. If the key was written in between, the value may be old, and the server refuses it. The
  * fence is then **void**, and until then it **holds**.
  *
- * A fence is a text. A node's begins like `1700000000000-9f0c11aa-42`: a time, an id of the node's run, and the number
- * of its last write. The functions here add and read flags in that text, which tell the server what kind of write
- * carries the fence. A **gateway** is a server that passes commands on to another back end, such as Redis.
+ * A node's fence is the text `SINCE-RUN-COUNT`, such as `1700000000000-9f0c11aa-42`: a time, an id of the node's run,
+ * and the number of its last write. Some misses add `-EPOCH` ({@link epochOf}). The client adds flags, which tell the
+ * server what kind of write carries the fence. With all optional parts, the format is:
+ *
+ *     [w][k or l]SINCE-RUN-COUNT[-EPOCH][-PURPOSE]
+ *
+ * `w` is {@link forWrite}, `k` is {@link keepingVersion}, and `l` is {@link asWatch}. Only a fence with `w` has a
+ * {@link Purpose}. A **gateway**, a server in front of another back end such as Redis, passes on that back end's
+ * fences.
  */
 export interface Fence {
   /** Only the server that made the fence reads this text. */
@@ -26,8 +32,8 @@ export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 export const isForWrite = (text: string): boolean => text.startsWith("w")
 
 /**
- * A write usually also removes its key's version, a small entry whose removal ends the cached values that were computed
- * from the key. This flags a write that keeps the version, and so those values, as for `keepStale`.
+ * Flags a write that leaves the cached values which were computed from its key valid. Other writes end those values, by
+ * removing a small entry beside the key, its **version**.
  */
 export const keepingVersion = ({ text }: Fence): Fence => ({ text: `k${text}` })
 
@@ -37,11 +43,12 @@ export const onlyKeepingVersion: Fence = { text: "k" }
 export const keepsVersion = (text: string): boolean => /^w*k/.test(text)
 
 /**
- * What a write with a fence does. While a key's node is away, another node takes its writes. Those later drop the key
- * on the first node, unless its value was put after them. The purpose tells the nodes how to count a write in that:
+ * Says whether a write with a fence counts as a put, which matters after an outage. Say that a client cannot reach a
+ * key's node, and removes the key on another node. The first node later repeats that removal, but keeps a value that
+ * was put after it. It keeps no value that was stored with a fence, which it takes for a loaded one.
  *
- * - `given`: it stores a user's value, as an `add` over an expired entry does, and so counts as a put, not as a load.
- * - `sparing`: it removes a value only if that was loaded, and not if it was put.
+ * - `given`: the value is a user's, as in an `add` over an expired entry. It is kept as if it had been put.
+ * - `sparing`: the write is a removal that ends only loaded values. It keeps a put value, however early that was put.
  */
 export type Purpose = "given" | "sparing"
 
@@ -51,8 +58,8 @@ export const withPurpose = ({ text }: Fence, purpose: Purpose): Fence => ({ text
 export const hasPurpose = (text: string, purpose: Purpose): boolean => isForWrite(text) && text.endsWith(purpose)
 
 /**
- * Flags a node's fence as a **watch**, which loads do not void: only a `put` or an `add` without a fence does. A later
- * removal with the watch thus ends a value that was loaded meanwhile, but not one that was put.
+ * Flags a node's fence as a **watch**, which only a `put` or an `add` without a fence voids. A removal that carries the
+ * watch thus ends a value that was loaded meanwhile, but is refused if one was put.
  */
 export const asWatch = (text: string): string => `l${text}`
 

@@ -4,13 +4,16 @@
  * (the **hints**). Nodes do not talk to each other, so a client passes the hints on when the owner returns:
  *
  * 1. `Status` shows that the owner is behind.
- * 2. For each other node, `Collect` gets its hints, `Invalidate` drops those keys on the owner, and `Confirm` lets the
- *    node forget them.
+ * 2. For each other node, `Collect` gets its hints. `Invalidate` drops those keys on the owner, or `InvalidateMatching`
+ *    or `InvalidateAll` if they were too many to list. `Confirm` lets the node forget them.
  * 3. `Settle` lets the owner serve again.
+ * 4. If a node has not answered in step 2, a client repeats that step later, and tells the owner by `Report`.
  *
- * The messages are alike in all dialects (versions of GhostDB's protocol). Times are sent as ages in milliseconds, so
- * that no two clocks need agree. A **gateway** is a node that holds nothing itself, and answers from another store,
- * such as Redis. `server/handoff/README.md` explains the handoff.
+ * Three more messages share the route. A client sends `Overtake` after writing on an owner that other clients cannot
+ * reach. `TakeFences` and `ReleaseFences` go to a **gateway**, a node that answers from another store, such as Redis.
+ *
+ * The messages are alike in all versions of GhostDB's protocol. Times are sent as ages in milliseconds, so that no two
+ * clocks need agree.
  */
 import * as Schema from "effect/Schema"
 import { isRecord } from "./JsonCodec.ts"
@@ -36,15 +39,15 @@ export type Message =
   /** Asks a fallback node for its {@link Hints}. With `isBack`, the node also stops serving the owner's keys. */
   | { readonly _tag: "Collect"; readonly owner: string; readonly isBack: boolean }
   /**
-   * Makes an owner drop keys that were written on a fallback node. `times` has, for each key, a time of the
-   * owner's {@link Status.clock} by which that write had happened. A value that the owner got later stays. A tag's
-   * version (the small entry that tagged entries must match) is replaced instead of dropped. With `renewsVersions`, the
-   * new version may expire, since the client extends the lifetimes of versions.
+   * Makes an owner drop keys that were written on a fallback node. A tag's version (the small entry that tagged entries
+   * must match) is replaced instead.
    */
   | {
       readonly _tag: "Invalidate"
       readonly keys: ReadonlyArray<string>
+      /** For each key, a time of the owner's {@link Status.clock} by which it was written. A later value stays. */
       readonly times?: ReadonlyArray<number> | undefined
+      /** Whether the client extends the lifetimes of tags' versions. Only then do the new ones get a TTL. */
       readonly renewsVersions?: boolean | undefined
     }
   /** Makes an owner drop the keys that match a Bloom filter. */
@@ -69,14 +72,11 @@ export type Message =
    * `incarnation` is that of the {@link Status} which the client got before it visited the peers.
    */
   | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer>; readonly incarnation?: string | undefined }
-  /**
-   * Asks a gateway for the fences of keys: tokens by which it refuses a loaded value if its key was written since. This
-   * message shares the route `/handover`, but is no part of the handoff.
-   */
+  /** Asks a gateway for the fences of keys: tokens by which it refuses a loaded value if its key was written since. */
   | {
       readonly _tag: "TakeFences"
       readonly keys: ReadonlyArray<string>
-      /** Whether the entries carry their own expiry, so that an old one may be kept until the load is over. */
+      /** Whether readers check the entries' own expiry, so that Redis may keep an old one past its TTL for the load. */
       readonly isExact: boolean
       /** Asks for fences that survive other loads of their keys. Only a `put` or `add` without a fence voids them. */
       readonly isWatch?: true
@@ -236,8 +236,8 @@ export const decodeStatus = (document: unknown): Status | undefined =>
 /** The reply to `Collect`: which keys a fallback node has written for an owner. */
 export interface Hints extends Pick<Status, "clock" | "incarnation"> {
   /**
-   * A fallback node numbers an owner's absences, so that values of one outage are never served in the next. If the
-   * owner is back, this is the number that requests must name during its next absence.
+   * A fallback node numbers an owner's absences, so that values of one outage are never served in the next. With
+   * `isBack`, this is the next number: if it is 6, the node redirects requests in the owner's place that still have 5.
    */
   readonly term: number | undefined
   readonly id: number
@@ -261,6 +261,7 @@ const HintsDocument = Schema.Union([
   Schema.Struct({
     Term: Schema.optional(Schema.Finite),
     Id: Schema.Finite,
+    // This is `Hints.age`. It has only its name in common with the member that marks a `Settle`.
     Known: Schema.Finite,
     Written: Schema.NullOr(Strings),
     Listed: Schema.optional(Schema.NullOr(Strings)),

@@ -14,6 +14,14 @@ const Count = Schema.optional(Schema.NullOr(Schema.Number)).pipe(
   Schema.withConstructorDefault(Effect.sync(() => 0))
 )
 
+const Time = Schema.optional(Schema.NullOr(Schema.String)).pipe(
+  Schema.decodeTo(Schema.String, {
+    decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? "")),
+    encode: SchemaGetter.passthroughSubtype()
+  }),
+  Schema.withConstructorDefault(Effect.sync(() => ""))
+)
+
 /**
  * System metrics of a node at the end of an interval: the Go runtime's `MemStats`, sizes in bytes. A field that the
  * server leaves out is 0, a missing `Timestamp` the empty string.
@@ -23,13 +31,7 @@ const Count = Schema.optional(Schema.NullOr(Schema.Number)).pipe(
  */
 export class SnitchMetrics extends Schema.Class<SnitchMetrics>("effect-ghostdb/SnitchMetrics")({
   /** When the row was recorded, as the server writes it: RFC 3339 from v2 servers. */
-  Timestamp: Schema.optional(Schema.NullOr(Schema.String)).pipe(
-    Schema.decodeTo(Schema.String, {
-      decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? "")),
-      encode: SchemaGetter.passthroughSubtype()
-    }),
-    Schema.withConstructorDefault(Effect.sync(() => ""))
-  ),
+  Timestamp: Time,
   /** Bytes of live heap objects. */
   Alloc: Count,
   /** Bytes allocated for heap objects since the start. */
@@ -80,13 +82,7 @@ export class SnitchMetrics extends Schema.Class<SnitchMetrics>("effect-ghostdb/S
  */
 export class WatchdogMetrics extends Schema.Class<WatchdogMetrics>("effect-ghostdb/WatchdogMetrics")({
   /** When the row was recorded, as the server writes it: RFC 3339 from v2 servers. */
-  Timestamp: Schema.optional(Schema.NullOr(Schema.String)).pipe(
-    Schema.decodeTo(Schema.String, {
-      decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? "")),
-      encode: SchemaGetter.passthroughSubtype()
-    }),
-    Schema.withConstructorDefault(Effect.sync(() => ""))
-  ),
+  Timestamp: Time,
   /** Requests of any kind. Go servers leave it at 0. */
   TotalRequests: Count,
   GetRequests: Count,

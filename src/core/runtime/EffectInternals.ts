@@ -1,6 +1,9 @@
 /**
- * Every undocumented behaviour of Effect that this package relies on. Each has a safe fallback for when it is missing.
- * Most have a feature test, named `shows…` or `names…`, that checks them at run time.
+ * Every undocumented behaviour of Effect that this package relies on. They stand in one file, in sections that do not
+ * depend on each other, so that a new version of Effect needs a review of this file alone.
+ *
+ * Each has a safe fallback for when it is missing. Most have a feature test, named `shows…` or `names…`, which
+ * `InternalsCheck.ts` runs.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -18,7 +21,15 @@ import * as FeatureTests from "./FeatureTests.ts"
 /** The oldest version of Effect that this package supports. */
 export const oldest = "4.2.3"
 
-// Requests. A resolver's batch runs in a fiber of its own, and these functions help to tell which callers it serves.
+// Requests
+//
+// A resolver's batch runs in a fiber of its own, and Effect does not say which callers it serves. They are among the
+// fibers that wait in `Effect.request` when the batch's delay ends. Both waits show in a fiber's `_stack`:
+//
+// - On top of a waiting caller's stack is a finalizer, whose argument is an effect, whose argument cancels the request.
+// - At the bottom of the batch's stack is a `flatMap`, whose `payload` runs the batch after the delay.
+//
+// These functions are closures, so they are recognized by their source texts, which the feature tests learn.
 
 /** The supervisor that hears of a fiber's waits. Effect chooses it when the fiber starts. */
 export const supervisorOf = (fiber: object): Supervisor.Supervisor | undefined => Reflect.get(fiber, "supervisor")
@@ -35,7 +46,8 @@ const argumentOf = (effect: unknown): unknown =>
 /** The source text of the function that would cancel a fiber's wait, which tells what the fiber waits for. */
 const cancellerOf = (fiber: object): string | undefined => {
   const stack: unknown = Reflect.get(fiber, "_stack")
-  const cancel = argumentOf(argumentOf(Array.isArray(stack) ? stack.at(-1) : undefined))
+  const finalizer: unknown = Array.isArray(stack) ? stack.at(-1) : undefined
+  const cancel = argumentOf(argumentOf(finalizer))
   return typeof cancel === "function" ? String(cancel) : undefined
 }
 
@@ -50,6 +62,7 @@ export const showsRequests: () => boolean = FeatureTests.once(() => {
   )
   let isHeard = false
   const onBlock: Supervisor.Supervisor["onBlock"] = (_, blockedOn) => {
+    // Effect names what a fiber waits on only for its own primitives, such as a queue, and a request is none.
     isHeard = blockedOn === undefined
   }
   const fiber = Effect.runFork(
@@ -247,7 +260,7 @@ const takeByWaiting = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.E
   return resumes
 }
 
-const showsWaiters = FeatureTests.once(() => {
+export const showsWaiters = FeatureTests.once(() => {
   const deferred = Deferred.makeUnsafe<void>()
   const wait = () => Effect.runFork(Deferred.await(deferred))
   const early = wait()
@@ -342,7 +355,7 @@ let isKeyProven = false
 
 /**
  * Whether Effect is known to put a {@link transactionKey} into the context of every transaction, so that a context
- * without that key has no transaction. It is false until {@link check} has verified this.
+ * without that key has no transaction. It is false until {@link proveTransactionKey} has shown that.
  */
 export const namesTransactions = (): boolean => isKeyProven
 
@@ -371,28 +384,8 @@ const testTransactionKey = async (): Promise<boolean> => {
   }
 }
 
-/** Runs all feature tests of Effect's undocumented behaviour, and calls `report` for each that fails. */
-export const check = async (report: (missing: FeatureTests.Missing) => void): Promise<void> => {
-  const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
-  if (!showsRequests() || !showsBatches()) {
-    lacks(
-      "the members supervisor and _stack of a fiber",
-      "a resolver without Resolver.forCallers gives its tags to all running loads, and neither hits nor writes while a tenant is served"
-    )
-  }
-  if (!namesSchedulers()) {
-    lacks(
-      "the scheduler in the context of a resolver",
-      "any fiber may count as a resolver without Resolver.forCallers, which neither hits nor writes while a tenant is served"
-    )
-  }
-  if (!showsChildren()) lacks("the member _children of a fiber", "the reads in together do not share a confirmation")
-  if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")
+/** Runs the feature test for {@link namesTransactions}. */
+export const proveTransactionKey = async (): Promise<boolean> => {
   isKeyProven = await testTransactionKey()
-  if (!isKeyProven) {
-    lacks(
-      "the reference effect/sql/CurrentTransactionService",
-      "stores search all services of their callers for a transaction, which is slower"
-    )
-  }
+  return isKeyProven
 }

@@ -16,7 +16,10 @@ import * as EffectInternals from "./EffectInternals.ts"
 
 // Services
 
-/** Whether the fiber's spans are recorded by an installed tracer. */
+/**
+ * Whether the fiber's spans are recorded by an installed tracer. Effect's default tracer records none, and neither does
+ * this package's wrapper around it, which has the member `isSilent`.
+ */
 export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
   const { tracer } = fiber.cache
   return tracer !== undefined && tracer !== Tracer.nativeTracer && !("isSilent" in tracer)
@@ -100,24 +103,26 @@ export const errorsOf = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
 
 type Entry = readonly [key: string, service: unknown]
 
-/** Makes a function that finds the services whose keys have a prefix. Each load calls it, so it copies no context. */
+/**
+ * Makes a function that lists the services whose keys have a prefix. Each load calls it, so it copies no context: it
+ * reads Effect's own two layers, a `base` map that many contexts share, and an `overlay` list of later additions.
+ */
 const servicesWithPrefix = (prefix: string) => {
-  // Only keys are cached: a service may refer back to its map, and both would then last until a full GC.
+  // Only the keys are cached, since a service that refers back to its map would delay the collection of both.
   const keysByMap = new WeakMap<object, ReadonlyArray<string>>()
   const inMap = (services: ReadonlyMap<string, unknown>): ReadonlyArray<Entry> =>
     keysByMap
       .getOrInsertComputed(services, () => [...services.keys()].filter((key) => key.startsWith(prefix)))
       .map((key) => [key, services.get(key)])
   const find = (context: Context.Context<never>): ReadonlyArray<Entry> => {
-    const behind = Context.getOrUndefined(context, Lister)?.behind
-    // Inside Effect, a context is a `base` map that many contexts share, and an `overlay` list of further services.
+    const real = Context.getOrUndefined(context, Lister)?.behind
     const layered = EffectInternals.layered(context)
     if (layered === undefined) return inMap(mapOf(context))
     const added: Array<Entry> = []
     for (let one = layered.overlay; one !== undefined; one = one.parent)
       if (one.key.startsWith(prefix)) added.unshift([one.key, one.value])
-    const { base } = layered
-    const below = behind === undefined ? inMap(base) : find(behind)
+    // The base of a recording context would record these reads, so the real context is searched instead.
+    const below = real === undefined ? inMap(layered.base) : find(real)
     return added.length === 0 ? below : below.length === 0 ? added : [...below, ...added]
   }
   return find
@@ -134,8 +139,14 @@ export interface Local<A> {
 
 /**
  * Makes a fiber-local value that forks inherit. It is a reference in the context, so providing a context that was
- * captured earlier would overwrite the fiber's own value. With `merge`, each value is also stored under a unique key.
- * The captured value and the fiber's own then both survive, and `merge` combines them.
+ * captured earlier would overwrite the fiber's own value. With `merge`, each value also has a **copy** under a unique
+ * key, so that both survive:
+ *
+ * 1. A context is captured with the value `a`: `{ name: a, name#1: a }`.
+ * 2. Another fiber has the value `b`: `{ name: b, name#2: b }`.
+ * 3. That fiber is given the captured context: `{ name: a, name#1: a, name#2: b }`. Its value is `merge([a, b])`.
+ *
+ * Setting a value replaces all copies by one.
  */
 export const inherited = <A>(
   name: string,
@@ -144,10 +155,8 @@ export const inherited = <A>(
 ): Local<A> => {
   const ref = reference(name, initial)
   let count = 0
-  const entriesIn = servicesWithPrefix(`${name}#`)
-  /**
-   * Only contexts with several values are cached: a value may refer back to its context, and keep it until a full GC.
-   */
+  const copiesIn = servicesWithPrefix(`${name}#`)
+  /** Only merged values are cached, since a value that refers back to its context delays the collection of both. */
   const merged = new WeakMap<object, A>()
   const valueIn = (context: Context.Context<never>): A => {
     const latest = Context.get(context, ref)
@@ -155,10 +164,10 @@ export const inherited = <A>(
   }
   // Inside `valueIn`, these closures would make each of its calls allocate a scope.
   const mergedIn = (context: Context.Context<never>, latest: A, combine: NonNullable<typeof merge>): A => {
-    const entries = entriesIn(context)
-    if (entries.every((entry) => entry[1] === latest)) return latest
+    const copies = copiesIn(context)
+    if (copies.every((copy) => copy[1] === latest)) return latest
     // Only `withValue` adds these keys.
-    const all = [...new Set([latest, ...entries.map(([, service]) => service)])] as Array<NonNullable<A>>
+    const all = [...new Set([latest, ...copies.map(([, service]) => service)])] as Array<NonNullable<A>>
     return merged.getOrInsertComputed(context, () => combine(all))
   }
   const withValue = <R>(context: Context.Context<R>, change: (value: A) => A): Context.Context<R> => {
@@ -166,7 +175,7 @@ export const inherited = <A>(
     const value = change(before)
     if (merge === undefined) return Context.add(context, ref, value)
     // Nobody sets such a value back to `initial`, so a context with that value has none of these keys.
-    const keys = before === initial ? [] : entriesIn(own).map(([key]) => Context.Service<never, A>(key))
+    const keys = before === initial ? [] : copiesIn(own).map(([key]) => Context.Service<never, A>(key))
     // These keys are no requirements of any effect, so the context keeps its type.
     const cleared = keys.length === 0 ? context : (Context.omit(...keys)(context) as Context.Context<R>)
     return Context.addUnsafe<R, never, A>(Context.add(cleared, ref, value), `${name}#${++count}`, value)
@@ -183,7 +192,8 @@ export const inherited = <A>(
 // Callers
 
 /**
- * Tracks whether a fiber still waits in `wait`. `isWaiting` becomes false when that wait is interrupted.
+ * Tells a transport whether a request's caller still waits, so that it need not send a request that nobody wants.
+ * `isWaiting` becomes false when the fiber is interrupted in `wait`.
  *
  * @category models
  * @since 0.1.0
