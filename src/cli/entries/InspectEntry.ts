@@ -2,10 +2,9 @@
  * Works out how a store would treat the JSON under a key: as fresh, stale or a miss. It needs no definition of the
  * store, which the command does not have, and it writes no entry.
  *
- * Each tag and clearable store has a **tag version**, a small entry that an expiry or a clear replaces. So has each
- * **inner key**, a key that an entry's load has read from the cache. An entry records the versions that it has seen,
- * and ends when one of them changes. Its list `seen` has a record for each of its `tags`, and then one for its store if
- * that is clearable. `stores` and `inner` have the records for the other stores and the keys that its load has read.
+ * An entry depends on its tags, on its store if that is clearable, and on the other stores and keys that its load has
+ * read. Each such **dependency** has a **version**, a small entry that an expiry, a clear or a write changes. The entry
+ * records what it has `seen` of each version, and ends when one of them differs.
  */
 
 import * as Clock from "effect/Clock"
@@ -29,7 +28,7 @@ import type { Json } from "../../core/model/Json.ts"
 import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import { keyOf } from "../line/tenant.ts"
 
-/** A tag whose expiry, a store whose clearing, or an inner key whose write has ended an entry or made it stale. */
+/** A tag whose expiry, a store whose clearing, or a key whose write has ended an entry or made it stale. */
 export type EndedBy = ({ readonly tag: string } | { readonly prefix: string } | { readonly key: string }) & {
   /**
    * When the tag was expired or the store was cleared, in epoch milliseconds. It is null if a server may have lost the
@@ -39,8 +38,9 @@ export type EndedBy = ({ readonly tag: string } | { readonly prefix: string } | 
   readonly keepsStale: boolean
 }
 
-/** An entry and its state. A key may hold one entry for each `version` of its store's schema. */
+/** An entry and its state. */
 export interface Explained {
+  /** The version of the store's schema. A key may hold one entry for each. */
   readonly version: string | null
   /** Whether the entry records its own expiry. */
   readonly isExact: boolean
@@ -60,13 +60,15 @@ const longestPrefix = 200
 const guessPrefix = Effect.fnUntraced(function* (
   backend: Backend,
   key: string,
-  version: string | null,
+  schemaVersion: string | null,
   { loadedAt, seen, tags }: EntryFormat.StoredEntry
 ) {
-  const record = seen[tags.length]
-  // COMPAT(0.2.0, data): Only entries written by this release or an earlier one can belong to a clearable store without
-  // recording that store's version.
-  if (!Number.isFinite(loadedAt) || (record === undefined && (seen.length > 0 || version !== null))) return undefined
+  // The list `seen` has an item for each tag, and then one for a clearable store.
+  const seenOfStore = seen[tags.length]
+  // COMPAT(0.2.0, data): An entry of that release may belong to a clearable store without such an item. It can be that
+  // old only if it has no items at all, and no schema version.
+  const mayBeClearable = seenOfStore !== undefined || (seen.length === 0 && schemaVersion === null)
+  if (!Number.isFinite(loadedAt) || !mayBeClearable) return undefined
   const prefixes = Array.from({ length: Math.min(key.length, longestPrefix) }, (_, at) => key.slice(0, at + 1))
   const states = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), /* fresh */ true)
   const longest = (fits: (version: TagState.Version) => boolean) =>
@@ -76,11 +78,11 @@ const guessPrefix = Effect.fnUntraced(function* (
     })
   // A version that no entry has used (`isUnrenewed`) is skipped, because `ghostdb clear` writes one even for a
   // store that is not clearable.
-  if (record === undefined) return longest((state) => state.at >= loadedAt && !TagUse.isUnrenewed(state))
+  if (seenOfStore === undefined) return longest((state) => state.at >= loadedAt && !TagUse.isUnrenewed(state))
   const later = longest(({ at }) => at >= loadedAt)
-  const same = longest((state) => TagState.compare(record, loadedAt, state) !== "invalid")
-  // Prefer a version that agrees with the entry's record, then one from after its load. With neither, take the key up
-  // to its last colon.
+  const same = longest((state) => TagState.compare(seenOfStore, loadedAt, state) !== "invalid")
+  // Prefer a version that agrees with what the entry has seen, then one from after its load. With neither, take the key
+  // up to its last colon.
   return same ?? later ?? key.replace(/(?<=:)[^:]*$/, "")
 })
 
@@ -92,14 +94,86 @@ const guessPrefix = Effect.fnUntraced(function* (
 const mayHaveMissedRemoval = Effect.fnUntraced(function* (
   { context }: Backend,
   key: string,
-  tagKeys: ReadonlyArray<string>,
+  versionKeys: ReadonlyArray<string>,
   entry: EntryFormat.StoredEntry
 ) {
   if (!entry.isLoaded) return false
   // Faults in which a server may have missed removals are numbered, and an entry records the number at its load.
   const faultEpochs = NodeKeeper.use(context)
   yield* Effect.timeoutOption(faultEpochs?.catchUp(yield* Clock.currentTimeMillis) ?? Effect.void, context.deadline)
-  return faultEpochs?.mayHaveMissedRemoval(entry.faultEpoch ?? 0, () => [key, ...tagKeys]) === true
+  return faultEpochs?.mayHaveMissedRemoval(entry.faultEpoch ?? 0, () => [key, ...versionKeys]) === true
+})
+
+interface Dependency {
+  /** How it is shown. */
+  readonly name: { readonly tag: string } | { readonly prefix: string } | { readonly key: string }
+  readonly versionKey: string
+  readonly seen: string | undefined
+}
+
+const shown = (text: string): string => ReservedKeys.outOfNamespace(text).text
+
+const onTag = (tag: string, seen: string | undefined): Dependency => ({
+  name: { tag: shown(tag) },
+  versionKey: ReservedKeys.tag(tag),
+  seen
+})
+
+const onStore = (prefix: string, seen: string | undefined): Dependency => ({
+  name: { prefix: shown(prefix) },
+  versionKey: ReservedKeys.prefix(prefix),
+  seen
+})
+
+const onKey = (versionKey: string, seen: string | undefined): Dependency => ({
+  name: { key: shown(KeyVersion.versionedKeyOf(versionKey)) },
+  versionKey,
+  seen
+})
+
+/**
+ * Lists an entry's dependencies. `prefixes` are those of its own store. The entries of a large batch keep the keys that
+ * their load has read in one shared entry. If that is lost, the result is undefined, and they are misses.
+ */
+const dependenciesOf = Effect.fnUntraced(function* (
+  backend: Backend,
+  entry: EntryFormat.StoredEntry,
+  prefixes: ReadonlyArray<string>
+) {
+  const [ofBatch] = yield* BatchRecords.read(backend, [entry])
+  const shared = ofBatch && (yield* Effect.fromResult(ofBatch))
+  if (ofBatch !== undefined && shared === undefined) return undefined
+  return [
+    ...entry.tags.map((tag, at) => onTag(tag, entry.seen[at])),
+    ...prefixes.map((prefix, at) => onStore(prefix, entry.seen[entry.tags.length + at])),
+    ...Object.entries(entry.stores ?? {}).map(([prefix, seen]) => onStore(prefix, seen)),
+    ...Object.entries(entry.inner ?? {}).map(([key, seen]) => onKey(KeyVersion.of(key), seen)),
+    ...(shared?.tagKeys.map((versionKey, at) => onKey(versionKey, shared.seen[at])) ?? [])
+  ]
+})
+
+/** Checks all dependencies together, for the entry's validity, and each one alone, to find those that have ended it. */
+const check = Effect.fnUntraced(function* (
+  backend: Backend,
+  { isLoaded, loadedAt }: EntryFormat.StoredEntry,
+  dependencies: ReadonlyArray<Dependency>
+) {
+  const checks = [dependencies, ...dependencies.map((one) => [one])].map((some) => ({
+    isLoaded,
+    loadedAt,
+    seen: some.map(({ seen }) => seen),
+    tagKeys: some.map(({ versionKey }) => versionKey)
+  }))
+  const [validity = { isInvalidated: false, staleSince: Infinity }, ...each] = yield* Effect.fromResult(
+    Result.all(yield* SeenVersions.check(backend, checks))
+  )
+  const endedBy = dependencies.flatMap(({ name, versionKey }, index): ReadonlyArray<EndedBy> => {
+    const { isInvalidated, compared, staleSince } = each[index] ?? validity
+    const state = compared?.states.get(versionKey)
+    const at = state?._tag === "Version" && TagState.isExpiry(state) ? state.at : null
+    return isInvalidated || Number.isFinite(staleSince) ? [{ ...name, at, keepsStale: !isInvalidated }] : []
+  })
+  return { validity, endedBy }
 })
 
 const stateOf = Effect.fnUntraced(function* (
@@ -108,54 +182,15 @@ const stateOf = Effect.fnUntraced(function* (
   entry: EntryFormat.StoredEntry,
   prefixes: ReadonlyArray<string>
 ) {
-  const ofStore = (prefix: string, record: string | undefined) => ({
-    of: { prefix: ReservedKeys.outOfNamespace(prefix).text },
-    key: ReservedKeys.prefix(prefix),
-    record
-  })
-  const ofKey = (version: string, record: string | undefined) => ({
-    of: { key: ReservedKeys.outOfNamespace(KeyVersion.versionedKeyOf(version)).text },
-    key: version,
-    record
-  })
-  // The entries of a large batch share one stored record of their inner keys. If it is lost, they are misses.
-  const [ofBatch] = yield* BatchRecords.read(backend, [entry])
-  const shared = ofBatch && (yield* Effect.fromResult(ofBatch))
-  if (ofBatch !== undefined && shared === undefined) return { state: "ended", endedBy: [] } as const
-  const versions = [
-    ...entry.tags.map((tag, at) => ({
-      of: { tag: ReservedKeys.outOfNamespace(tag).text },
-      key: ReservedKeys.tag(tag),
-      record: entry.seen[at]
-    })),
-    ...prefixes.map((prefix, at) => ofStore(prefix, entry.seen[entry.tags.length + at])),
-    ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record)),
-    ...Object.entries(entry.inner ?? {}).map(([key, record]) => ofKey(KeyVersion.of(key), record)),
-    ...(shared?.tagKeys.map((version, at) => ofKey(version, shared.seen[at])) ?? [])
-  ]
-  // The first item of `records` checks all the entry's tag versions together. Each further item checks one of them, to
-  // find out which tag or store has invalidated the entry.
-  const records = [versions, ...versions.map((one) => [one])].map((some) => ({
-    isLoaded: entry.isLoaded,
-    loadedAt: entry.loadedAt,
-    seen: some.map(({ record }) => record),
-    tagKeys: some.map(({ key }) => key)
-  }))
-  const [all = { isInvalidated: false, staleSince: Infinity }, ...each] = yield* Effect.fromResult(
-    Result.all(yield* SeenVersions.check(backend, records))
-  )
-  const endedBy = versions.flatMap(({ key, of }, index): ReadonlyArray<EndedBy> => {
-    const { isInvalidated, compared, staleSince } = each[index] ?? all
-    const state = compared?.states.get(key)
-    const at = state?._tag === "Version" && TagState.isExpiry(state) ? state.at : null
-    return isInvalidated || Number.isFinite(staleSince) ? [{ ...of, at, keepsStale: !isInvalidated }] : []
-  })
-  const found = { ...all, _tag: "Found" as const, key, json: null, entry: Result.succeed(entry) }
+  const dependencies = yield* dependenciesOf(backend, entry, prefixes)
+  if (dependencies === undefined) return { state: "ended", endedBy: [] } as const
+  const { endedBy, validity } = yield* check(backend, entry, dependencies)
+  const found = { ...validity, _tag: "Found" as const, key, json: null, entry: Result.succeed(entry) }
   const anyStaleness = { refreshAhead: 0, staleFor: Infinity }
   const { _tag } = Freshness.of(found, yield* Clock.currentTimeMillis, anyStaleness)
   if (_tag === "Expired") return { state: "ended", endedBy } as const
-  if (yield* mayHaveMissedRemoval(backend, key, records[0]?.tagKeys ?? [], entry))
-    return { state: "distrusted", endedBy } as const
+  const versionKeys = dependencies.map(({ versionKey }) => versionKey)
+  if (yield* mayHaveMissedRemoval(backend, key, versionKeys, entry)) return { state: "distrusted", endedBy } as const
   return { state: _tag === "Stale" ? "stale" : "fresh", endedBy } as const
 })
 
@@ -173,16 +208,17 @@ export const explain = Effect.fnUntraced(function* (
   const backend = Service.backendOf(db)
   const format = Result.isSuccess(EntryFormat.exact.read(json)) ? EntryFormat.exact : EntryFormat.plain
   const { hasEnvelope: isExact } = format
-  const versions = isExact ? Object.entries(EntryFormat.versionsIn(json)) : []
+  const bySchema = isExact ? Object.entries(EntryFormat.versionsIn(json)) : []
   const all: Array<Explained> = []
-  for (const [version, part] of [[null, json] as const, ...versions]) {
+  for (const [schemaVersion, part] of [[null, json] as const, ...bySchema]) {
     const entry = Result.getOrUndefined(format.read(part))
     // `nothing` is a placeholder, a failure that has long expired, and so is no entry to show.
     if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
-    const storePrefix = isExact ? (prefix ?? (yield* guessPrefix(backend, key, version, entry))) : undefined
+    const storePrefix = isExact ? (prefix ?? (yield* guessPrefix(backend, key, schemaVersion, entry))) : undefined
     // A tenant's entry records two versions for its store: the one for all tenants, and the one in its namespace.
     const prefixes = Owners.recorded(owner, storePrefix === undefined ? [] : [storePrefix])
-    all.push({ version, isExact, entry, ...(yield* stateOf(backend, keyOf(owner, key), entry, prefixes)) })
+    const state = yield* stateOf(backend, keyOf(owner, key), entry, prefixes)
+    all.push({ version: schemaVersion, isExact, entry, ...state })
   }
   return all
 })
