@@ -1,7 +1,7 @@
 /**
  * Requests over the 4 MiB that nodes take, which a client sends if its `maxRequestBytes` is raised. A node breaks their
  * connection, and a Go server may send status 400 first. That is no evidence against the node. But another server may
- * take such a request, and any connection can break. So `Failover` sends the request once more, and takes it for too
+ * take such a request, and any connection can break. So the client sends the request once more, and takes it for too
  * large if it is cut off again while the node answers a ping.
  */
 import type { Settings } from "../../core/model/GhostDBConfig.ts"
