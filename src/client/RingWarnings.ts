@@ -22,14 +22,13 @@ const once = (id: string, warning: Effect.Effect<void>): Effect.Effect<void> =>
     return warning
   })
 
-/** Warns if the option `replicas` contradicts the nodes file. */
 export const replicasOverridden = (nodes: NodeList.NodeList, option: number | undefined): Effect.Effect<void> => {
   if (!NodeList.isOverridden(nodes, option)) return Effect.void
   const text = `GhostDB uses the option replicas: ${option}, but the nodes file has ${nodes.replicas}. Clients that go by the file have most keys on other nodes: remove the option`
   return once(`${nodes[0]} ${text}`, Effect.logWarning(text))
 }
 
-/** Warns that the other clients of a node use a different ring. `own` and `others` are the ids of the two rings. */
+/** `own` and `others` are the ids of the two rings. */
 export const ringDiffers = (node: string, own: string, others: string): Effect.Effect<void> =>
   once(
     `${own} ${others}`,
@@ -38,7 +37,6 @@ export const ringDiffers = (node: string, own: string, others: string): Effect.E
     ).pipe(Effect.annotateLogs({ node }))
   )
 
-/** Warns that a node's host name leads to more than one node. `mistake` describes what was found. */
 export const hostNameIsShared = (node: string, mistake: string): Effect.Effect<void> =>
   once(
     `${node} ${mistake}`,

@@ -63,7 +63,6 @@ export interface Absences {
    * entries hidden.
    */
   readonly idleSince: (node: string) => number | undefined
-  /** Records that the node has answered a command that began at `startedAt`. */
   readonly answered: (node: string, startedAt: number) => void
   /**
    * Records a `NewTerm` redirect, by which the fallback node `node` says that an owner has returned. Returns whether an

@@ -59,7 +59,7 @@ export interface Cluster
   readonly topology: Stream.Stream<Topology>
 }
 
-/** Makes the cluster of `nodes`. `role` says how to report a differing ring or a shared host name. */
+/** `role` says how to report a differing ring or a shared host name. */
 export const make = Effect.fnUntraced(function* (
   nodes: ReadonlyArray<string>,
   transport: Connections,
@@ -79,12 +79,10 @@ export const make = Effect.fnUntraced(function* (
     return current
   })
   const { connections, delay } = yield* RetryDelays.make(transport)
-  // This compares the hash ring with that of the nodes' other clients, since differing rings miss each other's writes.
   const ringCheck = yield* RingCheck.make(ref, connections, role)
   const ringChanges = RingReports.make(ref)
   const hostNameChecks = yield* SharedHostName.make(connections, role.onSharedName)
   const handshake = yield* Handshake.make(ref, ringCheck, connections, settings)
-  // This tracks the unreachable nodes (absent owners), whose keys other nodes (fallback nodes) serve meanwhile.
   const absences = AbsentOwners.make(ref, settings, clock)
   yield* Heartbeats.start(ref, absences, connections, settings)
   const handoff = HandoffClient.make(ref, absences, handshake, connections, settings, clock)

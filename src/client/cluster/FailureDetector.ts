@@ -112,7 +112,7 @@ interface Verdicts {
   readonly suspect: (node: string, fault: Fault) => Effect.Effect<"dead" | "suspect">
 }
 
-/** Counts failures in the cluster's state. When a node becomes dead, all attempts in flight on it are ended. */
+/** When a node becomes dead, all attempts in flight on it are ended. */
 const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThreshold }: Settings): Verdicts => {
   const applyFailure = (node: string, transition: Parameters<StateRef["update"]>[0]) =>
     Effect.flatMap(ref.update(transition), ({ after, before }) => {
@@ -140,11 +140,7 @@ const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThresh
 const refusalsOfDialect: ReadonlySet<number | undefined> = new Set([400, 404])
 
 const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: Verdicts): FailureDetector["failed"] => {
-  /**
-   * Pings the node after a failed command. If the node's dialect differs from `dialectUsed`, that explains the failure:
-   * the new dialect is recorded, and the verdict is `retry`. Otherwise `onSame` gives the verdict, or `onFailure` if
-   * the ping fails.
-   */
+  /** If the node's dialect differs from `dialectUsed`, that explains the failure, and the verdict is `retry`. */
   const pingAndCompareDialect = (
     node: string,
     dialectUsed: Dialect | undefined,
@@ -180,7 +176,6 @@ const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: V
   return (node, fault, dialectUsed, deadline) =>
     Effect.suspend(() => {
       const faultClass = ClusterState.classify(fault)
-      // The node is already dead, or has left the cluster: nothing to update.
       if (!ClusterState.isLive(ref.current, node)) return Effect.succeed("dead" as const)
       switch (faultClass) {
         case "down":
@@ -218,7 +213,7 @@ interface SilenceChecks extends Pick<FailureDetector, "isSilent"> {
   readonly start: (node: string) => Effect.Effect<void>
 }
 
-/** Makes the checks, of which at most one runs for each node at a time, in a fiber of the scope. */
+/** At most one check runs for each node at a time, in a fiber of the scope. */
 const makeSilenceChecks = Effect.fnUntraced(function* (
   ref: StateRef,
   { ping }: Handshake,

@@ -32,7 +32,7 @@ interface FallbackWrite {
   readonly node: string
 }
 
-/** The maximum number of keys that are remembered, whatever their size; beyond it, the oldest writes are forgotten. */
+/** Beyond so many keys, whatever their size, the oldest writes are forgotten. */
 export const maxKeys = 10_000
 
 const concurrency = 64
@@ -56,7 +56,6 @@ const outdatedCopies = (
   })
 }
 
-/** Remembers writes until the scope closes. */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   connections: Connections,
@@ -87,19 +86,16 @@ export const make = Effect.fnUntraced(function* (
       )
     })
 
-  const deleteOutdatedCopies = Effect.suspend(() => {
-    const state = ref.current
-    const found = [...written].flatMap(([key, writes]) =>
-      outdatedCopies(state, key, writes).map((write) => ({ key, write }))
-    )
-    return Effect.forEach(found, ({ key, write }) => deleteCopy(key, write), { concurrency, discard: true })
-  })
   /** The topology when outdated copies were last deleted. Until it changes, no owner can have returned. */
   let cleanedView: ClusterState.TopologyView | undefined
   const isDue = ({ view }: ClusterState.ClusterState) => written.size > 0 && view !== cleanedView
   const cleanNow = Effect.suspend(() => {
-    cleanedView = ref.current.view
-    return deleteOutdatedCopies
+    const state = ref.current
+    cleanedView = state.view
+    const found = [...written].flatMap(([key, writes]) =>
+      outdatedCopies(state, key, writes).map((write) => ({ key, write }))
+    )
+    return Effect.forEach(found, ({ key, write }) => deleteCopy(key, write), { concurrency, discard: true })
   })
   if (connections.isolatesCallers !== true) {
     yield* ref.until(isDue).pipe(Effect.andThen(cleanNow), Effect.forever, Fibers.forkScoped)

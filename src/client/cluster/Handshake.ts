@@ -45,7 +45,7 @@ export interface Handshake {
   ) => Effect.Effect<Protocol.Protocol, Fault>
 }
 
-/** Pings over `connections`. A configured dialect applies to all nodes, whatever they answer. */
+/** A configured dialect applies to all nodes, whatever they answer. */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   ringCheck: RingCheck,

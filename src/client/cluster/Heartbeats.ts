@@ -26,7 +26,6 @@ import type { StateRef } from "./StateRef.ts"
  */
 const intervals = { silent: 500, down: 10_000 }
 
-/** Sends heartbeats while a node is dead, until the scope closes. */
 export const start = Effect.fnUntraced(function* (
   ref: StateRef,
   absences: Absences,

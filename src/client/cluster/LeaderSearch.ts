@@ -43,10 +43,7 @@ const minSearchInterval = 50
 /** The number of consecutive requests of a search: two pings, the leader's address, and a leader-only command twice. */
 const sequentialRequests = 5
 
-/**
- * Makes the leader search, which uses `connections`. If the leader is not among the live nodes, it may be a dead node
- * that has returned, which `probeDead` finds.
- */
+/** If the leader is not among the live nodes, it may be a dead node that has returned, which `probeDead` finds. */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   handshake: Handshake,
@@ -113,7 +110,6 @@ export const make = Effect.fnUntraced(function* (
 
   /**
    * Confirms that the node still leads by sending it a leader-only command, which writes an entry into the raft log.
-   * Then asks the node for its raft address.
    */
   const confirmLeadership = Effect.fnUntraced(function* (leader: string) {
     const askedAt = now()

@@ -20,7 +20,6 @@ export interface FormerLeader {
   readonly lostFor: number
 }
 
-/** The host of an address; `port` is the default port. */
 export const hostOf = (address: string, port: number): string => NodeAddress.parseAddress(address, port).host
 
 /** The addresses that members name as their leader. */
@@ -36,7 +35,6 @@ export class Votes {
     return this.#counts.size > 0
   }
 
-  /** The address that a majority names. */
   get elected(): string | undefined {
     return [...this.#counts].find(([, count]) => count * 2 > this.members)?.[0]
   }
@@ -45,7 +43,7 @@ export class Votes {
     this.#counts.set(address, (this.#counts.get(address) ?? 0) + 1)
   }
 
-  /** Lowers the number of voters by one, for a node that was asked but turned out not to be a raft member. */
+  /** Takes the vote from a node that was asked but turned out not to be a raft member. */
   dismiss(): void {
     this.members -= 1
   }

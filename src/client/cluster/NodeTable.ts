@@ -13,7 +13,6 @@ const pageSize = 128
 /** The states of a cluster's nodes, by address and in the order of the nodes file. */
 export class NodeTable<State extends Named> {
   private readonly positions: ReadonlyMap<string, number>
-  /** The states in their order, {@link pageSize} to a page. */
   private readonly pages: ReadonlyArray<ReadonlyArray<State>>
   #states: ReadonlyArray<State> | undefined
 
@@ -22,7 +21,7 @@ export class NodeTable<State extends Named> {
     this.pages = pages
   }
 
-  /** A table of these states in their order. No two may have the same address. */
+  /** No two states may have the same address. */
   static make<State extends Named>(states: ReadonlyArray<State>): NodeTable<State> {
     const pages: Array<ReadonlyArray<State>> = []
     for (let at = 0; at < states.length; at += pageSize) pages.push(states.slice(at, at + pageSize))
@@ -49,7 +48,7 @@ export class NodeTable<State extends Named> {
     return this.pages[(position / pageSize) | 0]?.[position % pageSize]
   }
 
-  /** The table with a new state for a node. The same table if the node is not in it. */
+  /** Gives the same table if the node is not in it. */
   with(state: State): NodeTable<State> {
     const position = this.positions.get(state.node)
     if (position === undefined) return this
@@ -58,7 +57,6 @@ export class NodeTable<State extends Named> {
     return new NodeTable(this.positions, pages)
   }
 
-  /** The addresses, in the order of the nodes file. */
   keys(): IterableIterator<string> {
     return this.positions.keys()
   }
@@ -70,7 +68,6 @@ export class NodeTable<State extends Named> {
       .flatMap((page) => page.filter((state) => state !== before.get(state.node)))
   }
 
-  /** The addresses of `before` that this table lacks. */
   removedSince(before: NodeTable<State>): ReadonlyArray<string> {
     return this.positions === before.positions ? [] : [...before.keys()].filter((node) => !this.has(node))
   }

@@ -15,7 +15,6 @@ import { type Contender, Votes } from "./LeaderVotes.ts"
 import { request } from "./ownRequest.ts"
 import type { StateRef } from "./StateRef.ts"
 
-/** What the requests of one search need from the client. */
 export interface RaftMembers {
   readonly ref: StateRef
   readonly handshake: Handshake
@@ -87,7 +86,6 @@ export const poll = Effect.fnUntraced(function* (
       Effect.map(
         ask(self, node, (protocol) => protocol.getLeader, endsAt),
         (answer) => {
-          // A node that is no raft member has no vote, so `dismiss` lowers the number of voters.
           const address = Option.getOrUndefined(Option.flatten(answer))
           if (address !== undefined) votes.add(address)
           else if (isOfAnotherDialect(self, node)) votes.dismiss()
@@ -114,7 +112,6 @@ export const findLeading = (
     const askedAt = self.now()
     const asked = nodes.map((node) =>
       Effect.flatMap(
-        // Only a leader answers this command.
         ask(self, node, (protocol) => protocol.nodeSize, endsAt),
         (size) =>
           Option.isSome(size) && isBelieved({ node, isEmpty: Option.getOrUndefined(size.value) === 0 })

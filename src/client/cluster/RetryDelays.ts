@@ -14,7 +14,6 @@ export interface Delays {
   readonly connections: Connections
 }
 
-/** Makes the retry delays of one client. After the scope closes, delays end immediately. */
 export const make = Effect.fnUntraced(function* (
   connections: Connections
 ): Effect.fn.Return<Delays, never, Scope.Scope> {

@@ -114,8 +114,8 @@ export const make = Effect.fnUntraced(function* (
       late: Exit.void
     })
 
-  // `tryReturn` calls its function with the effect that passes the node its hints. A node that this client counts as
-  // live may have restarted or paused, and then needs only that handoff, without the rest of `revive`.
+  // A node that this client counts as live may have restarted or paused, and then needs only its hints, without the
+  // rest of `revive`.
   const revivals = yield* shared(requestsPerHandoff, (node) =>
     Effect.suspend(() =>
       ClusterState.isLive(ref.current, node)
@@ -163,8 +163,7 @@ export const make = Effect.fnUntraced(function* (
             const wait = Math.min(settings.attemptTimeout * catchUpShare, (deadline - Fibers.now(clock)) / 2)
             return catchUps.run(node, Fibers.now(clock) + wait)
           }
-          // A fallback node says that an owner has returned. If this client counts it as dead, it tries the owner
-          // again.
+          // A fallback node says that an owner has returned.
           case "NewTerm":
             return recordNewTerm(node, redirect) ? Effect.ignore(revivals.run(redirect.owner, deadline)) : Effect.void
           // The node has refused a write for coming too late. The write handles that itself, and no handoff is needed.

@@ -27,8 +27,8 @@ export interface RingCheck {
     ringIn: (answer: A) => string | undefined
   ) => Effect.Effect<A, E>
   /**
-   * Records that a command that began at `at` was answered, and sends the client's ring to the nodes again if a minute
-   * has passed. Commands trigger this instead of a timer, so that an idle client sends nothing.
+   * Called when a command that began at `at` is answered. Sends the client's ring to the nodes again if a minute has
+   * passed. Commands trigger this instead of a timer, so that an idle client sends nothing.
    */
   readonly onAnswered: (at: number) => void
   /** Takes the client's new list of nodes, and tells the nodes of the new ring at once. */

@@ -24,7 +24,6 @@ const lookupsPerSurvey = 12
 /** A survey makes at least this many connections, since a load balancer hides its nodes behind one address. */
 const minConnections = 4
 
-/** The maximum number of a host name's addresses that are pinged. */
 const maxAddresses = 8
 
 interface PingAnswer {
@@ -96,7 +95,6 @@ export const survey = Effect.fnUntraced(function* (
   return { mistake, isReported: answers.some(({ greeting }) => greeting.hasSharedName) }
 })
 
-/** The part of the warning that says what goes wrong when one name leads to several nodes, and how to fix it. */
 export const advice =
   "Processes that reach different nodes miss each other's writes and deletes: list each node by a name of its own, and stop a node before its name moves"
 

@@ -28,7 +28,6 @@ export const make = (initial: ClusterState.ClusterState): Effect.Effect<StateRef
     })
   })
 
-/** Logs what an update changed: nodes added and removed, deaths and revivals, the leader, the placement, `replicas`. */
 const logChanges = (before: ClusterState.ClusterState, after: ClusterState.ClusterState): Effect.Effect<void> => {
   if (before.view === after.view && before.ring === after.ring) return Effect.void
   const logs: Array<Effect.Effect<void>> = []

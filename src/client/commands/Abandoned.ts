@@ -130,7 +130,6 @@ export const make = Effect.fnUntraced(function* ({
     else if (cluster.suspects.has(node)) runFork(cluster.succeeded(node))
   }
 
-  /** Keeps a request, unless one is already kept for its node. */
   const keepIfFirst = (node: string, withdraw: () => void): OnOutcome | undefined => {
     if (isClosed || checks.get(node)?.withdraw !== undefined) return undefined
     const check = checkOf(node)

@@ -37,7 +37,6 @@ export interface Environment {
   readonly cluster: Cluster.Cluster
   /** Follows up the requests of interrupted callers, so that a dead node is still noticed. */
   readonly abandoned: Abandoned
-  /** Sends a request, and gives its reply. */
   readonly post: Connections["post"]
   /** Like `post`, but continues with callbacks where the reply is read, which saves steps of the fiber. */
   readonly exchange: NonNullable<Connections["exchange"]>
@@ -66,16 +65,12 @@ export interface Environment {
     effect: Effect.Effect<A, E>,
     orElse: (fault: Fault) => Effect.Effect<A, E>
   ) => Effect.Effect<A, E>
-  /** A command runs this before it fails for lack of a node's answer: see {@link beforeFailing}. */
   readonly beforeFailing: Effect.Effect<void>
-  /** Whether a command of the fiber has a span. */
   readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean
 }
 
-/** Builds a command's request for a dialect. */
 export type ToRequest<A> = (protocol: Protocol.Protocol) => Protocol.Request<A>
 
-/** A command: its request, and its route through the current cluster. */
 export interface Command<A> extends FailoverState.Destination {
   readonly recorder: Telemetry.Recorder
   readonly toRequest: ToRequest<A>
@@ -162,7 +157,6 @@ export const noMoreServers = (failures: ReadonlyArray<NodeFailure>): NoMoreServe
 export const beforeFailing = (isInProcess: boolean): Effect.Effect<void> =>
   isInProcess ? Effect.yieldNow : Effect.callback<void>((resume) => EventLoop.inLaterTurn(() => resume(Effect.void)))
 
-/** Records in the metrics that a command has failed because its key is invalid, and returns the error. */
 export const refuse = (recorder: Telemetry.Recorder, error: KeyError): KeyError => {
   recorder.failed(error._tag, 0)
   return error

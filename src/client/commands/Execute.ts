@@ -124,11 +124,8 @@ class FastPath<A> implements Keyed<A> {
     const { access, caller, env, key } = this
     const deadline = this.startedAt + env.settings.deadline
     const to = routeKey(env, env.cluster.state.current, key, access, at)
-    // A string says why there is no node to go to, such as "no leader".
     if (typeof to === "string") return this.takeSlowPath()
     const { dialect, node } = to
-    // A read with a timeout has a circuit breaker, to which a node is silent once it has stopped answering.
-    // `unlessSilent` abandons a wait when that happens.
     if (env.breaker?.isSilent(node) === true) return this.takeSlowPath()
     if (dialect === undefined) {
       // Thousands of commands may wait for a node's first answer, so each holds no more memory than a queued request.
@@ -151,10 +148,6 @@ class FastPath<A> implements Keyed<A> {
   }
 }
 
-/**
- * The single request that the fast path sends to a node, and the handling of its outcome. A valid reply completes the
- * command. A fault or a redirection hands the command to `runWithFailover`, since the fast path does not retry.
- */
 class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers | KeyError> {
   private readonly command: FastPath<A>
   private readonly to: ClusterState.NodeState
@@ -191,8 +184,8 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
 
 /**
  * Where a command on a key goes at `now`, milliseconds of the monotonic clock. In a raft cluster, a write goes to the
- * leader, and so does a read unless `readFrom` is `"any"`. Only a read passes the time on, to check that the leader's
- * lease is still valid. A write needs no lease, because followers reject it.
+ * leader, and so does a read unless `readFrom` is `"any"`. Only a read needs the leader's lease to be valid, since
+ * followers reject a write.
  */
 export const routeKey = (
   { settings: { failover, readFrom } }: Environment,

@@ -47,7 +47,6 @@ export type Step =
   | { readonly _tag: "AwaitLeader" }
   | { readonly _tag: "Fail"; readonly failures: ReadonlyArray<NodeFailure> }
 
-/** A command that has not been tried. */
 export const initial: Progress = {
   failures: [],
   probed: false,
@@ -57,7 +56,7 @@ export const initial: Progress = {
   ended: false
 }
 
-/** What to do now. `late` is whether the command's deadline has passed. */
+/** `late` is whether the command's deadline has passed. */
 export const nextStep = (
   target: Destination,
   progress: Progress,
@@ -114,7 +113,6 @@ export const lateHandoff = (node: string): NodeFailure => ({
   detail: "the deadline passed while a node that was away was told what had been written meanwhile"
 })
 
-/** The node has put the command off: see {@link Progress.deferredBy}. */
 export const afterDeferral = (progress: Progress, node: string): Progress => ({ ...progress, deferredBy: node })
 
 /** All attempts on the node have failed. */
@@ -142,7 +140,7 @@ export const afterDeadline = (progress: Progress, failure: NodeFailure): Progres
 
 export const afterProbe = (progress: Progress): Progress => ({ ...progress, probed: true })
 
-/** A leader has been searched for. `leader` is undefined if none was found. */
+/** `leader` is undefined if none was found. */
 export const afterSearch = (progress: Progress, leader: string | undefined): Progress => ({
   ...progress,
   searched: true,
@@ -174,7 +172,7 @@ export const awaitingLeader = (
   return { ...progress, failures, ended }
 }
 
-/** Records that the command has waited for a raft election. `again` is false if it cannot wait any longer. */
+/** `again` is false if the command cannot wait any longer for a raft election. */
 export const afterWait = (progress: Progress, again: boolean): Progress => ({
   ...progress,
   searched: false,

@@ -59,7 +59,6 @@ export class Group implements Exchanges {
     })
   }
 
-  /** Ends the requests that have no outcome yet. */
   cancel(): void {
     this.#ended = this.size
     this.withdraw?.()

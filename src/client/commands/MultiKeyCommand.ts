@@ -54,7 +54,6 @@ export interface ManyCommand<A> {
   readonly guesses?: Guesses<A> | undefined
 }
 
-/** The maximum number of keys that take the path of a single command at a time. */
 const maxSingles = 64
 
 /**
@@ -280,7 +279,7 @@ class Batch<A> implements GroupOwner {
       group.failuresAtLastReply = this.#failures
       this.#settle(index, Result.succeed(decoded.answer))
       // A success clears the node's recent failures. `suspects` is read when the reply arrives, since other commands
-      // may have failed after this command was sent. `answered` only notes the time of the node's latest answer.
+      // may have failed after this command was sent.
       const { cluster } = this.env
       cluster.answered(group.to.node, this.#startedAt)
       if (cluster.suspects.has(group.to.node)) this.#defer(group, cluster.succeeded(group.to.node))

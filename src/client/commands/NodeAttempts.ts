@@ -103,8 +103,7 @@ const sendTo = <A>(
 ): Attempt<A> => {
   const { access, deadline, key, toRequest } = command
   const to = env.cluster.state.current.nodes.get(node)
-  // If the node stands in for dead nodes, the request must name them. `prepare` adds those for one key, and gives
-  // undefined if the dialect does not allow the key.
+  // If the node stands in for dead nodes, the request must name them. `prepare` adds those for one key.
   const protocol =
     key !== undefined
       ? prepare(env, protocolOfNode.dialect, key, to, now(env), access === "write" ? toRequest : undefined)

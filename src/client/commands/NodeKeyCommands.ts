@@ -38,7 +38,6 @@ const valuesOfAttempts = ({ valueForRetry }: WriteOptions = {}): ((entry: Entry)
   }
 }
 
-/** The commands on keys. `withReadTimeout` gives the environment for a command with the option `readTimeout`. */
 export const commands = (
   env: Environment,
   withReadTimeout: (millis: number) => Environment,
@@ -153,7 +152,6 @@ export const commands = (
         access: "read",
         keys,
         onResult: options?.onResult,
-        // Guesses are prefetched keys, for which the read does not wait long once the needed keys are answered.
         guesses: Guesses.of(options),
         toRequest: (protocol, index) => protocol.get(keys[index] ?? "", options)
       }),

@@ -11,10 +11,8 @@ import { cutOff, nodeLimit } from "../../core/model/RequestSizeLimit.ts"
 import type { JsonText } from "../../core/model/Wire.ts"
 import type { Redirected } from "../protocol/Protocol.ts"
 
-/** Whether the client sends requests over the nodes' limit at all. */
 export const isRaised = ({ maxRequestBytes }: Settings): boolean => maxRequestBytes > nodeLimit
 
-/** Whether a body that the client sends is over the nodes' limit. */
 export const isExceeded = (settings: Settings, body: JsonText): boolean =>
   isRaised(settings) && oversizeBytes(body, nodeLimit) !== undefined
 

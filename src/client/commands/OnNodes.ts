@@ -21,7 +21,6 @@ import { earlierRequests } from "./Outgoing.ts"
 /** A node has several kinds of redirects, and may send one after the other. */
 const maxRequests = 4
 
-/** Sends a request, and follows its redirects. */
 const ask = Effect.fnUntraced(function* <A>(
   env: Environment,
   node: string,

@@ -108,7 +108,6 @@ export class Outgoing<A> {
     return this.#isOverNodeLimit ? NodeLimit.blamingSize(fault) : fault
   }
 
-  /** One attempt on one node. */
   post(node: string, deadline: number): Effect.Effect<Reply, Fault> {
     const { env, request } = this
     env.attempts.attempted(node, 1)
@@ -127,7 +126,6 @@ export class Outgoing<A> {
       : this.request.decode(reply)
   }
 
-  /** Whether to warn that the request was too large. */
   get isOversized(): boolean {
     return this.#oversize !== undefined || this.#wasRefused
   }

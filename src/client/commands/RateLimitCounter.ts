@@ -7,7 +7,7 @@ import type { Counter } from "../../core/model/RateLimitProtocol.ts"
 import * as Telemetry from "../../core/telemetry/Telemetry.ts"
 import { count } from "../protocol/RateLimitRequest.ts"
 import { type Environment, now } from "./Command.ts"
-import { routeKey, runKeyed } from "./Execute.ts"
+import { nodeForWrite, runKeyed } from "./Execute.ts"
 
 /** After how many milliseconds a node that did not know the command is asked again: it may have been upgraded. */
 const askAgainAfter = 10_000
@@ -19,13 +19,8 @@ export const counter = (env: Environment): Counter => {
   /** The nodes that did not know the command, and when each is asked again. */
   const unable = new Map<string, number>()
 
-  const nodeOf = (key: string) => {
-    const to = routeKey(env, env.cluster.state.current, key, "write", now(env))
-    return typeof to === "string" ? undefined : to
-  }
-
   const isUnable = (key: string): boolean => {
-    const to = nodeOf(key)
+    const to = nodeForWrite(env, key)
     if (to === undefined) return env.cluster.state.current.counts.raft > 0
     if (to.dialect === "raft" || to.fences === false) return true
     for (const [node, until] of unable) if (until <= now(env)) unable.delete(node)
@@ -38,7 +33,7 @@ export const counter = (env: Environment): Counter => {
       const sent = runKeyed(env, recorder, key, "write", (protocol) => count(protocol, key, request))
       return Effect.map(sent, (result) => {
         if (typeof result !== "string") return result
-        const to = result === "UNKNOWN" ? nodeOf(key) : undefined
+        const to = result === "UNKNOWN" ? nodeForWrite(env, key) : undefined
         if (to !== undefined) unable.set(to.node, now(env) + askAgainAfter)
         return undefined
       })

@@ -23,7 +23,7 @@ import { defaultPoll, load, type RemovalOptions, type Watched, watched } from ".
 const missingFileAdvice =
   "there is no such file: npx ghostdb serve starts nodes for development and writes it (with --data or GHOSTDB_TOKEN, add --file); for a list of nodes, use Client.layer({ nodes })"
 
-/** Says why the file cannot be read. It leaves out the system's message, whose path may hold a secret. */
+/** Leaves out the system's message, whose path may hold a secret. */
 const reasonOf = (file: string, error: Error): string => {
   const code = HttpError.codeOf(error) ?? HttpError.reasonOf(error)
   switch (code) {
@@ -86,7 +86,6 @@ export const pin = (path: Paths, file: string): PinnedFile => {
   return { file, locate: () => (start === undefined || start === workingDirectory() ? file : start + path.sep + file) }
 }
 
-/** Reads the file, and reads it again if the working directory has changed meanwhile. */
 const readPinned = (fs: Files, locate: () => string): Effect.Effect<string, Error> =>
   Effect.suspend(() => {
     const path = locate()
@@ -134,7 +133,6 @@ export interface WatchFileOptions extends RemovalOptions {
 
 const defaultTimeout = "10 seconds"
 
-/** The delay before a failed watch of a directory is set up again. */
 const rewatch = Schedule.spaced("1 second")
 
 /** Emits at each event in the directory that can change the file, and each time the watch begins. */

@@ -149,13 +149,7 @@ export const summaries = (warnings: ReadonlyArray<Warning>): ReadonlyArray<strin
 
 /** Describes the addresses that are different spellings of one server; undefined if there are none. */
 export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): string | undefined => {
-  const spellings = new Map<string, Array<string>>()
-  for (const node of nodes) {
-    const server = serverOf(node, defaultPort)
-    const known = spellings.get(server)
-    if (known === undefined) spellings.set(server, [node])
-    else known.push(node)
-  }
+  const spellings = Map.groupBy(nodes, (node) => serverOf(node, defaultPort))
   const [first, ...others] = Array.from(spellings.values()).filter(({ length }) => length > 1)
   if (first === undefined) return undefined
   const more = others.length === 0 ? "" : `; so are those of ${others.length} more`

@@ -75,10 +75,7 @@ const files: Files = {
     )
 }
 
-/**
- * Streams the changes in a directory. Events of other files are dropped in the watcher's callback, so they cost no step
- * of the stream.
- */
+/** Events of other files are dropped in the watcher's callback, so they cost no step of the stream. */
 export const changes: Changes = (directory, matters) => Stream.unwrap(changesIn(directory, matters))
 
 /** Watches a file. A relative path starts at the working directory of this call, however often the effect runs. */

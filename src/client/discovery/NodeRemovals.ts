@@ -29,7 +29,6 @@ export interface UsableReading {
 /** A node that is missing for this many milliseconds is removed, even if the source keeps changing. */
 export const maxMissingTime = 30_000
 
-/** The initial state: the source lists these nodes, and no others were listed before. */
 export const make = (listed: NodeList.NodeList): Removals => ({
   listed,
   replicas: listed.replicas,

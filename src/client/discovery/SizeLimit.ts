@@ -5,5 +5,4 @@ export const maxFileBytes = 4 * 1024 * 1024
 
 export const tooLarge = "it is over 4 MiB, which is too large for a nodes file"
 
-/** What reading a larger file fails with. */
 export class TooLarge extends Error {}

@@ -39,12 +39,10 @@ export interface WatchUrlOptions extends RemovalOptions {
 
 const maximumBytes = 1024 * 1024
 
-/** A URL: the text that may be shown, and the parts of its request. */
 interface NodesUrl {
   readonly shown: string
   /** The URL without its credentials. */
   readonly url: URL
-  /** The value of the `Authorization` header, made from the URL's credentials. */
   readonly authorization: string | undefined
 }
 
@@ -77,7 +75,7 @@ const redirections: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
 
 const maxRedirections = 10
 
-/** The target of a redirect, or why it is refused. A redirect from https to http is never followed. */
+/** The target of a redirect, or why it is refused. */
 const redirected = ({ authorization, shown, url }: NodesUrl, location: string): Result.Result<NodesUrl, string> => {
   if (!URL.canParse(location, url.href)) return Result.fail("the server redirects to what is not a URL")
   const target = new URL(location, url.href)
@@ -104,10 +102,8 @@ const requestOf = ({ authorization, url }: NodesUrl, etag: string | undefined): 
     })
   )
 
-/** The last content of the URL, with its ETag. */
 interface Cached {
   readonly content: string
-  /** Whether it came as a web page. */
   readonly isHtml: boolean
   readonly etag: string | undefined
 }
@@ -122,7 +118,6 @@ const concat = (chunks: ReadonlyArray<Uint8Array>): Uint8Array => {
   return bytes
 }
 
-/** Fetches the URL. If the server reports no change, the result is the cached content. */
 const fetchUrl = (
   client: HttpClient.HttpClient.With<HttpClientError.HttpClientError, Scope.Scope>,
   source: NodesUrl,

@@ -52,13 +52,11 @@ export interface RemovalOptions {
   readonly onWarnings?: ((warnings: ReadonlyArray<Warning>) => Effect.Effect<void>) | undefined
 }
 
-/** Parses what was read and logs the parser's warnings. */
 export const load = (file: string, content: string): Effect.Effect<Parsed, NodesFileError> =>
   Effect.tap(Effect.fromResult(parse(file, content)), ({ warnings }) =>
     Effect.forEach(summaries(warnings), (text) => Effect.logWarning(`${file}:${text}`))
   )
 
-/** One reading of a source: its content, or why there is none. */
 export type Reading = Result.Result<string, NodesFileError>
 
 const sameReading = Result.makeEquivalence(
@@ -68,7 +66,6 @@ const sameReading = Result.makeEquivalence(
 
 const lacksFinalNewline = (reading: Reading): boolean => Result.isSuccess(reading) && !/[\r\n]$/.test(reading.success)
 
-/** How a source is read again and again. */
 export interface Readings {
   /** Emits whenever it is time to read. Anything emitted during a reading causes one more reading. */
   readonly triggers: Stream.Stream<unknown>
@@ -82,13 +79,12 @@ export interface Source {
   readonly content: string
   /** Sets up the later readings. It runs once for each run of the stream `changes`. */
   readonly readings: Effect.Effect<Readings>
-  /** Compares a new list, `nodes`, with the `present` one. Returns the reason to ignore it, if there is one. */
+  /** Why the new list `nodes` should not replace the `present` one, if there is a reason. */
   readonly reasonToIgnore?:
     | ((present: ReadonlyArray<string>, nodes: ReadonlyArray<string>) => string | undefined)
     | undefined
 }
 
-/** The monotonic time in milliseconds. It measures intervals, since setting the wall clock does not change it. */
 export const monotonicMillis = Effect.map(Clock.monotonicTimeNanos, (nanos) => Number(nanos) / 1e6)
 
 /** Makes an alarm, whose `ticks` emits at the time given to `set`. A new time replaces one that is still pending. */

@@ -19,7 +19,6 @@ export interface WaitOptions {
   readonly withoutNodes?: { readonly startAfter: number; readonly every: number } | undefined
 }
 
-/** Each later pause between two readings is 1.5 times the one before, up to `maxPause`. */
 const firstPause = 100
 
 const maxPause = 1000
@@ -27,10 +26,7 @@ const maxPause = 1000
 /** Whether waiting may fix the error. That holds for a missing source, but not for an invalid line or a huge file. */
 const isAbsent = ({ line, reason }: NodesFileError): boolean => line === undefined && reason !== tooLarge
 
-/**
- * Reads a source of nodes again and again until it can be used. Each new reason to wait is logged, and `name` names the
- * source in the log.
- */
+/** Reads a source of nodes again and again until it can be used. Each new reason to wait is logged. */
 export const awaited = Effect.fnUntraced(function* (
   name: string,
   source: Effect.Effect<Watched, NodesFileError>,

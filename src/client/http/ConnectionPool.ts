@@ -59,14 +59,12 @@ export class ConnectionPool implements Pool {
       this.urgent.add(request)
       this.queue.putBack([request])
     } else this.queue.push(request)
-    // This ends the spreading of requests over extra connections if `spreadUntil` has passed. `expire` makes the same
-    // check, but its timer does not run while no request is in flight.
+    // `expire` makes the same check, but its timer does not run while no request is in flight.
     this.isSpread &&= this.endpoint.now() < this.spreadUntil
     this.connect()
     this.flushLater()
   }
 
-  /** Ends requests that have taken too long. */
   expire(tick: Tick): void {
     this.isSpread = tick.now < this.spreadUntil
     if (!this.isSpread) for (const connection of this.connections.slice(this.size)) connection.drain()
@@ -174,7 +172,6 @@ export class ConnectionPool implements Pool {
     return this.connections.some((connection) => connection.isReady)
   }
 
-  /** Makes a new connection if there are fewer than `size`, and more requests wait than connections are idle. */
   private connect(): void {
     const maxConnections = this.isSpread ? Math.max(this.size, spreadConnections) : this.size
     if (this.closed || this.connections.length >= maxConnections) return

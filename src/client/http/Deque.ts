@@ -8,7 +8,6 @@ export class Deque<A> {
     return this.size
   }
 
-  /** The oldest item. */
   get oldest(): A | undefined {
     return this.items[this.first]
   }
@@ -44,7 +43,6 @@ export class Deque<A> {
     }
   }
 
-  /** Keeps the items for which `keep` holds, in their order. */
   retain(keep: (item: A) => boolean): void {
     const { size } = this
     const mask = this.items.length - 1

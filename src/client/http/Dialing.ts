@@ -12,7 +12,6 @@ export interface AddressUser {
   readonly onCorrection: (addresses: ReadonlyArray<string>) => void
 }
 
-/** How to connect to a node. */
 export interface Dialer {
   /**
    * Finds the addresses of the node's host, the preferred one first; calls back at once if it is an IP address. With
@@ -44,10 +43,8 @@ export class Dialing {
   private readonly onReady: (socket: Net.Socket) => void
   /** Called once no address is left. The error is undefined if the node closed the connection. */
   private readonly onError: (error: Error | undefined) => void
-  /** Whether the host's addresses are still unknown. */
   isResolving = true
   private readonly sockets = new Set<Net.Socket>()
-  /** The address of each socket that was made. */
   private readonly dialled = new Map<Net.Socket, string>()
   private addresses: ReadonlyArray<string> = []
   private tried = 0
@@ -90,7 +87,6 @@ export class Dialing {
     if (this.tried < this.addresses.length && this.dialer.now() >= this.triedAt + delay) this.tryNext()
   }
 
-  /** Ends all attempts. */
   cancel(): void {
     this.ended = true
     this.addresses = []
@@ -121,7 +117,7 @@ export class Dialing {
     })
   }
 
-  /** Records that an address has failed, and tries the next. `Unreachable` says least, so other errors replace it. */
+  /** `Unreachable` says least, so other errors replace it. */
   private fail(error: Error | undefined): void {
     if (this.error === undefined || failureOfSystemError(this.error).reason === "Unreachable") this.error = error
     if (this.tried < this.addresses.length) this.tryNext()

@@ -32,7 +32,6 @@ export interface HttpEndpoint extends Dialer {
   readonly maxSharedBytes: number
   /** The maximum number of requests in flight on a connection. */
   readonly pipelining: number
-  /** Counts the bytes that were read and written. */
   readonly onBytes: (read: number, written: number) => void
   /**
    * Called when a connection could not be made, was reset, or was closed by the node without notice. With `isIdle`,
@@ -41,7 +40,6 @@ export interface HttpEndpoint extends Dialer {
   readonly onDisconnect: (isIdle: boolean) => void
 }
 
-/** What a connection needs from its pool. */
 export interface Pool {
   readonly queue: RequestQueue
   readonly limit: RequestLimit
@@ -93,7 +91,6 @@ export class Connection {
   /** Requests that were written and have no whole reply yet. */
   private readonly inFlight = new Deque<PendingRequest>()
   private readonly dialing: Dialing
-  /** The socket; undefined until it is ready. */
   private socket: Net.Socket | undefined
   private readonly parser: ReplyParser
   private draining = false
@@ -117,7 +114,6 @@ export class Connection {
   private skippedAt = -Infinity
   /** The bytes that were read since the last reply, or since the last part that was large enough to be progress. */
   private bytesSinceProgress = 0
-  /** Whether a part of a request is still to be written. */
   private isUploading = false
   /**
    * How many connections the pool had made when this connection reached the node's assumed limit of requests per
@@ -177,12 +173,10 @@ export class Connection {
     return now - this.endpoint.paused(now)
   }
 
-  /** Whether the connection waits for requests, after at least this many replies. */
   isIdleAfter(replies: number): boolean {
     return this.inFlight.length === 0 && this.replies >= replies
   }
 
-  /** Requests written that have no reply. */
   get load(): number {
     return this.inFlight.length
   }
@@ -396,7 +390,7 @@ export class Connection {
     return oldest?.isWanted === true && !this.pool.isUrgent(oldest)
   }
 
-  /** Records progress. `replies` is the number of replies read, which is 0 for a large part of a reply. */
+  /** `replies` is the number of replies read, which is 0 for a large part of a reply. */
   private onProgress(replies: number): void {
     const now = this.endpoint.now()
     const paused = this.endpoint.paused(now)

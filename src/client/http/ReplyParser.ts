@@ -9,7 +9,6 @@
 import { Buffer, constants, isAscii } from "node:buffer"
 import { checkVersion, type Head, maxDigits, maxHeadBytes, parseField, parseHead, ReplyError } from "./ReplyHead.ts"
 
-/** The callbacks of a parser. */
 export interface ReplyHandler {
   /** Gets a whole reply, which answers the oldest unanswered request. Nothing after the last reply is read. */
   readonly onReply: (status: number, body: string, isLast: boolean) => void
@@ -17,14 +16,13 @@ export interface ReplyHandler {
   readonly onTooLarge: (detail: string) => void
 }
 
-/** How much of a reply that is too large is read and discarded, so that later replies are not lost. */
+/** How much of a reply that is too large is read and discarded. */
 const maxDiscardedBytes = 64 * 1024 * 1024
 
 const maxChunkLine = 1024
 
 const maxInterimOrTrailers = 16
 
-/** The parser's state between two reads. */
 type ParserState = "head" | "fixed" | "chunk size" | "chunk data" | "chunk end" | "trailers" | "until close" | "closed"
 
 const chunkSize = /^([0-9A-Fa-f]{1,12})[ \t]*(?:;[^\x00-\x08\x0a-\x1f\x7f]*)?$/
@@ -57,7 +55,7 @@ const lengthIn = (head: Head, text: string, from: number): number => {
   return length
 }
 
-/** The parser of one connection's replies. Bodies are UTF-8. */
+/** Bodies are UTF-8. */
 export class ReplyParser {
   private readonly handler: ReplyHandler
   /** Requests sent that have no reply yet; the connection increases it, and each reply decreases it. */

@@ -7,10 +7,9 @@ const measuredReplies = 16
 const margin = 1.5
 
 /**
- * Estimates the time that a node takes for each request of a connection, which limits the requests in flight. With few
- * requests in flight there are few measurements, so the estimate also falls without them: by up to half at each quick
- * round trip, and by half for each `attemptTimeout` that the connection is idle. Times are milliseconds, not counting
- * the pauses of this process.
+ * With few requests in flight there are few measurements, so the estimate also falls without them: by up to half at
+ * each quick round trip, and by half for each `attemptTimeout` that the connection is idle. Times are milliseconds, not
+ * counting the pauses of this process.
  */
 export class ReplyRate {
   private readonly attemptTimeout: number
@@ -58,7 +57,7 @@ export class ReplyRate {
     this.isUpperBound = true
   }
 
-  /** Updates the estimate. `replies` is the number of replies read, which is 0 for a large part of a reply. */
+  /** `replies` is the number of replies read, which is 0 for a large part of a reply. */
   measure(replies: number, now: number): void {
     const millis = now - this.since
     if (!this.isUpperBound) this.interval += (millis - replies * this.interval) / (replies + measuredReplies)

@@ -4,7 +4,6 @@ import { Buffer } from "node:buffer"
 import { Deque } from "./Deque.ts"
 import type { Failure } from "./Failure.ts"
 
-/** A whole reply. */
 export interface HttpReply {
   readonly status: number
   readonly body: string
@@ -77,7 +76,6 @@ export class PendingRequest {
     this.requester = undefined
   }
 
-  /** Makes the request's body. Gives undefined if the request must not be sent. */
   payload(): Payload | undefined {
     return this.requester?.payload(this.index)
   }
@@ -87,7 +85,6 @@ export class PendingRequest {
     return none
   }
 
-  /** Ends the request if its deadline has passed. */
   expire({ blockedSince, now }: Tick, failure: Failure): void {
     if (now < this.deadline || this.isSettled) return
     this.settle(
@@ -139,10 +136,7 @@ export class RequestGroup extends PendingRequest {
   }
 }
 
-/**
- * The data of one write to the socket: `text`, and then `bytes` if the last request has its body as bytes. `requests`
- * is the number of requests in it.
- */
+/** The data of one write to the socket: `text`, and then `bytes` if the last request has its body as bytes. */
 export interface Packet {
   readonly requests: number
   readonly text: string
@@ -294,7 +288,6 @@ export class RequestQueue {
     return payload.length * 3 > this.maxSharedBytes && Buffer.byteLength(payload) > this.maxSharedBytes
   }
 
-  /** Removes settled and abandoned requests, and finds the earliest deadline. */
   private compact(): void {
     this.nextDeadline = Infinity
     this.requests.retain((request) => {

@@ -28,7 +28,6 @@ export class RequestLimit {
     return this.announced
   }
 
-  /** Removes the limit, because a connection has stayed open after as many requests as the limit allows. */
   lift(): void {
     this.requests = Infinity
   }

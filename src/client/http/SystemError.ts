@@ -33,10 +33,7 @@ const isOutOfPorts = (error: object): boolean =>
   typeof error.address === "string" &&
   !error.address.includes(":")
 
-/**
- * Turns an error of the operating system, or of a library that wraps one, into the failure of a connection. `otherwise`
- * is the reason for codes that are not about connecting.
- */
+/** A library may have wrapped the system's error. `otherwise` is the reason for codes that are not about connecting. */
 export const failureOfSystemError = (error: unknown, otherwise: Failure["reason"] = "Reset"): Failure => {
   for (let cause = error, depth = 0; typeof cause === "object" && cause !== null && depth < 5; depth++) {
     if ("code" in cause && typeof cause.code === "string") {

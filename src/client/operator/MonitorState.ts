@@ -103,7 +103,6 @@ export interface MonitorState {
 /** The maximum number of pings that are kept for each node, and of totals for the cluster. */
 export const history = 240
 
-/** The maximum number of events that are kept. */
 export const maxEvents = 500
 
 const appendUpTo = <A>(items: ReadonlyArray<A>, item: A, limit: number): ReadonlyArray<A> => [
@@ -127,7 +126,6 @@ const newNode = (node: string, now: number): NodeView => ({
   rowsDue: 0
 })
 
-/** The initial state: the status of all nodes is unknown. */
 export const make = (nodes: ReadonlyArray<string>, now: number): MonitorState => ({
   nodes: new Map(nodes.map((node) => [node, newNode(node, now)])),
   events: [],
@@ -157,7 +155,6 @@ export const reloaded = (self: MonitorState, nodes: ReadonlyArray<string>, now: 
   )
 }
 
-/** Records that a node has answered a ping. */
 export const answered = (
   self: MonitorState,
   node: string,
@@ -183,7 +180,6 @@ export const answered = (
     : next
 }
 
-/** Records that a node has not answered a ping. */
 export const unanswered = (self: MonitorState, node: string, fault: Fault, now: number): MonitorState => {
   const before = self.nodes.get(node)
   if (before === undefined) return self
@@ -234,7 +230,6 @@ const nextFetchAt = (rows: ReadonlyArray<Rates.Row>, isNew: boolean, now: number
   return now + Math.max(period - age, minFetchInterval)
 }
 
-/** Records a node's rows of metrics, and when to fetch them next. */
 export const rowsRead = (
   self: MonitorState,
   node: string,
@@ -246,7 +241,6 @@ export const rowsRead = (
     return { ...view, ...rows, rowsDue: nextFetchAt(rows.snitch, isNew, now) }
   })
 
-/** Whether it is time to fetch a node's rows. */
 export const wantsRows = (self: MonitorState, node: string, now: number): boolean =>
   (self.nodes.get(node)?.rowsDue ?? Infinity) <= now
 

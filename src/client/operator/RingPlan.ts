@@ -46,7 +46,6 @@ export interface Change {
 
 const space = 2 ** 32
 
-/** Hashes that move from a node to another. */
 interface Moving {
   readonly from: string
   readonly to: string

@@ -6,9 +6,8 @@ import type { Connections } from "../transport/Transport.ts"
 export { advice } from "../cluster/SharedHostName.ts"
 
 /**
- * Describes the problem if a node's host name leads to more than one node; otherwise undefined. Only a running client
- * can notice that a name has moved away from its node, so this also returns what such clients have reported to the
- * nodes.
+ * Describes the problem, if there is one. Only a running client can notice that a name has moved away from its node, so
+ * this also returns what such clients have reported to the nodes.
  */
 export const checkName = Effect.fnUntraced(function* (connections: Connections, node: string) {
   const { names } = connections

@@ -7,7 +7,6 @@ import { idOf } from "../cluster/RingCheck.ts"
 import { greetWith } from "../protocol/Dialects.ts"
 import type { Connections } from "../transport/Transport.ts"
 
-/** Asks each of the nodes `asked` for its clients' ring, and calls `onDifference` if it names another than `ring`. */
 export const compareRing = (
   connections: Connections,
   ring: Ring,

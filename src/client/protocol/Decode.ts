@@ -20,7 +20,6 @@ export interface Redirected {
   readonly redirect: Redirect
 }
 
-/** The meaning of a reply: the answer to the command, or why there is none. */
 export type Decoded<A> =
   { readonly ok: true; readonly answer: A } | { readonly ok: false; readonly fault: Fault | Redirected }
 
@@ -90,7 +89,7 @@ export const answersKey: (document: unknown) => boolean = Schema.is(
 /** The most rows of metrics in a reply. A server keeps some thousand. */
 const maxRows = 100_000
 
-/** Makes a reader for rows of metrics. A server that has none yet sends `null`. */
+/** A server that has no rows yet sends `null`. */
 const rows = <Row, I>(row: Schema.Codec<Row, I>): DocumentReader<ReadonlyArray<Row>> => {
   const decode = Schema.decodeUnknownOption(Schema.NullOr(Schema.Array(row)))
   return (document) => {
@@ -121,7 +120,6 @@ const firstInvalidMember = (fields: Schema.Struct.Fields, u: unknown): string =>
   return ""
 }
 
-/** Makes a reader for replies whose body is JSON. It checks the HTTP status, and parses the body once. */
 export const fromJson =
   <A>(read: DocumentReader<A>): ReplyReader<A> =>
   (reply) =>

@@ -31,7 +31,6 @@ const isV2 = Schema.is(envelopes.v2)
 
 const isRaft = Schema.is(envelopes.raft)
 
-/** What a node says of itself. */
 export interface Greeting {
   readonly dialect: Dialect
   /** Whether a `put` replaces the old entry of its key, as on nodes of this package. Go servers keep both. */
@@ -89,7 +88,6 @@ export const greetAboutHostName = (Namesake: boolean): typeof greet => ({
   encode: () => JSON.stringify({ Replaces: null, Fence: "", Namesake })
 })
 
-/** A ping that asks for nothing but the dialect. */
 export const ping: Omit<Request<Dialect>, "whenTooLarge"> = {
   command: "ping",
   encode: () => "{}",

@@ -26,7 +26,6 @@ export const isRedirect = Schema.is(Schema.Struct({ Returned: Schema.String }))
 /** The node's `put` replaces the old entry of its key. */
 export const replacesEntries = Schema.is(Schema.Struct({ Replaces: Schema.Literal(true) }))
 
-/** The node names the ring that its clients use. */
 export const hasRing = Schema.is(Schema.Struct({ Ring: Schema.declare(isIdOrEmpty) }))
 
 /** A client has found another node behind this node's host name. */

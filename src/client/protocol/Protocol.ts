@@ -64,7 +64,6 @@ interface OnKeys {
   readonly delete: (key: string, fence?: Fence | undefined) => Request<DeleteResult>
 }
 
-/** The request of a command without arguments. */
 export const unkeyed = <A>(command: string, whenTooLarge: NoInfer<A>, read: DocumentReader<A>): Request<A> => ({
   command,
   encode: () => "{}",
@@ -154,7 +153,6 @@ const fenced =
   (document) =>
     refusesFence(document) ? ok("REFUSED") : read(document)
 
-/** The commands on keys, which all dialects have. */
 export const onKeys = (dialect: KeyDialect): OnKeys => {
   const remove = (key: string, fence?: Fence) =>
     new KeyRequest("delete", () => dialect.keyBody(key, fence && { fence }), "NOT_FOUND", dialect.readDelete)
@@ -192,10 +190,7 @@ export interface Protocol extends OnKeys {
   readonly allowsEmptyKey: boolean
   /** `ERR_FLUSH` from a Go server means that the node is empty, and has miscounted its entries. */
   readonly flush: Request<FlushResult>
-  /**
-   * The number of entries as the server counts them, which may be below 0: {@link entriesOf} reads it. None if the
-   * dialect has no such command.
-   */
+  /** The server's count of entries, for {@link entriesOf}. None if the dialect has no such command. */
   readonly nodeSize: Request<Option.Option<number>>
   /** The raft address of the leader, `<ip>:<port>`; none while there is none, and in dialects without one. */
   readonly getLeader: Request<Option.Option<string>>

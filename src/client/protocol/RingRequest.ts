@@ -4,7 +4,7 @@ import { bad, fromJson, ok } from "./Decode.ts"
 import { hasRing } from "./Extensions.ts"
 import type { OwnRequest } from "./HandoffRequests.ts"
 
-/** The request that tells a node the client's ring. The answer is the id of the ring that the node's clients use. */
+/** The answer is the id of the ring that the node's clients use. */
 export const reminder = (announcement: Announcement): OwnRequest<string> => ({
   command: "ring",
   encode: () => JSON.stringify(announcement),

@@ -111,5 +111,4 @@ export const v1: Protocol = {
   getWatchdogMetrics: unkeyed("getWatchdogMetrics", [], messageRows(watchdogRows))
 }
 
-/** The protocol of this package's nodes in the v1 dialect, which adds fences. */
 export const fencedV1: Protocol = { ...v1, ...onKeys(keyDialect(true)) }

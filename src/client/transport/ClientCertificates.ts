@@ -45,8 +45,7 @@ export const requireName = (socket: Tls.TLSSocket, name: string): void => {
 }
 
 /**
- * Makes the TLS context. Throws if a certificate or a key cannot be used: without the given authorities, other
- * authorities would be trusted.
+ * Throws if a certificate or a key cannot be used: without the given authorities, other authorities would be trusted.
  */
 export const secureContext = ({ ca, cert, key }: TlsOptions): Tls.SecureContext => {
   const problem = Pem.keyProblem(key)

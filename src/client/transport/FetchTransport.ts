@@ -87,7 +87,7 @@ export const layerWith = (options: FetchTransportOptions): Layer.Layer<Transport
  */
 export const layer: Layer.Layer<Transport> = layerWith({})
 
-/** Checks the types of the options, which only untyped code can get wrong. */
+/** Only untyped code can get these wrong. */
 const problemOf = ({ connect, fetch }: FetchTransportOptions): string | undefined => {
   if (fetch !== undefined && typeof fetch !== "function") return `fetch must be a function, not ${shown(fetch)}`
   if (connect !== undefined && typeof connect !== "function") return `connect must be a function, not ${shown(connect)}`

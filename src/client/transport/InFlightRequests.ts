@@ -11,7 +11,6 @@ import * as Later from "../../core/runtime/Later.ts"
 import type { Connections } from "./Transport.ts"
 import { foundDead } from "./TransportFaults.ts"
 
-/** The requests in flight to each node. */
 export interface InFlight extends Pick<Connections, "interrupt"> {
   /**
    * Runs a request in its own fiber. Ends with its result, or with `Reset` on `interrupt`; a request that is still in
@@ -20,7 +19,7 @@ export interface InFlight extends Pick<Connections, "interrupt"> {
   readonly run: (node: string, request: Effect.Effect<Reply, Fault>) => Effect.Effect<Reply, Fault>
 }
 
-/** Makes an empty set of requests in flight. When the scope closes, the requests in it are interrupted. */
+/** When the scope closes, the requests in flight are interrupted. */
 export const make: Effect.Effect<InFlight, never, Scope.Scope> = Effect.map(Effect.scope, (scope) => {
   const byNode = new Map<string, Set<(exit: Exit.Exit<Reply, Fault>) => void>>()
 

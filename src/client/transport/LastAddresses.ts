@@ -23,7 +23,6 @@ const identityIn = (reply: Reply): string | undefined => {
   return greeting.ok ? Fence.issuerOf(greeting.answer.fence) : undefined
 }
 
-/** Records which node has answered a ping under a name. */
 export const recordIdentity = (name: string, reply: Reply): void => {
   const identity = identityIn(reply)
   if (identity !== undefined) identities().set(name, identity)

@@ -53,7 +53,6 @@ const nextAttemptWithin = 3000
  */
 const lostAfter = 60_000
 
-/** The maximum number of host names that are remembered. */
 const maxNames = 4096
 
 /**
@@ -117,9 +116,7 @@ class Name {
   /** When the pending lookup was asked for. */
   firstAskedAt = 0
   lastAskedAt = 0
-  /** How many lookups of this name are running. */
   running = 0
-  /** When the last lookup has ended, and whether it was slow. */
   endedAt = 0
   wasSlow = false
   /** Whether a quick lookup has just been predicted for this name, so that it may borrow a thread. */

@@ -49,10 +49,8 @@ export const exchangeOf = ({ exchange, post, handlesEarlier }: Connections): Non
     (one.earlier === undefined ? exchange : posting)(node, command, one, deadline, caller)
 }
 
-/** The maximum number of posts in flight. */
 const concurrency = 128
 
-/** Connections that can post many requests of a command at once. */
 export interface ManyConnections extends Connections {
   readonly postMany: NonNullable<Connections["postMany"]>
 }

@@ -37,10 +37,7 @@ const progressBytes = 64 * 1024
 /** Whether a reply of this length may take longer than an attempt, and so must be read in parts. */
 export const isLong = (length: number): boolean => length >= progressBytes
 
-/**
- * Makes a function that counts the bytes of a reply as they arrive, and returns their total. It calls `onProgress` for
- * each {@link progressBytes}.
- */
+/** Makes a function that counts the bytes of a reply as they arrive, and returns their total. */
 export const counter = (onProgress: () => void): ((bytes: number) => number) => {
   let size = 0
   let counted = 0
@@ -54,7 +51,6 @@ export const counter = (onProgress: () => void): ((bytes: number) => number) => 
   }
 }
 
-/** The requests of one client. */
 export interface Requests extends Required<Pick<Connections, "interrupt" | "release" | "replyCount">> {
   /** Posts a request through `send`, which is called once the node's limit on concurrent requests allows it. */
   readonly post: (send: Send, ...request: Parameters<Connections["post"]>) => Effect.Effect<Reply, Fault>
@@ -67,7 +63,6 @@ export interface RequestsOptions {
   readonly isolatesCallers: boolean
 }
 
-/** A request that has not ended. */
 interface OpenRequest {
   /** Ends the request, unless it has ended already. */
   readonly end: (exit: Exit.Exit<Reply, Fault>) => void
@@ -75,7 +70,6 @@ interface OpenRequest {
   abandonedAt: number
 }
 
-/** A node's requests. */
 interface NodeRequests {
   /** The node's base URL, to which the command's name is appended. */
   readonly url: string
@@ -91,7 +85,7 @@ const ignoredOptions = (settings: TransportSettings): ReadonlyArray<string> => [
   ...(["connections", "idleTimeout", "pipelining"] as const).filter((name) => settings[name] !== defaults[name])
 ]
 
-/** Makes the request queues of one client. Requests in flight when the scope closes fail. */
+/** Requests in flight when the scope closes fail. */
 export const make = Effect.fnUntraced(function* (
   settings: TransportSettings,
   { concurrency, isolatesCallers }: RequestsOptions

@@ -20,7 +20,6 @@ import { failureOfSystemError } from "../http/SystemError.ts"
 import * as QueuedRequests from "./QueuedRequests.ts"
 import { type Connections, Transport, type TransportSettings } from "./Transport.ts"
 
-/** The transport, with `concurrency` requests in flight to one node. */
 export const layer = (concurrency: number): Layer.Layer<Transport, never, HttpClient.HttpClient> =>
   Layer.effect(
     Transport,

@@ -62,7 +62,7 @@ export class Fallback {
     return this.#terms.mayHoldEntries
   }
 
-  /** The nodes that have not yet learned of all writes made here in their place; at most `maxAnnounced` of them. */
+  /** The nodes that have not yet learned of all writes made here in their place. */
   get ownersWithHints(): ReadonlyArray<string> {
     return this.#hints.owners(maxAnnounced)
   }
@@ -134,7 +134,6 @@ export class Fallback {
   collect(owner: string, isBack: boolean, now: number): Omit<Hints, "awaits" | "incarnation"> | typeof busy {
     const lease = this.#hints.lease(owner, now)
     if (lease === undefined) return busy
-    // Without `isBack`, the term goes on, and `reached` only notes that some client can reach the owner.
     if (isBack) this.#forgetEntries()
     else this.#terms.reached(owner)
     // `listed` maps keys to the times of their writes, and is null if all keys count as written. `filter` is a Bloom

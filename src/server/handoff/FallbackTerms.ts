@@ -40,10 +40,7 @@ const maxPrefixCharacters = 1024 * 1024
 const sizeOf = (prefix: string): number => prefix.length + 32
 
 interface Owner {
-  /**
-   * The id of the owner's current term, which is the time between two of its returns. The id is about when the term
-   * began, in milliseconds since the epoch.
-   */
+  /** The id of the owner's current term: about when it began, in milliseconds since the epoch. */
   term: number
   namespace: number
   /** When the first request in this namespace came; undefined without one. */
@@ -233,7 +230,6 @@ export class Terms {
 }
 
 /**
- * Decodes the owners in a key prefix. A prefix has the format of a request's member `Absent`, but each `term` in it is
- * the number of the owner's namespace.
+ * A prefix has the format of a request's member `Absent`, but each `term` in it is the number of the owner's namespace.
  */
 const ownersIn = (prefix: string): ReadonlyArray<Absent> => decodeAbsent(prefix.slice(fallbackPrefix.length, -1))

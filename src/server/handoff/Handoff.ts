@@ -63,7 +63,7 @@ export class Handoff {
     this.#enter(HandoffState.paused(this.#state, since, now))
   }
 
-  /** Records that the node has started again. Without `keep`, it has lost its entries and its hints. */
+  /** Without `keep`, the node has lost its entries and its hints. */
   started(keep: boolean, now: number): void {
     this.#incarnation = crypto.randomUUID()
     this.#enter(keep ? HandoffState.left(this.#state, undefined) : HandoffState.wiped(this.#state))
@@ -185,7 +185,6 @@ export class Handoff {
   #enter(state: HandoffState.HandoffState): void {
     if (this.#state._tag === "Returning") this.#servingSince = this.node.monotonic()
     this.#state = state
-    // The node's log of writes, if it has one, records since when the node may have missed writes.
     this.node.fences.log?.behind(HandoffState.behindSince(state))
   }
 

@@ -49,8 +49,8 @@ export class HintStore {
   #addedSinceCheck = 0
 
   /**
-   * Records that a key was written for an owner. Without a key, all keys of the owner count as written. `writtenAt` is
-   * by the monotonic clock, and is passed on with the hint. `now` only schedules the reminders.
+   * Without a key, all keys of the owner count as written. `writtenAt` is by the monotonic clock, and is passed on with
+   * the hint. `now` only schedules the reminders.
    */
   add(owner: string, key: string | undefined, now: number, writtenAt: number): void {
     if (this.#unconfirmed.size === 0) this.#remindAt = now + reminderInterval
@@ -63,7 +63,7 @@ export class HintStore {
     if (this.#addedSinceCheck > checkInterval) this.#makeRoom()
   }
 
-  /** Leases an owner's hints to a client. It returns undefined while another client holds the lease. */
+  /** Returns undefined while another client holds the lease. */
   lease(owner: string, now: number): Lease | undefined {
     const hints = this.#hintsOf(owner)
     const { leased, pending: keys } = hints
@@ -94,7 +94,6 @@ export class HintStore {
     return owner
   }
 
-  /** Lists up to `limit` owners that have unconfirmed hints. */
   owners(limit: number): ReadonlyArray<string> {
     return this.#unconfirmed.size === 0 ? [] : Array.from(Iterable.take(this.#unconfirmed, limit))
   }

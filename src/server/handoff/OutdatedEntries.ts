@@ -132,7 +132,6 @@ export class OutdatedEntries {
     this.node.writes.allWritten()
   }
 
-  /** Drops the hidden entry of one key, and stops hiding the key. */
   dropHiddenKey(key: string, now: number): void {
     if (this.node.entries.apply({ _tag: "Delete", key }, now)) this.node.fences.tagLosses.removed(key)
     this.quarantine?.verify(key)

@@ -5,10 +5,7 @@
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 
-/**
- * Limits on the keys that are remembered as written during the quarantine, and so are served. Beyond the limits, the
- * least recently used keys are hidden again.
- */
+/** Limits on the verified keys. Beyond them, the least recently used keys are hidden again. */
 const maxKeys = 100_000
 const maxCharacters = 4 * 1024 * 1024
 
@@ -35,7 +32,7 @@ export class Quarantine {
   #isFull = false
   #remindAt = -Infinity
 
-  /** `since` is when the quarantine began. `onHide` is called with each verified key that is hidden again. */
+  /** `onHide` is called with each verified key that is hidden again. */
   constructor(since: number, onHide: (key: string) => void) {
     this.since = since
     this.#verified = new Lru(
@@ -49,7 +46,7 @@ export class Quarantine {
     )
   }
 
-  /** The keys that were written during the quarantine and so are not hidden, the most recently used first. */
+  /** The most recently used first. */
   get verified(): ReadonlyArray<string> {
     return Array.from(this.#verified, ([key]) => key).reverse()
   }
@@ -66,10 +63,6 @@ export class Quarantine {
     this.#verified.set(structuredClone(key), true)
   }
 
-  /**
-   * Whether the node should drop the hidden entries and end the quarantine: the verified keys have exceeded their
-   * limits, and the quarantine has lasted longer than `maxTimeWhenFull`.
-   */
   isOverdue(now: number): boolean {
     return this.#isFull && now - this.since > maxTimeWhenFull
   }

@@ -65,7 +65,6 @@ export class WrittenKeys {
     this.#characters = 0
   }
 
-  /** Turns the list into a Bloom filter, if the list takes more memory than a filter does. */
   compact(): void {
     if (this.#characters > filterBytes) this.#toFilter()
   }

@@ -28,7 +28,7 @@ export interface Drops {
   readonly counts: () => ReadonlyArray<readonly [reason: string, entries: number]>
 }
 
-/** Counts and logs the drops of one node. `node` names it in the log, which several nodes may share. */
+/** `node` names the node in the log, which several nodes may share. */
 export const make = (node: () => string): Effect.Effect<Drops> =>
   Effect.map(Effect.context<never>(), (context) => {
     const counts = new Map(Object.keys(explanations).map((reason) => [reason, 0]))

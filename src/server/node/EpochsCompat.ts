@@ -51,7 +51,6 @@ export class Epochs {
     return `${this.#name}${count || ""}`
   }
 
-  /** Gives a new epoch to the tag version whose key has this hash. */
   lost(hash: number): void {
     const group = hash & (groups - 1)
     this.#pinned.delete(hash)

@@ -34,7 +34,7 @@ const randomName = (): string => crypto.randomUUID().slice(0, 8)
  * write must not be carried out then.
  */
 export interface WriteLog {
-  /** Records that a key was written. The key is the first `length` bytes of `key`. */
+  /** The key is the first `length` bytes of `key`. */
   readonly written: (key: Uint8Array, length: number) => void
   readonly allWritten: () => void
   readonly tagVersionChanged: () => void

@@ -31,10 +31,8 @@ const piecesOf = (value: object): Array<Piece> => {
   return ["{", ...members.flatMap(([name, member]) => [",", `${goString(name)}:`, pieceOf(member)]).slice(1), "}"]
 }
 
-/** Rewrites a valid JSON text as Go would write the same value. */
 export const goJson = (json: string): string => goValue(JSON.parse(json))
 
-/** A value as Go writes it, however deeply it is nested. */
 export const goValue = (value: unknown): string => {
   const written: Array<string> = []
   // Recursion would exhaust the stack on values that Go still reads.

@@ -52,7 +52,6 @@ const columns = 4
 /** The initial number of rows in the table of members. No usual request has more members than this. */
 const usualRows = 64
 
-/** Is returned in place of a position if the text is not valid JSON. */
 const invalid = -1
 
 const afterBlanks = (text: Uint8Array, from: number): number => {

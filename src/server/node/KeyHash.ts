@@ -18,7 +18,7 @@ export const utf8Of = (key: string): { readonly bytes: Uint8Array; readonly leng
   return { bytes: scratch, length: encoder.encodeInto(key, scratch).written }
 }
 
-/** Computes 32-bit hashes with a 64-bit secret, which is given as its `low` and `high` halves. */
+/** Hashes have 32 bits. `low` and `high` are the halves of the 64-bit secret. */
 export class KeyHash {
   private readonly low: number
   private readonly high: number
@@ -32,7 +32,6 @@ export class KeyHash {
     this.high = high
   }
 
-  /** The hash of the first `length` bytes. */
   of(bytes: Uint8Array, length: number): number {
     const { high, low } = this
     this.v0 = low

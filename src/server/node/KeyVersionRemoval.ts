@@ -34,8 +34,8 @@ export class KeyVersions {
     if (isTagVersion(key) || KeyVersion.is(key)) return
     const version = KeyVersion.of(storedKey)
     if (!remove(version) && !this.#areUsed) return
-    // The first call makes the node refuse a version that a load already under way may add. The second tells the near
-    // caches (clients' in-process copies), which poll for written keys, to drop theirs.
+    // The first call makes the node refuse a version that a load already under way may add. The second tells near
+    // caches to drop theirs.
     this.#fences.written(version)
     this.#writes.written(KeyVersion.of(key), now)
   }

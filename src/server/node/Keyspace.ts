@@ -55,7 +55,7 @@ export interface Keyspace {
   readonly list: (now: number) => ReadonlyArray<readonly [key: string, entry: NodeEntry]>
   /** The number of entries that have not expired. */
   readonly size: (now: number) => number
-  /** Reports how full the node is. An imitation of a Go server lacks this method. */
+  /** An imitation of a Go server lacks this method. */
   readonly usage?: () => NodeMemory
   /** Drops all entries and stores these. */
   readonly replace: (entries: ReadonlyArray<readonly [key: string, entry: NodeEntry]>) => void
@@ -63,7 +63,6 @@ export interface Keyspace {
 
 /** The limits of a node's entries. Exceeding one of them evicts entries. */
 export interface Limits {
-  /** The maximum number of entries. */
   readonly keyspaceSize: number
   /** The maximum size in bytes, as {@link bytesOf} counts it. */
   readonly maxMemory: number

@@ -13,7 +13,6 @@ import { type NodeCommand, nodeCommands } from "./ServerDialect.ts"
  */
 export type CommandCounts = { readonly [Command in NodeCommand | "unknown"]: number }
 
-/** The outcomes that application metrics report. */
 export type CommandOutcome = "miss" | "stored" | "notStored" | "removed" | "notFound" | "flushed" | "notFlushed"
 
 export type OutcomeCounts = { readonly [Name in CommandOutcome]: number }
@@ -29,7 +28,6 @@ export interface NodeMetricsOptions {
   readonly now: number
 }
 
-/** The counters and rows of one node; mutable. */
 export interface NodeMetrics {
   readonly commandCounts: () => CommandCounts
   readonly outcomeCounts: () => OutcomeCounts
@@ -46,7 +44,6 @@ export interface NodeMetrics {
   readonly systemRows: () => string
   /** The JSON text of the rows of application metrics, `null` without any. */
   readonly applicationRows: () => string
-  /** Zero counters and no rows, as after a restart. */
   readonly reset: (now: number) => void
 }
 
@@ -56,7 +53,7 @@ const zeroCounts = (): Mutable<CommandCounts> =>
   // The cast is safe, because the object gets a count for each command.
   Object.fromEntries([...nodeCommands, "unknown"].map((name) => [name, 0])) as Mutable<CommandCounts>
 
-const zeroOutcomes = (): { [Name in CommandOutcome]: number } => ({
+const zeroOutcomes = (): Mutable<OutcomeCounts> => ({
   miss: 0,
   stored: 0,
   notStored: 0,
@@ -141,7 +138,6 @@ const applicationRow =
 /** Go writes a list that nothing was ever added to as `null`. */
 const rowsText = (rows: ReadonlyArray<string>): string => (rows.length === 0 ? "null" : `[${rows.join(",")}]`)
 
-/** The first row is due one interval after `now`. */
 export const make = ({ emulateQuirks, history, interval, now }: NodeMetricsOptions): NodeMetrics => {
   let counts = zeroCounts()
   let outcomes = zeroOutcomes()

@@ -39,7 +39,7 @@ const defaultMaxReceipts = 16
  */
 const maxLength = 100_000
 
-/** Parses a value. In `v1`, the dialect of GhostDB's first protocol, the JSON document is itself inside a string. */
+/** In `v1`, the dialect of GhostDB's first protocol, the JSON document is itself inside a string. */
 const documentOf = (dialect: Dialect, json: JsonText | undefined): unknown => {
   if (json === undefined || json.length > maxLength) return undefined
   const value = parse(stringOf(json))
@@ -48,7 +48,6 @@ const documentOf = (dialect: Dialect, json: JsonText | undefined): unknown => {
 
 const valueOf = (dialect: Dialect, document: string): string => (dialect === "v1" ? JSON.stringify(document) : document)
 
-/** Reads the value of a request; undefined if it is malformed. */
 export const countRequestOf = (dialect: Dialect, value: JsonText): CountRequest | undefined => {
   const request = documentOf(dialect, value)
   return isCountRequest(request) ? request : undefined

@@ -43,7 +43,6 @@ export class FoundReply {
   }
 }
 
-/** A node's answer, from which {@link replyOf} makes a reply. */
 export type Answer = NodeReply | FoundReply
 
 /**
@@ -101,9 +100,6 @@ export const nodeCommands = [...commonCommands, "nodeSize", "systemMetrics", "ap
  */
 export type NodeCommand = (typeof nodeCommands)[number]
 
-/**
- * Makes a dialect's table of commands by their names on the wire: the commands common to all dialects, plus `others`.
- */
 export const commandsWith = (others: { readonly [name: string]: NodeCommand }): ReadonlyMap<string, NodeCommand> =>
   new Map([...commonCommands.map((name) => [name, name] as const), ...Object.entries(others)])
 
@@ -119,7 +115,6 @@ export interface ServerDialect {
   readonly unknownCommand: (name: string) => NodeReply
   readonly hit: (request: NodeRequest, value: JsonText) => FoundReply
   readonly miss: (request: NodeRequest) => NodeReply
-  /** The reply to a miss, with a fence: the token that the client sends back with the value that it loads. */
   readonly fenced: (request: NodeRequest, fence: string) => NodeReply
   /** The reply to a `put` of a loaded value that is refused, because the key may have been written since the miss. */
   readonly outdated: NodeReply
@@ -189,7 +184,7 @@ export const problemOf = (body: JsonText): string | undefined => {
   return problem === "too deep" ? '"Value" is nested too deeply' : "the request body is not JSON"
 }
 
-/** Reads a member of the object `of` in {@link document}. Returns undefined unless it is a string. */
+/** Reads a string member of the object `of` in {@link document}. */
 export const textOf = (of: number, name: Uint8Array): string | undefined => {
   const text = document.primitive(document.member(of, name))
   return typeof text === "string" ? text : undefined

@@ -33,9 +33,9 @@ import {
 const keyOnly = /^\{"Gobj":\{"Key":"([^"\\\u0000-\u001f]*)"\}(,"Fence":"")?\}$/
 
 /**
- * Makes the reader of requests. `problemOf` parses a body into the shared `document`, or says why it cannot. Members of
- * `document` are numbers, where 0 stands for the root and for a missing member. `extensionMembers` reads those that
- * only this package's clients send, such as `Fence`.
+ * `problemOf` parses a body into the shared `document`, or says why it cannot. Members of `document` are numbers, where
+ * 0 stands for the root and for a missing member. `extensionMembers` reads those that only this package's clients send,
+ * such as `Fence`.
  */
 const decodeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean) => {
   const ttlProblem =
@@ -96,7 +96,6 @@ export const makeGobj = (dialect: "v2" | "raft", emulateQuirks: boolean): Server
     unknownCommand: (name) => message(0, `Command '${name}' is not a recognized command`, "INVALID_COMMAND_ERR"),
     hit: (_, json) => new FoundReply(head, json, tail),
     miss: () => miss,
-    // A miss with a fence, and then the refusal of a loaded value whose key may have been written since that miss.
     fenced: (_, fence) => ok(`${beforeFence},"Fence":"${fence}"}\n`),
     outdated: withMember(notStored, '"Fence":""'),
     put: () => stored,

@@ -28,7 +28,6 @@ import {
   valueAt
 } from "./ServerDialect.ts"
 
-/** The value of a request that has none: the empty JSON string. */
 const noValue = '""'
 
 const decodeV1 = (body: JsonText, needsValue: boolean, emulateQuirks: boolean): NodeRequest => {
@@ -53,7 +52,6 @@ const decodeV1 = (body: JsonText, needsValue: boolean, emulateQuirks: boolean): 
     value: hasValue ? valueAt(value, emulateQuirks) : noValue,
     ttl: ttl ?? 0,
     problem,
-    // These members, such as a fence, come only from this package's clients.
     ...extensionMembers()
   }
 }

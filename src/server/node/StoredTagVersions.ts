@@ -31,7 +31,6 @@ const membersOf = (json: JsonText | undefined): Readonly<Record<string, unknown>
 const timeIn = ({ at }: Readonly<Record<string, unknown>>): number | undefined =>
   typeof at === "number" ? at : undefined
 
-/** When a tag version was made; undefined if the entry is no tag version. */
 export const madeAt = (key: string, json: JsonText | undefined): number | undefined =>
   isTagVersion(key) ? timeIn(membersOf(json)) : undefined
 

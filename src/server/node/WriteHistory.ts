@@ -36,7 +36,6 @@ export class WriteHistory {
     return this.#count
   }
 
-  /** Advances the write number without recording a key, and returns the new number. */
   skip(): number {
     return ++this.#count
   }

@@ -1,7 +1,4 @@
-/**
- * Catches a defect (an unexpected exception) while a request is answered. Otherwise it would end the process, and all
- * entries would be lost.
- */
+/** Catches a defect while a request is answered. Otherwise it would end the process, and all entries would be lost. */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

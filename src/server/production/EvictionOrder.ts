@@ -176,9 +176,7 @@ export class EvictionOrder {
     this.add(entry, isInMain ? afterUse(flags) : flags & ~onProbation)
   }
 
-  /**
-   * Chooses the entry to evict next. Older entries that get a second chance move to the recent end of the main list.
-   */
+  /** Older entries that get a second chance move to the recent end of the main list. */
   victim(): number {
     for (;;) {
       const entry = this.candidate()
@@ -188,7 +186,6 @@ export class EvictionOrder {
     }
   }
 
-  /** Records an entry's eviction as a ghost, by which the key is recognized if it returns. */
   evicted(entry: number, hash: number): void {
     const isInMain = !this.has(entry, onProbation)
     const share = this.takenBy(entry)
@@ -227,10 +224,7 @@ export class EvictionOrder {
     return latest
   }
 
-  /**
-   * Empties both lists. The records of evicted keys (`ghosts`) stay, since those keys are as likely to come back as
-   * before.
-   */
+  /** The ghosts stay, since those keys are as likely to come back as before. */
   clear(): void {
     this.oldest.fill(0)
     this.newest.fill(0)
@@ -266,7 +260,6 @@ export class EvictionOrder {
     return this.blocksOnProbation / Math.max(1, this.memory.used)
   }
 
-  /** The share of the node that an entry takes. */
   private takenBy(entry: number): number {
     return this.shareOf(this.memory.blocksOf(entry))
   }

@@ -38,9 +38,7 @@ export class Ghosts {
     this.table = new Int32Array(slots)
   }
 
-  /**
-   * Records the ghost of a key that leaves the node. `share` is the part of the node that an eviction has made free.
-   */
+  /** `share` is the part of the node that an eviction has made free. */
   add(hash: number, reason: Reason, share: number): void {
     const ticks = (this.ticksOf(reason) + share * ticksPerNode) % (timeMask + 1)
     if (reason === evictedFromProbation) this.ticksOfProbation = ticks

@@ -56,19 +56,15 @@ export const serve = Effect.fnUntraced(function* ({
   const listener = yield* Effect.acquireRelease(
     Listener.listen({
       ...options,
-      // The form `{ later }` tells the listener that answers are promises.
       answer: { later: answer },
       access: (authorization) => access(authorization),
       pages: health(isHealthy),
-      // As many connections as the limit of open files allows, 64 MiB for all partly received requests, and 30 seconds
-      // for a request to arrive.
       limits: { connections: possibleConnections(), unfinishedBytes: 64 * 1024 * 1024, requestSeconds: 30 }
     }),
     ({ close }) => close
   )
   // The listener closes timed-out connections only in `checkTimes`, which it needs called each second.
   yield* Fibers.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
-  // Warns of certificates that are about to expire.
   yield* Fibers.forkScoped(ServerCertificates.warnDaily(() => certificates))
   const renew: StandaloneNode["renew"] = ({ tls, tokens }) =>
     Effect.try({

@@ -5,8 +5,8 @@ import { readFileSync } from "node:fs"
 const otherFiles = 64
 
 /**
- * How many connections the limit of open files allows: all but `otherFiles`, and a quarter of the limit at least, so
- * that a very low limit still leaves some. The limit can be read only on Linux; elsewhere the number is unlimited.
+ * Connections get a quarter of the limit at least, so that a very low limit still leaves some. The limit can be read
+ * only on Linux; elsewhere the number is unlimited.
  */
 export const possibleConnections = (): number => {
   try {

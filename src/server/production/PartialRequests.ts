@@ -5,7 +5,6 @@ import { Buffer } from "node:buffer"
 /** Counts the memory that the partly received requests of all connections take together, against a `limit` in bytes. */
 export class PartialRequests {
   readonly limit: number
-  /** The memory that they take, in bytes. */
   bytes = 0
   /** How many requests were refused for lack of memory. */
   refused = 0
@@ -43,7 +42,6 @@ export class RequestBuffer {
     this.all.bytes += bytes.length
   }
 
-  /** Returns all bytes, and keeps them. */
   read(): Buffer {
     return this.memory.subarray(0, this.length)
   }

@@ -26,15 +26,13 @@ const longValue = 256
 const maxSpare = 16
 
 /**
- * The buffer in which replies are batched. All connections share it, because the system usually accepts a write at
- * once, and the buffer is then free again. If not, the buffer stays with the socket until it is written, and another
- * one takes its place.
+ * All connections share the page, because the system usually accepts a write at once, and the buffer is then free
+ * again. If not, the buffer stays with the socket until it is written, and another one takes its place.
  */
 let page: Buffer = Buffer.allocUnsafeSlow(pageSize)
 
 const spare: Array<Buffer> = []
 
-/** Writes the first `length` bytes of the page. */
 const writePage = (socket: Socket, length: number): void => {
   const written = page
   socket.write(written.subarray(0, length))

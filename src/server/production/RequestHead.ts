@@ -87,7 +87,7 @@ export class RequestHeads {
     this.access = access
   }
 
-  /** Forgets all heads, so that every client must pass the access check again. */
+  /** Makes every client pass the access check again. */
   forget(): void {
     this.#heads.clear()
   }

@@ -52,7 +52,6 @@ export interface RequestListenerOptions extends Omit<HttpContext, "scheduler" | 
   /** Default: any request may be answered. */
   readonly access?: Access | undefined
   readonly onNoAccess?: (() => void) | undefined
-  /** The pages that a GET can fetch, by their path. Those with `isOpen` need no token. */
   readonly pages?: Pages | undefined
   /** Called for each request that passes the access check, except for pages that need no token. */
   readonly onAccess?: ((socket: Socket) => void) | undefined

@@ -30,9 +30,7 @@ export class SecondChances {
     this.leftForWrite = maxPerWrite
   }
 
-  /**
-   * Whether an entry that takes this `share` of the node may be spared. If so, the share is deducted from the budget.
-   */
+  /** Whether an entry may be spared. If so, its `share` is deducted from the budget. */
   grant(share: number): boolean {
     if (this.leftForWrite === 0 || this.budget < share) return false
     this.leftForWrite--

@@ -41,7 +41,7 @@ export const problemIn = (name: string, pem: string | Uint8Array, kind: Pem.Kind
   return error === undefined ? undefined : `${name} cannot be read as a ${kind}: ${error}`
 }
 
-/** Converts the certificates to Node.js's TLS options. With a `ca`, clients need a certificate, too. */
+/** With a `ca`, clients need a certificate, too. */
 const optionsOf = ({ ca, cert, key }: Certificates): TlsOptions => ({
   cert: textOf(cert),
   key: textOf(key),
@@ -72,7 +72,7 @@ export const tlsOptions = (certificates: Certificates): TlsOptions => {
   return optionsOf(certificates)
 }
 
-/** How long before a certificate expires the warnings begin, in milliseconds: two weeks. */
+/** How long before a certificate expires the warnings begin, in milliseconds. */
 const warningPeriod = 14 * 24 * 60 * 60 * 1000
 
 const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo)
@@ -100,7 +100,6 @@ const warningOf = (name: string, certificate: X509Certificate, now: number): Rea
   return end - now <= warningPeriod ? [`${name} ends on ${day(end)}`] : []
 }
 
-/** Returns a warning about the first certificate that has expired; undefined if none has. */
 export const expiredWarning = (certificates: Certificates | undefined, now: number): string | undefined =>
   (certificates === undefined ? [] : checkedCertificates(certificates)).flatMap(([name, certificate]) =>
     expiryOf(certificate) <= now ? warningOf(name, certificate, now) : []

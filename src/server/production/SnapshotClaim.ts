@@ -24,7 +24,6 @@ export const messageOf = (cause: unknown): string => (cause instanceof Error ? c
 
 export class SnapshotClaim {
   readonly #file: string
-  /** The name of this node. */
   readonly node: string
   /** The names of other nodes that were configured with the same file. */
   readonly #others = new Set<string>()
@@ -39,7 +38,6 @@ export class SnapshotClaim {
     this.node = `${hostname()} ${host}`
   }
 
-  /** Whether another node owns the file. */
   get isForeign(): boolean {
     return this.#rival !== undefined
   }
@@ -85,7 +83,6 @@ export class SnapshotClaim {
     yield* this.acquire
   })
 
-  /** Takes over the file once its owner has been down for `longestRestart`. */
   readonly takeOver: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     const now = yield* Clock.currentTimeMillis
     const found = yield* Effect.promise(() => SnapshotOwner.ownerOf(this.#file, this.node).catch(() => undefined))
@@ -93,7 +90,6 @@ export class SnapshotClaim {
     if (this.#awaySince !== undefined && now - this.#awaySince >= longestRestart) yield* this.acquire
   })
 
-  /** Fails if another node owns the file. */
   readonly check: Effect.Effect<void, string> = Effect.suspend(() =>
     this.isForeign
       ? Effect.fail(`it is that of another node, ${this.#rival}. Each node needs a folder or a port of its own`)

@@ -53,14 +53,11 @@ export interface Restored {
   /** The names of the nodes that were configured with this snapshot file. The first one wrote it. */
   readonly nodes: ReadonlyArray<string>
   /**
-   * What is known of the file's origin: it is a copy that has replaced the original (`restored`), a copy in another
-   * place (`moved`), or not known to be a copy (`unsuspected`). No entry of a `restored` file is used, because the copy
-   * lacks all later writes.
+   * No entry of a `restored` file, a copy that has replaced the original, is used, because it lacks all later writes.
    */
   readonly origin: SnapshotOrigin.Verdict
 }
 
-/** The number of entries in a snapshot that was written, and its size in bytes. */
 export interface Written {
   readonly entries: number
   readonly bytes: number
@@ -213,13 +210,11 @@ export const write = (
     })
   })
 
-/** How many records of a file have been read, and how many of those were outdated. */
 interface Counts {
   read: number
   outdated: number
 }
 
-/** Stores the records of a block that have not expired and are not outdated. */
 const restoreBlock = (content: Buffer, { entries, now }: Reading, isOutdated: Outdated, counts: Counts): void => {
   for (let at = 1; at < content.length;) {
     const keyLength = content.readUInt32LE(at)
@@ -235,7 +230,6 @@ const restoreBlock = (content: Buffer, { entries, now }: Reading, isOutdated: Ou
   }
 }
 
-/** The options for reading a snapshot. `entries` is the store into which it is restored. */
 export interface Reading {
   readonly entries: OffHeapKeyspace
   readonly dialect: Dialect

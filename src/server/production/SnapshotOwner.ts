@@ -58,7 +58,6 @@ export const ownerOf = (file: string, self: string): Promise<string | undefined>
       })
   )
 
-/** The socket by which a node shows that it owns a snapshot file. */
 export interface Ownership {
   /**
    * Whether the socket is still this node's: of two nodes that start at the same moment, the second one may have
@@ -74,8 +73,8 @@ export interface Ownership {
 }
 
 /**
- * Takes ownership of a snapshot file that has no owner, by listening on its ownership socket. `self` is this node's
- * name. `onAsked` is called with the name of each other node that asks who owns the file.
+ * Takes ownership of a snapshot file that has no owner. `self` is this node's name. `onAsked` is called with the name
+ * of each other node that asks who owns the file.
  */
 export const acquire = async (file: string, self: string, onAsked: (node: string) => void): Promise<Ownership> => {
   const sockets = new Set<net.Socket>()

@@ -1,7 +1,6 @@
 /** Counts and limits the memory of long replies that clients have not read yet. */
 export class Unread {
   readonly limit: number
-  /** The memory that the unread replies take, in bytes. */
   bytes = 0
   /** The callbacks of the waiting connections, each with the bytes that it needs, in the order of their arrival. */
   private readonly waiting = new Map<() => void, number>()

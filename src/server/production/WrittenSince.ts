@@ -230,7 +230,7 @@ export interface Found {
   readonly isWritten: (key: Uint8Array, length: number) => boolean
 }
 
-/** Reads the record of writes since a snapshot. It is undefined if there is no file, as after a clean stop. */
+/** The result is undefined if there is no file, as after a clean stop. */
 export const read = (snapshot: string, id: string): Found | undefined => {
   const bytes = contentOf(pathOf(snapshot, id))
   if (bytes === undefined) return undefined

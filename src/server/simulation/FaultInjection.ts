@@ -41,7 +41,6 @@ export interface InjectOptions {
   readonly times?: number | undefined
 }
 
-/** What happens to one request. */
 export interface Encounter {
   /** The sum of the latencies, in milliseconds. */
   readonly latency: number
@@ -49,7 +48,6 @@ export interface Encounter {
   readonly fault: Exclude<NodeFault, { readonly latency: DurationLike }> | undefined
 }
 
-/** The injected faults of one cluster's nodes; mutable. */
 export interface FaultInjection {
   /** Injects a fault, and returns a function that removes it. */
   readonly inject: (node: string, fault: NodeFault, options?: InjectOptions) => () => void

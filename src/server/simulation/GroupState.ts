@@ -50,7 +50,6 @@ export interface Timing {
   readonly leaseTime: number
 }
 
-/** An instruction that the member `to` copy the entries of the member `from`. */
 export interface Transfer {
   readonly from: string
   readonly to: string
@@ -65,7 +64,6 @@ export const empty: GroupState = {
   term: 0
 }
 
-/** Names one direction between two members, as a key of `cuts`. */
 const link = (from: string, to: string): string => `${from}>${to}`
 
 const emptyLog: Position = { term: 0, index: 0 }
@@ -287,7 +285,6 @@ export const bootstrap = (state: GroupState, address: string, until: number): Gr
       }
     : state
 
-/** The leader becomes a follower. */
 export const stepDown = (state: GroupState): GroupState => ({ ...state, leader: undefined })
 
 /** Counts a committed write in the logs of the leader and its followers. */
@@ -303,7 +300,6 @@ export const commit = (state: GroupState): GroupState => {
   }
 }
 
-/** Stops messages from one member to the other. */
 export const cut = (state: GroupState, from: string, to: string): GroupState => ({
   ...state,
   cuts: new Set([...state.cuts, link(from, to)])

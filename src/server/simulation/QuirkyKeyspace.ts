@@ -96,10 +96,7 @@ export class QuirkyKeyspace implements Keyspace {
     for (const [key, entry] of entries) this.#put(key, entry)
   }
 
-  /**
-   * Runs the crawler, which removes expired entries, if it is due. If several runs are due, only the last is carried
-   * out, which has the same result.
-   */
+  /** If several runs are due, only the last is carried out, which has the same result. */
   #crawlIfDue(now: number): void {
     this.#now = now
     const { crawlerInterval } = this.limits
@@ -162,7 +159,6 @@ export class QuirkyKeyspace implements Keyspace {
     return this.#count === 0
   }
 
-  /** Takes the least recently used item out of the list. */
   #takeLast(): Item | undefined {
     for (const item of this.#list) {
       this.#list.delete(item)

@@ -11,7 +11,6 @@ interface Pending {
 
 export interface Replica {
   readonly entries: Keyspace
-  /** Receives a write of the leader, to be applied at `dueAt`. */
   readonly receive: (write: Write, committedAt: number, dueAt: number) => void
   /** Copies the data of another replica as of `now`, and replaces its own entries with it at `dueAt`. */
   readonly copyFrom: (source: Replica, now: number, dueAt: number) => void
